@@ -16,10 +16,10 @@ pub use crate::deprecated::config::*;
 /// Default lifetime of a simple token after its last use, the same as etcd's `--auth-token-ttl`.
 pub const TOKEN_TTL: Duration = Duration::from_secs(300);
 
-/// Lower limit for the configured lifetime of a simple token, in heartbeat intervals.
+/// Minimum lifetime of a simple token, in heartbeat intervals.
 ///
-/// A member keeps a token alive by reporting its use to the cluster, up to four times per lifetime. A member can send
-/// such a report only on a raft tick, so a lifetime must span enough ticks.
+/// A member keeps a token alive by reporting its use to the cluster, up to four times per lifetime. Reports are sent
+/// only on raft ticks, which are one heartbeat interval apart. The lifetime must therefore span several ticks.
 pub const TOKEN_TTL_HEARTBEATS_MIN: u32 = 10;
 
 /// Largest value, in bytes, to which the request size limit can be set.
@@ -215,9 +215,8 @@ pub struct Config {
     /// Lifetime of a simple token after its last use. It must be at least [`TOKEN_TTL_HEARTBEATS_MIN`] heartbeat
     /// intervals.
     ///
-    /// All members must use the same value. Each member periodically tells the leader which tokens are in use, and a
-    /// member with a longer lifetime reports less often. A leader with a shorter lifetime could therefore expire a
-    /// token between two reports.
+    /// All members must use the same value. A member reports the tokens in use to the leader, at an interval that grows
+    /// with this lifetime. If the leader had a shorter lifetime, it could expire a token between two reports.
     pub token_ttl: Duration,
     /// Limits on the number of simple tokens. They are enforced for the logins that this member receives.
     pub token_limits: TokenLimits,
@@ -336,10 +335,11 @@ impl Default for RollingUpgradeConfig {
 }
 
 impl RollingUpgradeConfig {
-    /// Returns the initial cluster version for a new cluster that has `members` members.
+    /// Returns the initial cluster version for a new cluster. `members` is the number of its members.
     ///
-    /// If the other members may run a different server version, the result is the oldest supported version. Otherwise
-    /// it is this member's own version.
+    /// - If there are other members and they may run a different server version, the result is the oldest supported
+    ///   version.
+    /// - Otherwise it is this member's own version.
     pub(crate) fn initial_cluster_version(self, members: usize) -> Version {
         match self.beside_others && members > 1 {
             true => Version::OLDEST,

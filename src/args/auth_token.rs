@@ -85,9 +85,10 @@ fn add<T: PartialEq>(values: &mut Vec<T>, value: T) -> bool {
     is_duplicate
 }
 
-/// Checks that the JWT options of `--auth-token` fit together. Two things are rejected: an option that would have no
-/// effect, and an unsafe combination. A combination is unsafe if the member would accept tokens meant for other
-/// services.
+/// Checks that the JWT options of `--auth-token` fit together. The function rejects:
+///
+/// - an option that would have no effect,
+/// - a combination with which the member would accept tokens meant for other services.
 fn check_combination(options: &JwtSettings) -> Result<(), &'static str> {
     let has_only_jwks =
         options.jwks.is_some() && options.private.is_none() && options.public.is_empty();

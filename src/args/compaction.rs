@@ -6,8 +6,8 @@ use clap::ValueEnum;
 use gatehouse::config::AutoCompactionRetention;
 use std::time::Duration;
 
-/// Shortest period of time that `--auto-compaction-retention` accepts. The limit exists because the member samples the
-/// current revision ten times in each period.
+/// Shortest period of time that `--auto-compaction-retention` accepts. Automatic compaction samples the current
+/// revision ten times per retention period, so a shorter period would make it sample too often.
 const RETENTION_MIN: Duration = Duration::from_millis(1);
 
 /// Flags that set how much key history automatic compaction retains.

@@ -385,9 +385,8 @@ impl Args {
         })
     }
 
-    /// Builds the member's optional settings, which are not part of [`Config`]. They cover the limits for client
-    /// connections, automatic compaction, monitoring and the emulated version. The listen addresses and the HTTP
-    /// options keep their defaults, and the caller sets them afterwards.
+    /// Builds the member's optional settings, which are not part of [`Config`], from the flags. The listen addresses
+    /// and the HTTP options are left at their defaults, and the caller must set them afterwards.
     fn extra_config(&self) -> Result<OptionalMemberConfig, ArgsError> {
         let mut extras = OptionalMemberConfig::default();
         extras.clients = self.clients.rules();

@@ -424,10 +424,10 @@ impl TlsArgs {
     }
 }
 
-/// Builds the policy that restricts which names a certificate may have. `common_names` and `hostnames` are each a pair
-/// of a flag's name and the names that this flag allows.
+/// Builds the policy that restricts which names a certificate may have.
 ///
-/// `missing_ca` is set if TLS is used without a CA, and holds the name of the CA flag for the error message.
+/// - `common_names` and `hostnames` each hold the name of a flag and the values given for that flag.
+/// - `missing_ca` is set if TLS is used without a CA. It holds the name of the CA flag, for the error message.
 fn allowed_names(
     common_names: (&'static str, &[String]),
     hostnames: (&'static str, &[String]),

@@ -16,11 +16,10 @@ pub(super) fn joined<T: fmt::Display>(values: &[T]) -> String {
         .join(",")
 }
 
-/// The TCP addresses to listen on, as two lists.
+/// The TCP addresses on which a member listens for clients, or for peers, as two lists.
 ///
-/// If the member has a certificate for this kind of connection, the first list holds the TLS addresses and the second
-/// list holds the plaintext addresses. Otherwise the first list holds the plaintext addresses and the second list is
-/// empty.
+/// - If the member has a certificate for those connections, the lists are `(TLS addresses, plaintext addresses)`.
+/// - If it has none, they are `(plaintext addresses, empty)`.
 pub(super) type ListenAddresses = (Vec<SocketAddr>, Vec<SocketAddr>);
 
 /// Converts listen URLs to TCP addresses, and separates the `https://` addresses from the `http://` addresses.

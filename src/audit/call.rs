@@ -166,20 +166,22 @@ impl CallAuditRecorder {
         self.update(|facts| (facts.user, facts.credential) = (user.cloned(), Some(credential)));
     }
 
-    /// Marks the call as proposed to raft. The call will be authorised when its log entry is applied, so any state that
-    /// was stored for the audit record earlier is discarded.
+    /// Notes that the call is being proposed to raft. Its permission will be checked when its log entry is applied. The
+    /// recorder therefore discards the member state that it stored for an earlier check.
     pub(crate) fn proposing(&self) {
         self.update(|facts| (facts.is_proposed, facts.position, facts.state) = (true, None, None));
     }
 
-    /// Stores `state` for the audit record, as the state against which the call is authorised. The record reports the
-    /// applied index and the auth revision of that state.
+    /// Notes that the call's permission is checked against `state`. The audit record will report the applied index and
+    /// the auth revision of that state.
     pub(crate) fn decided_in(&self, state: &State) {
         self.update(|facts| facts.set_state(state.clone()));
     }
 
-    /// Stores for the audit record that the call's log entry was applied at `index`. If the entry was rejected,
-    /// `rejected_in` is the state that rejected it, which is used to explain a denial.
+    /// Stores the raft log `index` and the auth revision at which the call's entry was applied, for the audit record.
+    ///
+    /// `rejected_in` is set only if the entry was rejected. It is the member's state at that point, from which the
+    /// recorder later works out why the call was denied.
     pub(crate) fn applied(&self, index: u64, auth_revision: u64, rejected_in: Option<&State>) {
         self.update(|facts| {
             facts.position = Some((index, auth_revision));
@@ -190,8 +192,8 @@ impl CallAuditRecorder {
     /// Adds the call's record to the audit log, if the configured audit level includes this kind of call. A streaming
     /// call gets one record when it is allowed, and a second record if it later ends with an error.
     ///
-    /// To explain a rejection, the record needs the member's state at the time of the rejection. If this recorder has
-    /// not stored that state, it calls the closure `current` and uses the current state instead.
+    /// The closure `current` returns the member's current state. It is called only to explain a rejection, and only if
+    /// the state that caused the rejection was not stored in this recorder.
     pub(crate) fn finish(
         &self,
         outcome: impl FnOnce() -> CallOutcome,
@@ -312,8 +314,8 @@ impl AuditedCallDetails {
         self.queue.push(line);
     }
 
-    /// Returns the lowest audit level that records this kind of call. It does not apply to denied calls, which are
-    /// recorded at every level.
+    /// Returns the lowest audit level at which this kind of call is recorded. Denied calls are an exception: they are
+    /// recorded at every level, whatever this method returns.
     fn level(&self) -> AuditLevel {
         match self.call {
             "Authenticate" | "AuthEnable" | "AuthDisable" | "UserAdd" | "UserDelete" => {

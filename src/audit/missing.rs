@@ -9,8 +9,11 @@ use crate::state::{
 /// A permission that a denied call needed.
 pub(super) enum MissingPermission {
     Role(&'static str),
-    /// The call needs this maintenance role, such as `gatehouse:backup`. The boolean is true if that name is already
-    /// taken by an ordinary role. An ordinary role does not allow maintenance calls, whatever its name.
+    /// The call needs a maintenance role, such as `gatehouse:backup`. Maintenance roles are a Gatehouse extension that
+    /// lets non-administrators make certain maintenance calls.
+    ///
+    /// The boolean is true if an ordinary role has taken the role's name. That ordinary role allows no maintenance
+    /// calls.
     Maintenance(MaintenanceRole, bool),
     Keys {
         kind: PermissionKind,
@@ -22,8 +25,8 @@ pub(super) enum MissingPermission {
 }
 
 impl MissingPermission {
-    /// Returns the first permission that the RPC named `call` needs and that `user` does not have in `state`. `subject`
-    /// lists the keys and leases of the request.
+    /// Explains a denial: returns the first permission that the request needs and that `user` lacks in `state`. `call`
+    /// is the name of the RPC, and `subject` lists the keys and leases of the request.
     pub(super) fn find(
         state: &State,
         user: &UserName,

@@ -131,7 +131,8 @@ impl AuditLog {
     /// Adds a `change` record to the audit log if the applied log entry was an auth change. An auth change modifies a
     /// user or a role, or enables or disables auth.
     ///
-    /// The closure `is_own` returns true if this member proposed the entry. Only a planted bug calls that closure.
+    /// The closure `is_own` returns true if this member proposed the entry. It is needed only for a planted bug, in
+    /// which a member records only the changes that it proposed itself.
     pub(crate) fn applied(
         &self,
         command: &Command,
@@ -171,8 +172,8 @@ impl AuditLog {
         log.queue.push_change(line, index, index);
     }
 
-    /// Adds a `gap` record to the audit log. The record says that the member is about to install a raft snapshot, and
-    /// so will not apply or record the log entries from `first` to `last`.
+    /// Adds a `gap` record to the audit log before the member installs a raft snapshot. The record says that the raft
+    /// log entries from `first` to `last` are missing from this audit log, because the member will never apply them.
     pub(crate) fn skipping(&self, first: u64, last: u64) {
         let Some(log) = &self.0 else { return };
         if planted(Bug::AuditGapUnmarked) {
@@ -185,12 +186,13 @@ impl AuditLog {
         log.queue.push_change(line, first, last);
     }
 
-    /// Waits until all `change` records (auth changes) and `gap` records (log entries skipped by a raft snapshot) in
-    /// the audit log are durable. Call this before the member's store is synced.
+    /// Waits until the audit log's records of auth changes (`change`) and of skipped log entries (`gap`) are durable.
+    /// Call this before the member's store is synced.
     ///
-    /// The wait ends after [`SYNC_WAIT_MAX`], and the member then continues. Any client can fill the audit log's disk
-    /// by making calls that are denied, and that must not stop the cluster. The records stay queued, and their log
-    /// indexes are logged as an error.
+    /// The wait ends after [`SYNC_WAIT_MAX`], because a full audit disk must not stop the cluster. Any client could
+    /// fill that disk by making calls that are denied.
+    ///
+    /// After a timeout, the records stay queued, and their raft log indexes are logged as an error.
     pub(crate) async fn sync_changes(&self) {
         let Some(log) = &self.0 else { return };
         if log.queue.unsynced_changes().is_none() || planted(Bug::AuditSyncedAfterStore) {

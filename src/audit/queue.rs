@@ -31,8 +31,10 @@ pub(crate) struct AuditLogStats {
     pub(crate) records: u64,
     /// Number of records that were dropped because the queue was full.
     pub(crate) dropped: u64,
-    /// Number of audit records that are not durable yet. The number includes records that were dropped because the
-    /// queue was full. Those stay in the count until their loss is durably reported by a `dropped` record.
+    /// Number of audit records that are not durable yet.
+    ///
+    /// A record that was lost because the queue was full also counts, until the `dropped` record that reports its loss
+    /// is durable.
     pub(crate) pending: u64,
     /// Number of failed attempts to write, sync or reopen the file.
     pub(crate) errors: u64,
@@ -59,11 +61,12 @@ struct AuditQueueState {
     /// and the records that the writer task has taken from the queue but not yet synced.
     pending_bytes: usize,
     counts: AuditLogStats,
-    /// Number of lost audit records that have not been reported yet. Records are lost when the queue is full, and a
-    /// later record of the kind `dropped` reports the loss.
+    /// Number of audit records that were dropped because the queue was full, and whose loss the audit log does not
+    /// mention yet. The next record of the kind `dropped` will report this number.
     unreported: u64,
-    /// Range of raft log indexes (first and last) for which `change` or `gap` records were dropped because the queue
-    /// was full. The next `dropped` record reports this range and clears it.
+    /// First and last raft log index of the `change` records (auth changes) and `gap` records (skipped log entries)
+    /// that were lost because the queue was full. The field is cleared once a record of the kind `dropped` has reported
+    /// the loss.
     unreported_changes: Option<(u64, u64)>,
     /// First and last raft log index of the `change` records (auth changes) and `gap` records (log entries skipped by a
     /// raft snapshot) that may not be durable yet.
@@ -117,8 +120,9 @@ impl AuditRecordQueue {
     }
 
     /// Queues a `change` record (an auth change) or a `gap` record (log entries skipped by a raft snapshot). `first`
-    /// and `last` are the indexes of the raft log entries that the record covers. These records may use the queue's
-    /// reserved space.
+    /// and `last` are the indexes of the raft log entries that the record covers.
+    ///
+    /// Unlike records of client calls, these records may use the extra queue space [`RESERVED_BYTES`].
     pub(super) fn push_change(&self, line: AuditLineBuilder, first: u64, last: u64) {
         let line = line.finish();
         let extended = |range: Option<(u64, u64)>| Some((range.map_or(first, |old| old.0), last));
@@ -132,8 +136,10 @@ impl AuditRecordQueue {
         state.last_change = state.sequence();
     }
 
-    /// Queues the audit record `line` and returns true. If the records that are not durable yet would then exceed
-    /// `limit` bytes, counts `line` as dropped and returns false.
+    /// Tries to queue the audit record `line`, and returns whether it was queued.
+    ///
+    /// `limit` is the maximum total size, in bytes, of the records that are not durable yet. If `line` would exceed it,
+    /// `line` is discarded and counted as dropped.
     fn add(&self, state: &mut AuditQueueState, line: &[u8], limit: usize) -> bool {
         let queued = state.lines.len();
         if queued == 0 && state.unreported == 0 {

@@ -13,11 +13,14 @@ use bytes::Bytes;
 /// The keys, leases, user, role or member that a request refers to, as its audit record lists them.
 #[derive(Default)]
 pub(crate) struct RequestTargets {
-    /// Key ranges that the request reads or writes, each with the kind of access. If the request grants or revokes a
-    /// role's permission, this is the range of that permission. The kind is `None` for a revocation.
+    /// Key ranges that the request refers to, each with a kind of access:
+    ///
+    /// - For a read or a write, these are the accessed keys.
+    /// - For a grant of a permission to a role, these are the range and the type of that permission.
+    /// - For a revocation of a permission, this is the range of that permission, and the kind is `None`.
     pub(super) keys: Vec<(Option<PermissionKind>, KeyAndRangeEnd)>,
-    /// Ids of the leases that the request uses. Each id is paired with the permission that the request needs on the
-    /// keys attached to that lease, or with `None` if it needs none.
+    /// Leases that the request uses, as pairs of a permission type and a lease id. The request needs that permission on
+    /// the keys attached to the lease. `None` means that it needs no permission on them.
     pub(super) leases: Vec<(Option<PermissionKind>, i64)>,
     /// Whether the request lists all leases.
     pub(super) lists_leases: bool,
@@ -32,9 +35,10 @@ pub(crate) struct RequestTargets {
     granted: Vec<V2RoleOrKeyPermission>,
     /// Roles or key patterns that a v2 request revokes.
     revoked: Vec<V2RoleOrKeyPermission>,
-    /// The complete new list of a v2 user's roles, or of a v2 role's key patterns. It is set only with
-    /// `--v2-auth=receiver`. In that mode, a log entry replaces the whole user or role instead of granting and revoking
-    /// single items.
+    /// All roles that a v2 user has after the request, or all key patterns that a v2 role has after it.
+    ///
+    /// The field is set only with `--v2-auth=receiver`. In that mode, a log entry stores the whole user or role, so it
+    /// does not say which items were granted or revoked.
     holds: Vec<V2RoleOrKeyPermission>,
 }
 

@@ -15,8 +15,9 @@ const WRITE_DELAY: Duration = Duration::from_millis(50);
 /// Delay between writing an audit record to the file and syncing the file.
 const SYNC_DELAY: Duration = Duration::from_secs(1);
 
-/// Total size of the unsynced audit records, in bytes, at which the file is synced without the usual delay. Records
-/// count against the queue's capacity until they are synced.
+/// Total size of unsynced audit records, in bytes, at which the writer syncs the file at once instead of waiting for
+/// [`SYNC_DELAY`]. Syncing early keeps the queue from filling up, because a record takes up queue capacity until it is
+/// synced.
 const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 
 /// Delay before the next attempt after writing or syncing the audit log has failed.
@@ -26,8 +27,8 @@ pub(super) struct AuditWriter {
     file: AppendFile,
     path: PathBuf,
     queue: Arc<AuditRecordQueue>,
-    /// Channel on which this writer announces that it has handled a request to sync the audit log. The value is the
-    /// serial number of that request. The requesting task waits for this number.
+    /// Channel on which this writer publishes the serial number of the last sync request that it has handled. A task
+    /// that requests a sync of the audit log waits until the number of its request appears here.
     answer: WatchChannelSender<u64>,
     last_request: u64,
     /// Audit records, as complete JSON lines, that the writer has taken from the queue but has not synced yet.
@@ -39,10 +40,10 @@ pub(super) struct AuditWriter {
     written: usize,
     /// Sequence number of the last record that was taken from the queue.
     taken: u64,
-    /// Whether the file may end in the middle of a line.
+    /// Whether the audit log file may end with an incomplete line.
     may_be_torn: bool,
-    /// Whether the last sync of the audit log failed. The unsynced records are then written again, so they may appear
-    /// twice in the file. A `rewrite` record is written before them to say so.
+    /// Whether the last sync of the audit log failed. If so, the writer writes the unsynced records again, so they may
+    /// appear twice in the file. It first writes a `rewrite` record, which warns readers of these duplicates.
     is_rewriting: bool,
     is_failing: bool,
 }
@@ -186,8 +187,8 @@ impl AuditWriter {
         }
     }
 
-    /// Handles the `result` of an attempt to write the audit log. Every failure is counted. Only the first of
-    /// consecutive failures is logged, and so is the first success after them.
+    /// Counts and logs the `result` of an attempt to write the audit log. Every failure is counted. A message is logged
+    /// only when writing starts to fail and when it works again.
     fn report(&mut self, result: io::Result<()>) {
         let path = self.path.display();
         match (&result, self.is_failing) {

@@ -18,7 +18,7 @@ const PROVIDER_CLOCK_SKEW_S: u64 = 60;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JwtClaimRequirements {
-    /// Accepted values of `iss`. If the list is empty, the claim is not checked.
+    /// Accepted values of a JWT's `iss` (issuer) claim. If the list is empty, the claim is not checked.
     pub issuers: Vec<String>,
     /// Accepted values of a JWT's `aud` (audience) claim. A token must contain at least one of them. If the list is
     /// empty, the claim is not checked.
@@ -28,8 +28,8 @@ pub struct JwtClaimRequirements {
     /// Prefix that is added to the name in a JWT to form the etcd user name. For example, `sso:` turns `alice` into
     /// `sso:alice`.
     pub user_prefix: Option<String>,
-    /// Whether JWTs without etcd's `revision` claim are accepted, such as those of an external identity provider. If
-    /// so, every token must have an `exp` claim, and tokens for the user `root` are rejected.
+    /// Whether JWTs may omit etcd's `revision` claim, as the tokens of an external identity provider do. Setting this
+    /// adds two rules: every token must have an `exp` claim, and tokens for the user `root` are rejected.
     pub revision_optional: bool,
 }
 

@@ -45,8 +45,8 @@ pub(crate) struct JwtKeyStatus {
     pub(crate) is_outdated: bool,
 }
 
-/// Tells a long-running call when the member stops trusting the key that signed the call's JWT. The default value
-/// stands for a call without such a key, and never reports a removal.
+/// Signal that tells a long-running call that the key which signed its JWT is no longer trusted. The default value
+/// never fires. It is used for calls without a JWT.
 #[derive(Clone, Default)]
 pub(crate) struct JwtKeyRemovalSignal(
     Option<(WatchChannelReceiver<CurrentJwtKeys>, Arc<TrustedKey>)>,
@@ -115,8 +115,8 @@ impl Jwt {
         })
     }
 
-    /// Creates a signer and verifier of JWTs from the key files that `settings` name. A member that is started with it
-    /// reloads the files when they change.
+    /// Creates a signer and verifier of JWTs from the key files that `settings` name. A member that uses the returned
+    /// `Jwt` reloads the files when they change.
     ///
     /// # Errors
     /// Returns a message that names the invalid file or option. The message never includes key material.

@@ -45,7 +45,7 @@ const SEC1: &str = "EC PRIVATE KEY";
 #[derive(Clone)]
 pub(super) struct SigningKey {
     pub(super) method: String,
-    /// The key that verifies this key's signatures.
+    /// The verification key that matches this signing key.
     pub(super) public: VerificationKey,
     private: PrivateKey,
 }
@@ -116,7 +116,8 @@ fn private_block(text: &[u8]) -> Result<Pem, String> {
     key.ok_or_else(|| "the file contains no PEM key".to_owned())
 }
 
-/// A private key, and the encoding of its public key that [`VerificationKey::new`] takes.
+/// A private key together with the bytes of its public key. The bytes are in the format that [`VerificationKey::new`]
+/// expects.
 type KeyPair = (PrivateKey, Vec<u8>);
 
 fn read_rsa(block: &Pem) -> Result<KeyPair, String> {

@@ -48,7 +48,8 @@ pub trait KeyFileReader: Send + 'static {
     /// Returns an error if the file cannot be read.
     fn read(&mut self, path: &Path) -> io::Result<Vec<u8>>;
 
-    /// Called when the member starts to use the keys that it has just read.
+    /// Notifies this reader that the member has started to use the keys from the files that were just read. The default
+    /// implementation does nothing.
     fn loaded(&mut self) {}
 }
 
@@ -75,8 +76,9 @@ pub(super) struct KeyReloader {
     secret: Option<KeyFile>,
     /// Contents of the key files, or the read error, at the previous poll.
     previous: KeyFilesReadResult,
-    /// Result of reading the key files at the last load attempt: their contents, or the read error. A poll that gets
-    /// the same result does nothing, so unchanged files are neither loaded again nor reported as invalid again.
+    /// Contents of the key files, or the read error, at the last attempt to load the keys. Polls compare their result
+    /// with this field and do nothing if it is equal. This avoids loading the same files, or logging the same error, at
+    /// every poll.
     handled: KeyFilesReadResult,
     current: WatchChannelSender<CurrentJwtKeys>,
 }
@@ -114,9 +116,11 @@ impl KeyReloader {
 
     /// Reads the JWT key files once, and loads them if they have changed and are valid.
     ///
-    /// New contents are loaded only after two consecutive polls have read the same bytes. A single read may see a
-    /// half-written file that is valid but lacks its last key. It may also see the old version of one file and the new
-    /// version of another.
+    /// New contents are loaded only after two consecutive polls have read the same bytes, because a single read can be
+    /// misleading:
+    ///
+    /// - It may see a half-written file that is valid but lacks its last key.
+    /// - It may see the old version of one file and the new version of another.
     pub(super) fn poll(&mut self) {
         let read = read_files(&self.settings, &mut *self.reader, self.secret.as_ref());
         if read != self.previous {
@@ -174,8 +178,8 @@ fn parse(settings: &JwtSettings, files: &KeyFileContents) -> Result<JwtKeySet, S
     JwtKeySet::parse(&settings.method, files, &settings.claims).map_err(|error| error.to_string())
 }
 
-/// Reads all JWT key files that `settings` name. If `secret` is given, it is used as the signing key, and that key's
-/// file is not read again.
+/// Reads all JWT key files that `settings` name. `secret` is an HMAC secret that was read earlier. If it is given, it
+/// is reused and its file is not read again.
 fn read_files(
     settings: &JwtSettings,
     reader: &mut dyn KeyFileReader,

@@ -49,11 +49,11 @@ pub(super) struct TrustedKey {
 }
 
 impl TrustedKey {
-    /// Whether this key should be tried for a JWT. `method` is the signing method in the JWT's header, and `id` is the
-    /// key id (`kid`) in that header.
+    /// Whether this key should be tried for a JWT whose header has the signing `method` and the key `id` (`kid`). Both
+    /// of these conditions must hold:
     ///
-    /// If this key is restricted to one signing method, `method` must be that method. If both this key and the JWT have
-    /// a key id, the ids must be equal.
+    /// - If this key is restricted to one signing method, it is `method`.
+    /// - If both this key and the JWT have a key id, the ids are equal.
     fn is_candidate(&self, method: &str, id: Option<&str>) -> bool {
         let JwksKey {
             id: own_id,
@@ -75,11 +75,11 @@ pub(super) struct JwtKeySet {
 }
 
 impl JwtKeySet {
-    /// Builds the key set from the contents of the key `files`.
+    /// Builds the set of JWT keys from the contents of the key `files`.
     ///
-    /// `method` is the signing method for the keys from the options `priv-key` and `pub-key`. It may be empty if
-    /// neither option is given. `rules` apply to the keys from the JWKS file: a token signed by one of those keys must
-    /// have claims that meet `rules`.
+    /// - `method` is the signing method of the keys from the options `priv-key` and `pub-key`. It may be empty if
+    ///   neither option is given.
+    /// - `rules` are the requirements on the claims of tokens that are signed by a key from the JWKS file.
     ///
     /// # Errors
     /// Returns a [`JwtError`] if the method is unknown, a key is missing or invalid, or `pub-key` lacks the public key

@@ -73,8 +73,8 @@ pub(crate) struct PendingLogin<'a> {
     pub(crate) user: &'a UserName,
     /// Password that the client presented.
     pub(crate) password: PlainPassword,
-    /// The request id that the client sent with the login call. The id is included in the events that the login reports
-    /// to the member's `Observer` hook.
+    /// The request id that the client sent with the login call. It identifies the login in the events that are reported
+    /// to the observer (the simulator's event hook).
     pub(crate) client_request_id: &'a str,
     /// Deadline after which the request fails with a timeout.
     pub(crate) deadline: Instant,
@@ -132,8 +132,8 @@ impl PendingLogin<'_> {
 
     /// Issues an auth token by proposing an `Authenticate` log entry.
     ///
-    /// `epoch` is the version number that the user's credentials had when the password was verified. Returns `None` if
-    /// the credentials have a different version number by the time the entry is applied.
+    /// `epoch` is the version number of the user's credentials against which the password was verified. If the
+    /// credentials change before the entry is applied, no token is issued and the result is `None`.
     async fn issue(&self, epoch: u64) -> Result<Option<SuccessfulLogin>, LoginError> {
         if self.jwt.is_some_and(|jwt| !jwt.can_sign()) {
             return Err(LoginError::VerifyOnly);
@@ -204,8 +204,8 @@ impl PendingLogin<'_> {
         Ok(view.state.login_record(self.user))
     }
 
-    /// Rejects the login with `error`, and returns `error` as a `LoginError`. The method also reports to the member's
-    /// `Observer` hook that the call was answered at the applied index of `view`.
+    /// Rejects the login by wrapping `error` in a `LoginError`. `view` is the state on which the rejection is based.
+    /// Its applied index is reported to the observer (the simulator's event hook).
     fn reject(&self, view: &ReadView, error: ApplyError) -> LoginError {
         let index = view.state.meta().applied_index;
         self.node.observer().observe(ObservedEvent::Served {

@@ -88,9 +88,9 @@ struct PasswordHasherInner {
     /// missing or invalid hash during a password check.
     cost: u32,
     workers: WorkerPool,
-    /// Dummy bcrypt hash for users who have no valid password hash. Their password is checked against this hash, so
-    /// that the check takes as long as for any other user. The dummy hash is well-formed and has the configured cost,
-    /// but no known password matches it.
+    /// Dummy bcrypt hash that is used when a user has no valid password hash. Checking the password against it takes as
+    /// long as a real check, so the timing reveals nothing about the user. The hash has the configured cost, and no
+    /// known password matches it.
     dummy_hash: String,
 }
 

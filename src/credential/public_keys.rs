@@ -55,8 +55,9 @@ impl JwtKeyType {
     }
 }
 
-/// A key that verifies JWTs: a public key, or the shared secret of an HMAC method. Equal keys compare equal, whatever
-/// file format they came from. The type does not implement `Debug`, so that a secret cannot be logged by accident.
+/// A key that verifies JWTs: a public key, or the shared secret of an HMAC method. Equality depends only on the key
+/// itself, not on the file format that it was read from. The type does not implement `Debug`, so that a secret cannot
+/// be logged by accident.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct VerificationKey {
     pub(super) kind: JwtKeyType,

@@ -250,9 +250,12 @@ impl RpcMetrics {
     }
 }
 
-/// Guard that records the end of a gRPC call in the metrics. If the guard is dropped before a status code has been
-/// recorded, the call is counted as cancelled. If the client's timeout has passed by then, the call is counted as timed
-/// out instead.
+/// Guard that records the end of a gRPC call in the metrics.
+///
+/// If the guard is dropped before a status code has been recorded, the call is counted as:
+///
+/// - timed out, if the client's timeout has passed,
+/// - cancelled otherwise.
 pub(crate) struct RpcMetricsGuard {
     calls: Arc<RpcMetrics>,
     method: GrpcMethodId,

@@ -90,8 +90,10 @@ impl ProposalMetrics {
     }
 }
 
-/// Guard that counts one proposal as pending in the metrics until the guard is dropped. If the guard is dropped before
-/// the proposal has a result, the proposal is also counted as failed, because its caller has stopped waiting.
+/// Guard that counts one proposal as pending in the metrics for as long as the guard exists.
+///
+/// Dropping the guard before the proposal has a result means that the caller has stopped waiting. The proposal is then
+/// counted as failed.
 pub(crate) struct PendingProposalGuard<'m> {
     proposals: &'m ProposalMetrics,
     is_answered: bool,

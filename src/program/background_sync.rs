@@ -11,8 +11,9 @@ use std::time::Duration;
 /// Interval between two background syncs.
 const SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Runs `work`, which writes files into `directory`. Meanwhile, a background thread syncs those files periodically. An
-/// error in a background sync is ignored, because the caller syncs the files once more at the end and gets the same
+/// Runs `work`, which writes files into `directory`, while a background thread syncs those files periodically.
+///
+/// Errors of the background syncs are ignored. The caller must sync the files once more at the end, and gets any such
 /// error then.
 pub(super) fn with_background_sync<T>(directory: &Path, work: impl FnOnce() -> T) -> T {
     thread::scope(|threads| {

@@ -12,9 +12,10 @@ pub(super) const STORE_FILE: &str = "member.redb";
 /// Permissions of the data directory. Only the owner has access, because the directory holds password hashes.
 const DATA_DIR_MODE: u32 = 0o700;
 
-/// Returns `path` with `suffix` appended. The caller uses the result as a temporary name while it builds a file or
-/// directory. This function checks that nothing exists under that name yet, so the caller may safely delete the
-/// temporary path after a failure.
+/// Returns a temporary name under which a file or directory can be built: `path` with `suffix` appended.
+///
+/// The function checks that nothing has that name yet. After a failure, the caller can therefore delete the temporary
+/// path without destroying older data.
 ///
 /// # Errors
 /// Returns an error if the temporary path already exists.

@@ -28,9 +28,11 @@ const BACKUP_DIR: &str = "etcd-backup";
 
 /// Name of a guard file that keeps etcd from starting while its data directory is being converted.
 ///
-/// etcd expects `proxy` to be a directory with the data of its v2 proxy mode. While the directory `member` still
-/// exists, etcd refuses to start because it finds both names. After the conversion has moved `member` away, etcd fails
-/// because `proxy` is not a directory.
+/// etcd reserves the name `proxy` for the data directory of its v2 proxy mode. A file with this name stops etcd in both
+/// stages of the conversion:
+///
+/// - While etcd's `member` directory exists, etcd refuses to start because both `member` and `proxy` are present.
+/// - After `member` has been moved away, etcd fails because `proxy` is not a directory.
 const EARLY_GUARD: &str = "proxy";
 
 const GUARD_TEXT: &str = "\
@@ -130,7 +132,10 @@ fn convert(settings: &ServerSettings) -> Result<(), ProgramError> {
         .map_err(unusable)
 }
 
-/// Writes a guard file that keeps etcd from starting, and then moves etcd's `member` directory into [`BACKUP_DIR`].
+/// Takes etcd's files out of use while its data directory is converted to Gatehouse's format.
+///
+/// The function first creates the file [`EARLY_GUARD`], whose presence keeps etcd from starting. It then moves etcd's
+/// `member` directory into [`BACKUP_DIR`].
 fn retire_etcd_files(data_dir: &Path) -> io::Result<()> {
     let (backup_dir, guard) = (data_dir.join(BACKUP_DIR), data_dir.join(EARLY_GUARD));
     create_private(&backup_dir)?;
@@ -157,10 +162,11 @@ fn retire_etcd_files(data_dir: &Path) -> io::Result<()> {
     File::open(data_dir)?.sync_all()
 }
 
-/// Completes the conversion of etcd's data directory.
+/// Completes the conversion of etcd's data directory to Gatehouse's format, in two steps:
 ///
-/// A guard file in the directory keeps etcd from starting. This function renames the guard file to `member`, the name
-/// under which etcd expects its data. It then moves the new store from [`STAGING_DIR`] into the data directory.
+/// - The guard file [`EARLY_GUARD`] is renamed to `member`. etcd expects a directory under that name, so it still
+///   cannot start.
+/// - The new store is moved from [`STAGING_DIR`] into the data directory.
 fn finish(data_dir: &Path) -> io::Result<()> {
     let (early_guard, guard) = (data_dir.join(EARLY_GUARD), data_dir.join(MEMBER_DIR));
     if !guard.exists() {

@@ -106,11 +106,11 @@ pub(super) fn pending(data_dir: &Path) -> io::Result<Option<PasswordHash>> {
     }
 }
 
-/// Spawns a task that deletes the password reset file from `data_dir`. If the file stayed, the next start would reset
-/// the password of `root` again.
+/// Spawns a task that deletes the file written by `gatehouse reset-root-password` from `data_dir`. If the file stayed,
+/// the next start would reset the password of `root` again.
 ///
-/// The task waits for a signal on the returned sender. The member must send that signal once it has set the password
-/// and is ready. The task then deletes the file and signals `ready`.
+/// Returns a sender, which the member must signal once it has set the password and is ready. The task waits for that
+/// signal, deletes the file, and then passes the signal on to `ready`.
 pub(super) fn remove_when_ready(
     data_dir: PathBuf,
     ready: oneshot::Sender<()>,

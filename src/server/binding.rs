@@ -75,8 +75,8 @@ pub(super) async fn listen(
     Ok(listeners)
 }
 
-/// Returns the sockets to bind, without duplicates and in the order in which they must be bound. Each is paired with
-/// its TLS mode: `Some(true)` for TLS, `Some(false)` for plaintext, or `None` if it must serve both.
+/// Returns the sockets to bind, without duplicates and in the order in which they must be bound. Each socket is paired
+/// with the kind of connection that it accepts: `Some(true)` for TLS, `Some(false)` for plaintext, or `None` for both.
 fn distinct_sockets<'a>(
     tcp: &[HttpAddress],
     unix: &'a [UnixSocket],

@@ -236,8 +236,11 @@ fn api_rules(
     }
 }
 
-/// Waits until a quorum exists and this member has caught up with the cluster. Then sets `root_password` if there is
-/// one, logs that clients can be served and signals `ready`.
+/// Announces that the member can serve clients, by logging a message and signalling `ready`.
+///
+/// The function first waits until `verified` is true (the corruption check at startup has passed or is disabled), a
+/// quorum exists, and this member has caught up. If `root_password` is given, it is set as the password of `root`
+/// before the announcement.
 async fn announce_ready(
     node: Node,
     root_password: Option<PasswordHash>,

@@ -40,11 +40,11 @@ pub(crate) fn delete_range_response(
     }
 }
 
-/// Builds the protobuf response to a transaction.
+/// Builds the protobuf response to a transaction. Headers are filled in as in etcd's `server/etcdserver/txn/txn.go`:
 ///
-/// The response to each operation has its own header, in which only the revision is set. That is the revision which the
-/// operation saw or created. The response to a nested transaction has an empty header. etcd does the same in
-/// `server/etcdserver/txn/txn.go`.
+/// - The response to an operation has a header with only the revision set. It is the revision that the operation read
+///   or created.
+/// - The response to a nested transaction has an empty header.
 pub(crate) fn txn_response(header: pb::ResponseHeader, result: TxnResponse) -> pb::TxnResponse {
     let newest = header.revision;
     let current = newest - i64::from(result.responses.iter().any(changed_keys));

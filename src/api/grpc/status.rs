@@ -89,9 +89,8 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
 
 /// gRPC code and text with which an overloaded member rejects a call.
 ///
-/// The code is `Unknown`, because that is what etcd sends. etcd defines a more specific code for this error, but its
-/// lookup of that code fails. Its lookup table lists the client library's error value, and the server returns a
-/// different error value.
+/// The code is `Unknown`, because that is what etcd sends. etcd defines a more specific code, but never finds it: its
+/// table of codes lists the client library's version of this error, not the server's.
 const TOO_MANY_REQUESTS: GrpcCodeAndText = (Code::Unknown, "etcdserver: too many requests");
 
 fn map_request_error(error: RequestError) -> GrpcCodeAndText {

@@ -69,8 +69,8 @@ async fn discard(body: Body) {
 /// the middleware [`drain_unread_body`], which reads and discards it.
 struct DrainableRequestBody {
     body: Body,
-    /// Whether the client is sending the request body. A client that sent `Expect: 100-continue` starts only after the
-    /// server has tried to read the body.
+    /// Whether the client has started to send the request body. With `Expect: 100-continue`, the client waits for the
+    /// server's go-ahead, which the server sends on its first attempt to read the body.
     is_being_sent: bool,
     /// Channel that returns the unread rest of the request body to the middleware. The middleware then reads and
     /// discards that rest. The field is `None` once the body has ended or failed.

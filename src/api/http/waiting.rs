@@ -31,7 +31,8 @@ async fn live() -> Response {
     plain(StatusCode::OK, "ok\n")
 }
 
-/// Handles `/version`. The cluster version is not known yet, which etcd reports as `not_decided`.
+/// Handles `/version` while a new member waits for its peers. The cluster version is not known yet, so it is reported
+/// as `not_decided`, as in etcd.
 fn version(own: Version) -> Response {
     let versions = serde_json::json!({
         "etcdserver": own.etcd(),

@@ -12,11 +12,11 @@ use crate::state::MemberRole;
 use std::future::pending;
 use tokio::time::sleep;
 
-/// Number of consecutive checks that must find no raft leader before the member closes streams. Only streams whose
-/// clients set the require-leader flag are closed. The checks are one election timeout apart.
+/// Number of consecutive checks that must find no raft leader before the member closes the streams that have the
+/// require-leader flag. The checks are one election timeout apart.
 ///
-/// The member does not close the streams at once, for two reasons. Reopening a stream costs a client more than retrying
-/// a call, and most elections finish before the last check.
+/// The member waits this long because most elections finish in that time, and because reopening a stream costs a client
+/// more than retrying a call.
 const LEADERLESS_CHECKS_MAX: u32 = 3;
 
 impl Api {

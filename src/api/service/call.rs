@@ -80,8 +80,8 @@ impl CallContext {
         self.needs_leader
     }
 
-    /// Whether this call is one of the RPCs Lock, Unlock, Campaign, Proclaim and Resign. The member composes each of
-    /// these from KV and lease requests that it makes itself.
+    /// Whether this call is a Lock, Unlock, Campaign, Proclaim or Resign RPC. The member implements these RPCs by
+    /// making KV and lease requests of its own.
     pub(super) fn is_composite(&self) -> bool {
         matches!(
             self.rpc,
@@ -156,8 +156,10 @@ impl CallContext {
         }
     }
 
-    /// Logs the outcome of the call. An internal error must be logged with a request id. If the client sent none, this
-    /// function calls `generate_id` to create one.
+    /// Logs the outcome of the call, and attaches the request id to an error.
+    ///
+    /// An internal error needs a request id so that an operator can find it in the log. If the client sent none,
+    /// `generate_id` is called to create one.
     pub(super) fn finish<R>(
         &self,
         result: Result<R, ApiError>,

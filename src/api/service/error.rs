@@ -102,8 +102,9 @@ pub(crate) enum ApiError {
     /// This member is a learner, and learners do not serve this RPC.
     #[error("rpc not supported for learner")]
     Learner,
-    /// The watch was interrupted because the member installed a raft snapshot that contains auth changes. The client is
-    /// expected to open the watch again, and its permission is checked at that point.
+    /// The watch was interrupted because the member installed a raft snapshot that contains auth changes. The member
+    /// did not see those changes one by one, so it cannot tell whether the client lost its permission in between. The
+    /// client is expected to open the watch again, which checks the permission anew.
     #[error("watch interrupted by a snapshot with auth changes; open it again")]
     WatchInterrupted,
     /// The member no longer trusts the key that signed the JWT of a watch stream. The client is expected to open the

@@ -75,8 +75,10 @@ impl Api {
         self.health_checks.all.add(is_healthy);
     }
 
-    /// Whether the gRPC health service reports the member as serving. After a start, this is false until the member has
-    /// caught up with the cluster. If `not_serving_during_defrag` is set, it is also false during a defragmentation.
+    /// Whether the gRPC health service reports the member as serving. The result is false in two cases:
+    ///
+    /// - The member has not yet caught up with the cluster since it started.
+    /// - A defragmentation is running, and `not_serving_during_defrag` is set.
     pub(in crate::api) fn is_serving(&self) -> bool {
         self.has_caught_up() && !(self.not_serving_during_defrag && self.node.defragments().get())
     }
@@ -131,7 +133,8 @@ impl Api {
         &self.health_checks.probes[probe as usize][check as usize]
     }
 
-    /// Runs one health check.
+    /// Runs one health check of `/livez` or `/readyz`. Unlike `run_and_record_check`, this method does not record the
+    /// result in the metrics.
     ///
     /// # Errors
     /// Returns the reason why the check failed.

@@ -125,9 +125,9 @@ impl Api {
 
     /// Identifies the caller from the `claims` of a JWT. The JWT's signature must already have been verified.
     ///
-    /// A JWT from a login contains the auth revision at which it was issued. If this member has not reached that
-    /// revision, it first catches up with the cluster. If it has still not reached the revision afterwards, the token
-    /// is treated as invalid.
+    /// A JWT from a login contains the auth revision at which it was issued. If that revision is newer than this
+    /// member's, the member first catches up with the cluster. If the revision is still newer afterwards, the token is
+    /// treated as invalid.
     async fn resolve_claims(
         &self,
         call: &CallContext,
@@ -160,9 +160,9 @@ impl Api {
 
     /// Identifies the caller from a JWT that an external identity provider issued for `user`.
     ///
-    /// The token is accepted only if `user` exists. This member may lag and not know a new user yet, and the token
-    /// contains no auth revision that would reveal the lag. If the user is unknown, the member therefore catches up
-    /// with the cluster first.
+    /// The token is accepted only if `user` exists. If this member does not know the user, it first catches up with the
+    /// cluster, because the user may have just been created. Unlike a JWT from a login, the token has no auth revision
+    /// that would show whether the member is lagging.
     async fn resolve_provider_user(
         &self,
         call: &CallContext,
@@ -199,11 +199,10 @@ impl Api {
         })
     }
 
-    /// Waits until this member has applied the log entry at `index`, then returns the member's current state. `index`
-    /// comes from an auth token, and is the log index of the login that issued the token.
+    /// Waits until this member has applied the login that issued an auth token, and then returns the member's current
+    /// state. `index` is the raft log index of that login, as stated in the token.
     ///
-    /// Returns `None` if the cluster has not committed an entry at `index`. In that case no login can have issued the
-    /// token.
+    /// Returns `None` if the cluster has not committed an entry at `index`. No login can have issued such a token.
     async fn catch_up(
         &self,
         index: u64,
@@ -223,15 +222,15 @@ impl Api {
         self.node.wait_applied(index, deadline).await.map(Some)
     }
 
-    /// Reports to the observer (the simulator's event hook) and to the audit log that the state `view` is used to
-    /// authorise and answer `call`.
+    /// Reports that `call` is authorised and answered from the state `view`. The report goes to the call's audit record
+    /// and to the observer (the simulator's event hook).
     pub(in crate::api) fn report_served(&self, call: &CallContext, view: &ReadView) {
         call.audit().decided_in(&view.state);
         self.report_served_at(call, view.applied_index());
     }
 
-    /// Reports to the observer (the simulator's event hook) which state is used to authorise and answer `call`. `index`
-    /// is the applied index of that state.
+    /// Reports to the observer (the simulator's event hook) that `call` is authorised and answered from the state at
+    /// the applied index `index`. Unlike `report_served`, this method does not update the audit record.
     pub(super) fn report_served_at(&self, call: &CallContext, index: u64) {
         self.node.observer().observe(ObservedEvent::Served {
             call: call.id(),

@@ -107,9 +107,11 @@ impl Api {
 
     /// Compacts the key history up to a revision.
     ///
-    /// In two cases, the response waits until this member has removed the old versions from its store. The first case
-    /// is a request that sets `physical`. The second case is a store that is out of space. The client will then
-    /// typically disarm the NOSPACE alarm and resume writing, so the space must be free by then.
+    /// In two cases, the response waits until this member has removed the old versions from its store:
+    ///
+    /// - The request sets `physical`.
+    /// - The store is out of space. The client will typically disarm the NOSPACE alarm next and resume writing, so the
+    ///   space must be free by then.
     pub(in crate::api) async fn compact(
         &self,
         call: &CallContext,
@@ -159,11 +161,14 @@ impl Api {
     }
 }
 
-/// Classifies a transaction. Returns `Some(true)` for a serializable read, `Some(false)` for a linearizable read, and
-/// `None` if the transaction must go through the raft log.
+/// Decides how a transaction is executed:
 ///
-/// A transaction that contains a nested one always goes through the log. A transaction with only compare conditions is
-/// serializable. Both rules follow etcd's `server/etcdserver/v3_server.go`.
+/// - `Some(true)`: as a serializable read. All operations are serializable range requests, or there are no operations.
+/// - `Some(false)`: as a linearizable read. All operations are range requests, and at least one is not serializable.
+/// - `None`: through the raft log. The transaction contains some other operation, such as a write or a nested
+///   transaction.
+///
+/// These rules follow etcd's `server/etcdserver/v3_server.go`.
 fn read_only_serializability(message: &pb::TxnRequest) -> Option<bool> {
     let mut serializable = true;
     for op in message.success.iter().chain(&message.failure) {

@@ -40,11 +40,11 @@ use planted_identity_slot::SharedCallerForPlantedBugs;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Maximum number of calls that may wait at the same time for this member to catch up.
+/// Maximum number of calls that may wait at the same time for this member to apply the login that issued their token.
 ///
-/// A simple token contains the log index of the login that issued it. A call waits if this member has not applied that
-/// index yet. A client can forge the index, so the number of waiting calls must be bounded. The limit is far above what
-/// a lagging member of a healthy cluster needs.
+/// A simple token contains the raft log index of its login. A client can forge a high index to make its calls wait, so
+/// the number of waiting calls must be bounded. The limit is far above what a lagging member of a healthy cluster
+/// needs.
 pub(super) const TOKEN_WAITERS_MAX: usize = 1024;
 
 /// Maximum number of backups (Snapshot RPCs) that a member sends at the same time. The limit exists because a backup
@@ -84,8 +84,8 @@ pub(super) struct Api {
     /// JWT signer and verifier, if the member uses JWTs instead of simple tokens.
     jwt: Option<Jwt>,
     clock: Clock,
-    /// Limits how many calls may wait for this member to catch up. A call has to wait if this member has not yet
-    /// applied the login that issued the call's auth token. Each waiting call holds one permit.
+    /// Limits how many calls may wait for this member to apply the login that issued their auth token. Each waiting
+    /// call holds one permit.
     token_waiters: Semaphore,
     /// Limits how many lease renewals are in flight across all keep-alive streams. Each renewal holds one permit.
     renewals: Semaphore,

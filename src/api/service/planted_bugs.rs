@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Delay in each iteration of an endless retry loop, which the planted bug `old-revision-retry-spin` causes. In a
-/// single-member cluster, a loop without this delay would keep simulated time from advancing.
+/// Delay in each iteration of the endless retry loop of the planted bug `old-revision-retry-spin`. In a single-member
+/// cluster, the loop would otherwise never sleep, so simulated time would never advance.
 const PLANTED_RETRY_DELAY: Duration = Duration::from_millis(1);
 
 /// The cluster's internal identity, which passes every permission check. Some planted bugs check the permission of a
@@ -26,8 +26,8 @@ const PLANTED_RETRY_DELAY: Duration = Duration::from_millis(1);
 /// effect.
 const PLANTED_PRECHECKED_CALLER: Caller = Caller::INTERNAL;
 
-/// A read-only request: a range request or a read-only transaction. It is passed to the hooks for planted bugs, some of
-/// which check the request's permission too early.
+/// A read-only request: a range request or a read-only transaction. The type exists for planted bugs, which need the
+/// request in order to check its permission too early.
 #[derive(Clone, Copy)]
 pub(in crate::api) enum RangeOrReadOnlyTxn<'m> {
     /// A range request.
@@ -56,9 +56,11 @@ impl RangeOrReadOnlyTxn<'_> {
 }
 
 impl Api {
-    /// Returns the state against which the caller of a write is identified. Normally this is the member's current
-    /// state, and the function returns it at once. If a variant of the planted bug `check-at-api-layer` applies to
-    /// `op`, the function first waits for a ReadIndex.
+    /// Hook for the planted bug `check-at-api-layer`. Returns the state against which the caller of the write `op` is
+    /// identified.
+    ///
+    /// Normally the member's current state is returned at once. If an enabled variant of the bug applies to `op`, the
+    /// hook first waits for a ReadIndex.
     pub(in crate::api) async fn planted_read_index_before_write(
         &self,
         call: &CallContext,
@@ -134,13 +136,14 @@ impl Api {
         }))
     }
 
-    /// Hook for planted bugs in serializable reads. Returns the caller and the state with which the read is then
-    /// executed.
+    /// Hook for planted bugs in serializable reads. Returns the caller and the state with which the read is executed.
     ///
-    /// The `serializable-no-recheck` bugs check the permission on one state, but return a later state to read from. The
-    /// bug `shared-identity-slot/a` returns the caller of another call.
+    /// - With a variant of the bug `serializable-no-recheck`, the permission is checked against one state, and a later
+    ///   state is returned.
+    /// - With variant a of the bug `shared-identity-slot`, the caller of another call is returned.
+    /// - With no bug enabled, `resolved` is returned unchanged.
     ///
-    /// With no bug enabled, the function returns `resolved` unchanged. The simulator may add a delay first.
+    /// In each case, the simulator may delay the call here.
     pub(in crate::api) async fn planted_split_check_from_read(
         &self,
         call: &CallContext,
@@ -175,8 +178,9 @@ impl Api {
 
     /// Hook for the planted bug `old-revision-retry-spin`. With no bug enabled, it returns `resolved` unchanged.
     ///
-    /// With the bug, it looks up the caller of a read again and again, until the caller's auth revision matches the
-    /// member's. An anonymous caller always has auth revision 0, so the loop never ends.
+    /// With the bug, the member identifies the caller of a read again and again, until the caller's auth revision
+    /// equals the member's. For an anonymous caller the loop never ends, because that caller's auth revision is always
+    /// 0.
     pub(in crate::api) async fn planted_retry_on_old_revision(
         &self,
         call: &CallContext,
@@ -194,8 +198,8 @@ impl Api {
         Ok(resolved)
     }
 
-    /// Whether this member wrongly assumes that auth is disabled, because of the planted bug `stale-member-check/b`.
-    /// The bug affects a member that started while auth was disabled and is not the leader.
+    /// Whether this member wrongly assumes that auth is disabled, because of variant b of the planted bug
+    /// `stale-member-check`. The bug affects a member that started while auth was disabled and is not the leader.
     fn planted_assumes_auth_disabled(&self) -> bool {
         planted(Bug::StaleMemberCheckB)
             && !self.planted_auth_enabled_at_start

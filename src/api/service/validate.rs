@@ -18,11 +18,11 @@ pub(in crate::api) fn range(request: &pb::RangeRequest) -> Result<(), RequestErr
     Ok(())
 }
 
-/// Validates a `RangeStream` request. As in etcd, revision filters are rejected, and so is any explicit sort order
-/// other than ascending by key.
+/// Validates a `RangeStream` request. As in etcd, it must have no revision filter, and its sort order must be either
+/// unset or ascending by key.
 ///
-/// A request that sets a sort target but no sort order is accepted. Gatehouse then sorts the whole range, as `Range`
-/// does. etcd sorts each chunk separately, and so returns inconsistent chunks (etcd issue 22612).
+/// A request with a sort target but no sort order is therefore valid. Gatehouse answers it by sorting the whole range,
+/// as `Range` does. etcd sorts each chunk separately, and so returns inconsistent chunks (etcd issue 22612).
 pub(in crate::api) fn range_stream(request: &pb::RangeRequest) -> Result<(), RequestError> {
     range(request)?;
     let is_by_key = request.sort_target() == pb::range_request::SortTarget::Key;
@@ -137,10 +137,12 @@ struct TxnBranchWriteSet {
 /// Collects the keys that `ops`, one branch of a transaction, writes. Fails if the branch puts the same key twice, or
 /// if it both puts and deletes a key.
 ///
-/// The success and failure branches of a nested transaction may write the same key, because only one of them runs.
+/// Nested transactions are treated as in etcd:
 ///
-/// A delete inside a nested transaction is treated as in etcd. It conflicts with a put that is directly in `ops`, and
-/// with a put in a later nested transaction. It does not conflict with a put in an earlier nested transaction.
+/// - The success and failure branches of a nested transaction may write the same key, because only one of them runs.
+/// - A delete in a nested transaction conflicts with a put directly in `ops`, and with a put in a later nested
+///   transaction.
+/// - Such a delete does not conflict with a put in an earlier nested transaction.
 fn branch_write_set(ops: &[pb::RequestOp]) -> Result<TxnBranchWriteSet, RequestError> {
     let mut write_set = TxnBranchWriteSet::default();
     for op in ops {
@@ -173,8 +175,9 @@ fn branch_write_set(ops: &[pb::RequestOp]) -> Result<TxnBranchWriteSet, RequestE
 impl TxnBranchWriteSet {
     /// Adds a put of `key` to this set of writes. Fails if the set already contains a put or a delete of `key`.
     ///
-    /// There is one exception. If the put is in one branch of a nested transaction, `excluded` holds the keys that the
-    /// other branch puts. A put of one of those keys is not a conflict, because only one of the two branches runs.
+    /// An earlier put of `key` is not a conflict if `key` is in `excluded`. This lets both branches of a nested
+    /// transaction put the same key, since only one of them runs. For a put in the failure branch, `excluded` holds the
+    /// keys that the success branch puts.
     fn put(&mut self, key: &Bytes, excluded: Option<&BTreeSet<Bytes>>) -> Result<(), RequestError> {
         let other_branch = excluded.is_some_and(|puts| puts.contains(key));
         if self.deletes.contains(key) || (self.puts.contains(key) && !other_branch) {
@@ -191,11 +194,11 @@ impl TxnBranchWriteSet {
 struct DeletedKeyRanges(BTreeMap<Bytes, Bytes>);
 
 impl DeletedKeyRanges {
-    /// Adds the key range that a delete operation covers. `key` and `range_end` are the fields of the delete request.
+    /// Adds the key range of a delete operation to this set, so that puts can be checked for conflicts with it.
     ///
-    /// In etcd's API, a `range_end` of one zero byte normally means "all keys from `key` on". This check instead treats
-    /// the zero byte as an ordinary end key, as etcd's check does. Such a range is therefore empty and conflicts with
-    /// no put. As a result, a transaction may delete all keys and then put new ones.
+    /// A `range_end` of one zero byte normally means "all keys from `key` on". Here it is treated as an ordinary end
+    /// key, as in etcd's check for duplicate keys. The range is then empty and conflicts with no put. A transaction may
+    /// therefore delete all keys and then put new ones.
     fn add(&mut self, key: &Bytes, range_end: &Bytes) {
         let end = if range_end.is_empty() {
             successor(key)

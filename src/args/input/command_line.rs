@@ -87,10 +87,11 @@ fn help_or_version(argument: &str) -> clap::Error {
     parsed.expect_err("clap reports help and version requests as errors")
 }
 
-/// Returns the clap error for the flag `name`, which is not in the table of known flags.
+/// Returns the clap error for a flag `name` that is not in the table of known flags.
 ///
-/// The flags that request help, such as `--help`, also end up here. They are not in the table, because etcd does not
-/// define them itself but gets them from Go's `flag` package. For them, the returned error prints the help text.
+/// Usually this is an "unexpected argument" error. For `-h`, `--help` and `-V`, it is the special clap error that
+/// prints the help text or the version. The table omits `--help` because etcd does not define it, but gets it from Go's
+/// `flag` package.
 fn unknown_flag_error(name: &str) -> clap::Error {
     match name {
         "h" => help_or_version("-h"),

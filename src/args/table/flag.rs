@@ -39,8 +39,9 @@ pub(crate) enum FlagSupportLevel {
     Supported,
     /// The flag is an alias of another flag. The field is the name of that other flag.
     AliasOf(&'static str),
-    /// Gatehouse accepts the flag but ignores it, and logs a warning that gives `reason`. There is no warning if the
-    /// flag's value is one of `neutral_values`, because those values ask for what the server does anyway.
+    /// Gatehouse accepts the flag but ignores it, and logs a warning that gives `reason`.
+    ///
+    /// `neutral_values` lists the values that ask for what Gatehouse does anyway. They cause no warning.
     Ignored {
         neutral_values: &'static [&'static str],
         reason: &'static str,

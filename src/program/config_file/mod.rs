@@ -54,9 +54,10 @@ pub(crate) fn read(
     Ok(given)
 }
 
-/// Removes the obsolete key `ca-file` from `given`, with a warning, if its replacement `trusted-ca-file` is also set.
-/// If only `ca-file` is set, it is kept and causes an error later, because ignoring it would leave certificates
-/// unchecked.
+/// Handles the obsolete key `ca-file` among the values `given` in the configuration file.
+///
+/// - If its replacement `trusted-ca-file` is also set, `ca-file` is removed, with a warning.
+/// - Otherwise `ca-file` is kept, and causes an error later. Ignoring it would leave certificates unchecked.
 fn remove_superseded_keys(given: &mut Vec<UserSuppliedFlagValue>, warnings: &mut Vec<String>) {
     for (old, new) in SUPERSEDED_KEYS {
         let position = |name: &str| {
@@ -73,9 +74,10 @@ fn remove_superseded_keys(given: &mut Vec<UserSuppliedFlagValue>, warnings: &mut
     }
 }
 
-/// Returns a default value for `advertise-client-urls` if the configuration file sets `listen-client-urls` but does not
-/// set `advertise-client-urls`. Returns `None` otherwise. This follows etcd, which accepts that combination in a
-/// configuration file although it rejects it on the command line.
+/// Returns the default value of `advertise-client-urls` if the configuration file needs one. It needs one if it sets
+/// `listen-client-urls` without `advertise-client-urls`.
+///
+/// As in etcd, the default applies only to a configuration file. On the command line, that combination is an error.
 fn default_advertise_urls(given: &[UserSuppliedFlagValue]) -> Option<UserSuppliedFlagValue> {
     let find = |name: &str| given.iter().find(|given| given.flag.name == name);
     let (listen_urls, name) = (find("listen-client-urls")?, "advertise-client-urls");
@@ -109,8 +111,8 @@ impl ConfigFileReader<'_> {
 
     /// Converts a top-level `entry` of the configuration file to a flag value. `key` is the entry's key in lower case.
     ///
-    /// Some keys are valid only inside a block such as `peer-transport-security`. At the top level, such a key is an
-    /// error unless its value is empty or false.
+    /// A key that belongs inside a block such as `peer-transport-security` is an error here. If its value is empty or
+    /// false, it only causes a warning.
     fn top_level_input(
         &mut self,
         entry: &YamlEntry,
@@ -157,7 +159,9 @@ impl ConfigFileReader<'_> {
     }
 
     /// Converts the YAML key-value pair `entry` to a value for the flag `name`. Returns `None` if the YAML value is
-    /// empty or null, or if there is no such flag.
+    /// null.
+    ///
+    /// If `name` is `None` or is not a known flag, the key is reported as unknown, with a warning or an error.
     fn flag_input(
         &mut self,
         entry: &YamlEntry,

@@ -23,9 +23,9 @@ const SECURITY_WORDS: [&str; 12] = [
     "tls",
 ];
 
-/// Number of characters that a known configuration key needs for each tolerated typo. For example, an unknown key may
-/// differ from a known key of eight characters by two typos and still match it. Short keys tolerate fewer typos,
-/// because they would otherwise match unrelated words.
+/// Number of characters per tolerated typo when an unknown configuration key is matched against a known key. For
+/// example, a known key of eight characters tolerates two typos. The tolerance depends on the length, because short
+/// keys would otherwise match unrelated words.
 const CHARACTERS_PER_ERROR: usize = 4;
 
 /// Maximum number of typos (edit distance) with which an unknown configuration key still matches a known key.

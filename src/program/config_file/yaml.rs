@@ -10,8 +10,10 @@ const DEPTH_MAX: usize = 16;
 /// nested aliases could make a small file expand exponentially.
 const COPIED_BYTES_MAX: usize = 4 << 20;
 
-/// Maximum number of YAML comments that lack the required space before the `#`, as in `'value'# comment`. etcd accepts
-/// such comments. The limit exists because the file is parsed again after each missing space is inserted.
+/// Maximum number of comments in a YAML file that have no space before the `#`, as in `'value'# comment`.
+///
+/// etcd accepts such comments, but the YAML parser used here does not. Gatehouse therefore inserts the space and parses
+/// the whole file again, once for each comment. The limit bounds that work.
 const ADJACENT_COMMENTS_MAX: usize = 200;
 
 /// YAML's merge key. In `<<: *name`, the entries of the mapping `name` become defaults for the mapping that contains

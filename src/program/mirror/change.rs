@@ -78,8 +78,8 @@ pub(super) struct KeyChangeBatch {
 }
 
 impl KeyChangeBatch {
-    /// Creates an empty batch for a transaction that may have at most `max_txn_ops` operations. The batch accepts one
-    /// change fewer than that, because one operation is needed to update the key that stores the mirror's progress.
+    /// Creates an empty batch for a transaction of at most `max_txn_ops` operations. One operation is reserved for
+    /// saving the mirror's progress, so the batch holds at most `max_txn_ops - 1` changes.
     pub(super) fn new(max_txn_ops: usize) -> KeyChangeBatch {
         KeyChangeBatch {
             changes: Vec::new(),
@@ -89,8 +89,11 @@ impl KeyChangeBatch {
         }
     }
 
-    /// Returns whether all of `changes` fit into the batch. As an exception, a single change of any size fits into an
-    /// empty batch. The source cluster has accepted that change, so the destination cluster may well accept it too.
+    /// Whether all of `changes` can be added to the batch. They must stay within the batch's limits on count and size,
+    /// and must not change a key that the batch already changes.
+    ///
+    /// An empty batch accepts a single change of any size. The source cluster has accepted that change, so the
+    /// destination cluster may well accept it too.
     pub(super) fn has_room(&self, changes: &[KeyChange]) -> bool {
         let bytes: usize = changes.iter().map(KeyChange::bytes).sum();
         let count = self.changes.len() + changes.len();

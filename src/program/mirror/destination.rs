@@ -57,9 +57,10 @@ impl<'a> MirrorDestination<'a> {
         self.position
     }
 
-    /// Applies `changes` to the destination cluster. The same transaction also stores `position`, which records how far
-    /// the mirror has copied. The transaction fails if another writer has changed the key that holds the position since
-    /// this mirror last read or wrote that key.
+    /// Applies `changes` to the destination cluster. The same transaction stores `position`, which records how far the
+    /// mirror has copied, in the mirror's progress key.
+    ///
+    /// The transaction fails if another writer has changed the progress key since this mirror last read or wrote it.
     pub(super) async fn write(
         &mut self,
         changes: Vec<KeyChange>,
@@ -101,8 +102,10 @@ impl<'a> MirrorDestination<'a> {
         position.is_some_and(|position| position.to_json(self.prefix).as_bytes() == value)
     }
 
-    /// Deletes the mirror's progress key from the destination cluster. A new mirror calls this to clean up if it cannot
-    /// confirm that the source and the destination are different clusters.
+    /// Deletes the key that stores the mirror's progress from the destination cluster.
+    ///
+    /// At its first start, a mirror writes this key and then checks that the source and the destination are different
+    /// clusters. It calls this method to undo the write if that check fails.
     pub(super) async fn delete_position(&self) -> Result<(), MirrorError> {
         let delete = Request::RequestDeleteRange(pb::DeleteRangeRequest {
             key: self.position_key.to_owned().into(),

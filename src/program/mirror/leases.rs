@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// TTL in seconds that the mirror gives to a lease in the destination cluster if the lease no longer exists in the
-/// source cluster. The exact value matters little. The source has deleted the lease's keys, and the mirror will soon
-/// copy those deletions.
+/// TTL, in seconds, with which the mirror grants a lease in the destination cluster if the lease has already ended in
+/// the source cluster. The exact value matters little, because the mirror will soon copy the deletions of the lease's
+/// keys.
 const FALLBACK_TTL: i64 = 60;
 
 /// Number of times that the mirror renews a lease during one TTL period of that lease.
@@ -33,8 +33,8 @@ pub(super) struct MirroredLeases {
 #[derive(Default)]
 struct MirroredLease {
     keys: BTreeSet<Bytes>,
-    /// Time at which the mirror must next renew the lease. It is `None` if the mirror does not know that the lease
-    /// exists in the destination cluster.
+    /// Time at which the mirror must next renew the lease. It is `None` if the lease may be missing from the
+    /// destination cluster.
     due: Option<Instant>,
 }
 
@@ -90,11 +90,11 @@ impl MirroredLeases {
         Ok(())
     }
 
-    /// Renews the mirrored leases in the destination cluster `to`: all leases if `all` is set, and otherwise only those
-    /// that are due.
+    /// Renews mirrored leases in the destination cluster `to`. If `all` is false, only the leases that are due are
+    /// renewed.
     ///
-    /// Some leases may already have expired in the destination. The method records them as missing, and returns the
-    /// keys that were attached to them.
+    /// A lease that has already expired in the destination is marked as missing. Returns the keys that were attached to
+    /// such leases.
     pub(super) async fn renew(
         &mut self,
         to: &ClusterClient,

@@ -14,12 +14,11 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 pub(super) struct MirrorPosition {
     /// Id of the source cluster, from which the mirror copies.
     pub(super) cluster: u64,
-    /// The revision of the source cluster up to which the mirror has copied all changes. If `unfinished` is set, the
-    /// copy up to this revision is only partly complete.
+    /// The revision of the source cluster up to which the mirror has copied changes. If `unfinished` is set, some of
+    /// those changes are still missing from the destination.
     pub(super) revision: i64,
-    /// Whether the mirror has written only part of a change to the destination cluster. Two kinds of change need
-    /// several transactions and so can be unfinished: the initial copy of all keys, and a very large revision of the
-    /// source cluster.
+    /// Whether the mirror is in the middle of an update that takes several transactions in the destination cluster.
+    /// There are two such updates: the copy of all keys, and the copy of a very large source revision.
     pub(super) unfinished: bool,
     /// Hash of the keys that the source cluster wrote at `revision`, or 0 if the hash is unknown.
     /// `revision_fingerprint` computes it.

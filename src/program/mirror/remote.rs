@@ -24,8 +24,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Keep-alive ping settings for the mirror's connection to the source cluster. The interval is long, because etcd
 /// treats frequent pings as abuse.
 ///
-/// The connection to the destination cluster sends no pings. It has no open stream, and etcd also objects to pings on a
-/// connection without open calls.
+/// Only this connection sends pings, because only it has an open watch stream. etcd objects to pings on a connection
+/// without open calls, such as the one to the destination cluster.
 const SOURCE_KEEPALIVE: Keepalive = Keepalive {
     interval: Duration::from_secs(10),
     timeout: Duration::from_secs(10),

@@ -48,9 +48,10 @@ impl MirrorSession<'_> {
         }
     }
 
-    /// Decides where mirroring starts. Returns the position that is saved in the destination cluster, if the mirror can
-    /// resume from there. Returns `None` if all keys must be copied. Fails if such a full copy would replace existing
-    /// data and `--overwrite` was not given.
+    /// Returns the saved position (how far earlier runs have copied) from which the mirror can resume. Returns `None`
+    /// if the mirror must copy all keys instead.
+    ///
+    /// Fails if that full copy would replace data in the destination cluster and `--overwrite` was not given.
     async fn resume_position(&mut self) -> Result<Option<MirrorPosition>, MirrorError> {
         let (cluster, newest) = self.source_id_and_revision().await?;
         let Some(position) = self.target.position() else {
@@ -108,8 +109,8 @@ impl MirrorSession<'_> {
         Ok(revision_fingerprint(&written))
     }
 
-    /// Whether the direction of mirroring has been reversed since `position` was saved. This is true if another mirror
-    /// has since copied keys from this mirror's destination cluster to its source cluster.
+    /// Whether another mirror has run in the opposite direction since this mirror saved its progress as `position`.
+    /// Such a mirror copies from this mirror's destination cluster to its source cluster.
     async fn was_reversed(&self, position: MirrorPosition) -> Result<bool, MirrorError> {
         let key = single_key_request(&self.settings.position_key);
         let found = match self.from.range(key.clone()).await {

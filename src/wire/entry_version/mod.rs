@@ -18,8 +18,8 @@ use table::FIELD_VERSIONS;
 #[derive(Clone, Copy)]
 struct ProtobufFieldVersion {
     since: Version,
-    /// Name of the field's protobuf message or enum type. It is set if the contents of that type must be checked too,
-    /// because they may require a newer cluster version than the field itself.
+    /// Name of the field's protobuf message or enum type, if the field's contents must be checked too. A nested field
+    /// or an enum value may need a newer cluster version than this field does.
     nested_type: Option<&'static str>,
 }
 
@@ -63,8 +63,8 @@ fn required_by_message(message: &str, mut rest: &[u8]) -> Version {
 /// Looks up which cluster version introduced a protobuf field or enum value. `type_name` is the message or enum type,
 /// and `number` is the number of the field or value.
 ///
-/// Returns `None` if `FIELD_VERSIONS` does not list the number. An unlisted number can only have been copied from a
-/// client's request, and every server version accepts such a number unchanged.
+/// Returns `None` if the table `FIELD_VERSIONS` does not list the number. Such a number needs no particular cluster
+/// version: it can only have been copied from a client's request, and every server version accepts it unchanged.
 fn lookup_field(type_name: &str, number: u64) -> Option<ProtobufFieldVersion> {
     static FIELDS: LazyLock<BTreeMap<(&str, u64), ProtobufFieldVersion>> = LazyLock::new(|| {
         let rows = FIELD_VERSIONS.iter();

@@ -65,7 +65,9 @@ async fn start_stream(call: JsonGatewayCall, body: Body) -> Result<JsonLineStrea
 /// read error is reported. It becomes `None` after an error.
 type RequestStreamState = Option<(JsonRequestStreamReader, oneshot::Sender<Status>)>;
 
-/// Returns the next request of the stream. If a request cannot be read, the call is aborted once the responses to
+/// Reads the next request from the HTTP body of a streaming call, and returns it with the reader's new `state`.
+///
+/// If the request cannot be read, an error is returned in its place. The error aborts the call, after the responses to
 /// earlier requests have been sent.
 async fn next_request(state: RequestStreamState) -> Option<(DecodedRequest, RequestStreamState)> {
     let (mut requests, error_sender) = state?;

@@ -27,10 +27,10 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
-/// Name of the WebSocket subprotocol that announces an auth token.
+/// Name of the WebSocket subprotocol that marks an auth token.
 ///
-/// A web page sends its token in the list of requested subprotocols: this name comes first, and the token second.
-/// Browsers require the server to select one of the requested subprotocols, so the server selects this name.
+/// A web page passes its token by requesting two subprotocols: this name, followed by the token. The server's reply
+/// selects this name, because browsers require the server to select one of the requested subprotocols.
 const BEARER: &str = "Bearer";
 
 /// Maximum number of received requests that are buffered until the call reads them.

@@ -48,8 +48,8 @@ impl V2HandlerState {
 }
 
 impl V2HandlerState {
-    /// Builds the error response for a request about v2 users or roles. A 401 response omits the `x-etcd-cluster-id`
-    /// header.
+    /// Builds the error response for a request about v2 users or roles, and adds the `x-etcd-cluster-id` header unless
+    /// the status is 401.
     pub(super) fn auth_failure_response(&self, error: &V2Error) -> Response {
         let response = auth_error_response(error);
         match response.status() {

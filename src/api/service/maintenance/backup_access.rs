@@ -17,11 +17,14 @@ type NextChunk = Result<Option<pb::SnapshotResponse>, ApiError>;
 
 /// The responses of one Snapshot RPC.
 pub(in crate::api) enum SnapshotRpcResponseStream {
-    /// A backup whose permission is not checked again while it is sent, as in etcd. This applies if the caller is an
-    /// administrator, or if auth was disabled when the backup began.
+    /// A backup that is sent to the end without further permission checks, as in etcd. This variant is used if the
+    /// caller is an administrator, or if auth was disabled when the backup began.
     Unchecked(Box<BackupChunkStream>),
-    /// A backup for a caller who is not an administrator but has the role `gatehouse:backup`. A background task sends
-    /// the chunks through this channel, and stops if the caller loses the permission.
+    /// A backup that stops if the caller loses the permission to take backups. A background task checks the permission
+    /// and sends the chunks through this channel.
+    ///
+    /// This variant is used for non-administrators. Gatehouse lets them take backups if they have the role
+    /// `gatehouse:backup`.
     Revocable(mpsc::Receiver<NextChunk>),
 }
 
@@ -88,8 +91,8 @@ async fn wait_for_denial(node: &Node, caller: &Caller, call_id: &str) -> ApiErro
 
 /// Checks that `caller` may continue to receive a backup that has already started.
 ///
-/// An expired token does not end the backup. The check fails if the user has lost the permission, has a new password or
-/// was deleted. It then returns the error that a new Snapshot call would get.
+/// The check still passes if the caller's token has merely expired. It fails if the user has lost the permission, has a
+/// new password or was deleted. The error is the one that a new Snapshot call would get.
 fn check_running_backup(state: &State, caller: &Caller) -> Result<(), ApplyError> {
     let check = |caller: &Caller| {
         state.check_requirement(const { AuthRequirement::of("Snapshot") }, caller)

@@ -21,8 +21,8 @@ use bytes::Bytes;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Number of election timeouts for which a backup request waits for a quorum. The limit applies only while auth is
-/// disabled. If no quorum responds in that time, the member makes the backup from its local state.
+/// Maximum time for which a backup request waits for a quorum while auth is disabled, in election timeouts. After this
+/// time, the member makes the backup from its local state.
 const BACKUP_QUORUM_WAIT_ELECTION_TIMEOUTS: u32 = 3;
 
 impl Api {
@@ -83,8 +83,8 @@ impl Api {
         })
     }
 
-    /// Checks that the client has the permission that `gate` requires. The check is linearizable, because the method
-    /// first waits for a ReadIndex. Returns the snapshot of the state against which the permission was checked.
+    /// Checks that the caller of a maintenance RPC meets `gate`, the access rule of that RPC. The method first waits
+    /// for a ReadIndex, so the check is linearizable. Returns the state against which the caller was checked.
     async fn authorise_admin(
         &self,
         call: &CallContext,
@@ -105,12 +105,14 @@ impl Api {
         Ok(view)
     }
 
-    /// Logs a warning if `call` was denied although the user seems to have the required maintenance role, such as
-    /// `gatehouse:backup`.
+    /// Logs a warning if `call` was denied because an ordinary role has taken the name of a maintenance role.
     ///
-    /// This happens if the user's role is really an ordinary role with the same name. An ordinary role does not allow
-    /// maintenance calls. The explanation cannot go into the client's error, because clients compare the error text
-    /// with etcd's.
+    /// Maintenance roles are a Gatehouse extension: a role such as `gatehouse:backup` lets non-administrators make
+    /// certain maintenance calls. An ordinary role with the same name allows no such call, so its users are denied
+    /// unexpectedly.
+    ///
+    /// The explanation goes into the log and not into the client's error, because clients expect etcd's exact error
+    /// text.
     pub(super) fn warn_about_inactive_role(&self, call: &CallContext, error: &ApiError) {
         if matches!(error, ApiError::Refused(ApplyError::PermissionDenied))
             && let Some(role) = AuthRequirement::maintenance_role_for(call.rpc())
@@ -157,9 +159,8 @@ impl Api {
 
     /// Makes one attempt to start a backup. Returns `None` if the attempt must be repeated.
     ///
-    /// While auth is disabled, the permission check may use this member's local state, which can be stale. If auth
-    /// turns out to be enabled in the backup itself, that check was not sufficient, and the method returns `None`. The
-    /// next attempt then checks the permission with a quorum read.
+    /// A repeat is needed if auth was disabled in the state used for the permission check, but is enabled in the
+    /// backup. The check then used a stale state. The next attempt checks the permission with a linearizable read.
     async fn try_snapshot(
         &self,
         call: &CallContext,
@@ -201,13 +202,12 @@ impl Api {
         }))
     }
 
-    /// Returns the snapshot of the state against which a client's permission to take a backup is checked.
+    /// Returns the state against which the permission for a Snapshot (backup) call is checked.
     ///
-    /// While auth is disabled, the member's local state is sufficient, because every client may read it. The surviving
-    /// members can therefore still provide a backup after the cluster has lost its quorum.
-    ///
-    /// While auth is enabled, the snapshot comes from a quorum read. Only a quorum read can confirm that the client's
-    /// credentials are still valid.
+    /// - If auth is enabled, the state comes from a linearizable read. Only such a read can confirm that the client's
+    ///   credentials are still valid.
+    /// - If auth is disabled and no quorum responds, the member's local state is used, because every client may read
+    ///   it. A member can therefore still provide a backup after the cluster has lost its quorum.
     async fn view_for_backup(&self, call: &CallContext) -> Result<Arc<ReadView>, ApiError> {
         let local = self.node.view();
         if local.state.auth_enabled() {

@@ -17,13 +17,12 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// TTL, in seconds, of an implicit lease. The server grants such a lease itself when a Lock or Campaign request does
-/// not name a lease. etcd uses the same TTL. The server renews the lease only while the request is still waiting for
-/// the lock or the election.
+/// TTL, in seconds, of the lease that the server creates for a Lock or Campaign request without a lease. etcd uses the
+/// same TTL. The server renews this lease only while the request is waiting.
 const IMPLICIT_LEASE_TTL: i64 = 60;
 
-/// Interval at which the server renews an implicit lease. The server grants such a lease itself when a Lock or Campaign
-/// request does not name a lease, and it renews the lease while the request waits.
+/// Interval at which the server renews the lease that it has created for a Lock or Campaign request without a lease.
+/// The renewals stop when the request stops waiting.
 const IMPLICIT_LEASE_RENEW_INTERVAL: Duration = Duration::from_secs(20);
 
 /// A request to acquire a lock or to campaign in an election.
@@ -265,11 +264,10 @@ impl LockAcquisitionTask {
         }
     }
 
-    /// Renews the lease `granted` periodically and never returns. The renewals continue even if the client's auth token
-    /// becomes invalid.
+    /// Keeps renewing the lease that the server created for a lock request without a lease. Never returns.
     ///
-    /// If a lock request names no lease, the server creates one, and `granted` is its id. Otherwise `granted` is
-    /// `None`, and nothing is renewed.
+    /// `granted` is the id of that lease. It is `None` if the client supplied its own lease, and then nothing is
+    /// renewed. The renewals continue even if the client's auth token becomes invalid.
     async fn renew(&self, granted: Option<i64>) -> Infallible {
         let Some(lease) = granted else {
             return pending().await;

@@ -97,13 +97,12 @@ impl LockQueueEntry {
 }
 
 impl Api {
-    /// Adds a client to the queue of a lock or election. The client's entry is identified by its `lease`. If the queue
-    /// already has an entry for that lease, the entry is reused.
+    /// Adds a client to the queue of a lock or election, by writing a key whose name is derived from the client's
+    /// `lease`. Returns the queue entry, and also the response header if the entry is first in the queue.
     ///
-    /// Returns the entry. If the entry is first in the queue, the response header is returned as well.
-    ///
-    /// The entry's key is written even if it already exists. An earlier call from the same client may be about to
-    /// delete the key, and the new write prevents that deletion.
+    /// If the key already exists, the entry is reused, but the key is still written again. An earlier call with the
+    /// same lease may be about to delete the key as cleanup. That deletion requires an unchanged mod revision, so the
+    /// new write prevents it.
     ///
     /// # Errors
     /// Returns any error of the transaction that writes the key.
@@ -159,13 +158,13 @@ impl Api {
         Ok((entry, is_first.then_some(header)))
     }
 
-    /// Removes a client's `entry` from the queue of a lock or election, after the client has stopped waiting.
+    /// Deletes the key of `entry` from the queue of a lock or election, after its client has stopped waiting. Otherwise
+    /// the key would block the other clients until its lease expired.
     ///
-    /// An abandoned entry would block the other waiting clients until its lease expired. The member therefore deletes
-    /// the key on its own behalf, even if the client has lost its permission or its token. The deletion is retried
-    /// until it is applied or rejected.
-    ///
-    /// A later call with the same lease may have rewritten the key. In that case the key is not deleted.
+    /// - The member deletes the key under its own identity, so this works even if the client has lost its permission or
+    ///   its token.
+    /// - The deletion is retried until it is applied or rejected.
+    /// - The key is kept if a later call with the same lease has written it again.
     pub(super) async fn leave_queue(
         &self,
         call: &CallContext,
@@ -202,10 +201,11 @@ impl Api {
         }
     }
 
-    /// Proposes `op` on behalf of `caller`, and retries until it is applied or definitely rejected.
+    /// Proposes `op` on behalf of `caller`, and retries until it is applied, it is definitely rejected, or the member
+    /// stops.
     ///
-    /// If `call` is given, the proposal is reported to the observer (the simulator's event hook) as part of that client
-    /// call.
+    /// `call` is the client call that the proposal belongs to, if any. It is used only to report the proposal to the
+    /// observer (the simulator's event hook).
     pub(super) async fn propose_until_applied(
         &self,
         call: Option<&CallContext>,
@@ -223,8 +223,8 @@ impl Api {
         }
     }
 
-    /// Proposes `op` as background work, for which no client is waiting. The proposal gets a new deadline of its own
-    /// instead of the deadline of `call`.
+    /// Proposes `op` once, as background work for which no client is waiting. The proposal gets a full request timeout,
+    /// even if the deadline of `call` has passed.
     pub(super) async fn propose_detached(
         &self,
         call: Option<&CallContext>,

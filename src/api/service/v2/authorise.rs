@@ -11,12 +11,13 @@ use crate::state::v2::{
 use std::sync::Arc;
 
 impl Api {
-    /// Checks the permissions for a v2 write on the member that received the request, before the write is proposed.
+    /// Checks the permission for a v2 write before the write is proposed. This is how `--v2-auth=receiver` works: the
+    /// member that receives a request does the only check.
     ///
-    /// Returns the command to propose. The state machine executes that command without checking permissions again.
+    /// Returns two values:
     ///
-    /// If the write changes users or roles, or enables or disables auth, the method also returns the response to send
-    /// to the client.
+    /// - The command to propose. The state machine executes it without checking permissions again.
+    /// - The response for the client, if the write changes users or roles, or enables or disables auth.
     pub(super) async fn v2_authorise_on_receiver(
         &self,
         context: &V2RequestContext,
@@ -54,11 +55,11 @@ impl Api {
         Ok((preauthorised(Op::Store(plan.writes)), Some(plan.answer)))
     }
 
-    /// Checks that the client may read the v2 keys in `scope`. Returns the client's identity, and the snapshot of the
-    /// state from which the keys must be read.
+    /// Checks that the client may read the v2 keys in `scope`. Returns the client's identity, and the state from which
+    /// the keys must be read.
     ///
-    /// In the `V2PermissionCheckMode::Receiver` mode, this is the only permission check. The returned identity is then
-    /// a special value that passes every later check.
+    /// With `--v2-auth=receiver`, a request is checked only once, here. The method then returns a special identity that
+    /// passes all later checks, instead of the client's real identity.
     pub(super) async fn v2_authorise_read(
         &self,
         context: &V2RequestContext,

@@ -100,11 +100,10 @@ impl Api {
         }
     }
 
-    /// Reads a key or a directory through the v2 API.
+    /// Reads a key or a directory through the v2 API. Whether the read is linearizable depends on `--v2-auth`:
     ///
-    /// If `quorum` is true, the read is linearizable. `quorum` makes a difference only in the
-    /// `V2PermissionCheckMode::Receiver` mode, because every read is linearizable in the `V2PermissionCheckMode::Apply`
-    /// mode.
+    /// - With `apply`, every read is linearizable, and `quorum` is ignored.
+    /// - With `receiver`, the read is linearizable only if `quorum` is true.
     pub(in crate::api) async fn v2_read(
         &self,
         context: &V2RequestContext,
@@ -220,9 +219,10 @@ impl Api {
         )
     }
 
-    /// Returns the snapshot of the state that a v2 request reads from. In the `V2PermissionCheckMode::Apply` mode, the
-    /// method first waits for a ReadIndex, so the read is linearizable. In the `V2PermissionCheckMode::Receiver` mode,
-    /// it returns the member's local state, which may be stale.
+    /// Returns the state that a v2 request reads from. The state depends on `--v2-auth`:
+    ///
+    /// - With `apply`, the method first waits for a ReadIndex, so the read is linearizable.
+    /// - With `receiver`, it returns the member's local state, which may be stale.
     async fn v2_view(&self, context: &V2RequestContext) -> Result<Arc<ReadView>, V2Error> {
         match context.auth {
             V2PermissionCheckMode::Apply => Ok(self.node.barrier(context.deadline).await?),

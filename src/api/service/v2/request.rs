@@ -46,8 +46,9 @@ pub(in crate::api) enum V2Error {
     /// The request could not be completed, for example because it timed out or because the cluster has no leader.
     #[error(transparent)]
     Failed(ApiError),
-    /// A v2 write was given up without being executed. In every attempt, the user's password or the auth setting
-    /// changed after the credentials had been verified and before the write was applied.
+    /// The member gave up on a v2 write without executing it. Each attempt was invalidated by a concurrent change to
+    /// the user's password or to whether auth is enabled. The change came between verifying the credentials and
+    /// applying the write.
     #[error(
         "the write was not executed because the user's password or the auth setting changed during every attempt; send it again"
     )]

@@ -13,9 +13,11 @@ use crate::state::v2::{Caller, V2KeyEvent, V2KeyScope};
 /// An open watch of the v2 API.
 pub(in crate::api) struct V2Watch {
     node: Node,
-    /// Identity of the client that opened the watch. In the `V2PermissionCheckMode::Receiver` mode, permissions are
-    /// checked only when the watch is opened. The field then holds a special value that passes every later permission
-    /// check.
+    /// Identity against which the watch's permission is checked while it runs. Normally this is the client that opened
+    /// the watch.
+    ///
+    /// With `--v2-auth=receiver`, the permission is checked only when the watch is opened. The field then holds a
+    /// special identity that passes all later checks.
     caller: Caller,
     scope: V2KeyScope,
     /// Position of this watch in the v2 API's sequence of changes. It is the index of the first change that the watch

@@ -31,8 +31,10 @@ const NO_WATCH: i64 = -1;
 /// on the stream.
 pub(in crate::api) struct WatchStreamHandler<M, B> {
     api: Arc<Api>,
-    /// Stream of the client's requests. It yields the item `None` when the client half-closes the gRPC stream, that is,
-    /// stops sending but keeps receiving. The stream ends only when the client disconnects.
+    /// The client's requests, each wrapped in `Some`.
+    ///
+    /// A `None` item means that the client has half-closed the gRPC stream: it sends nothing more, but still receives.
+    /// A half-close does not end this stream. Only a disconnect does.
     requests: M,
     /// Whether the client has half-closed the stream and will send no more requests.
     is_half_closed: bool,
@@ -71,8 +73,8 @@ struct ActiveWatch {
     /// The server's decision to cancel this watch, or `None` while the watch may continue. The first value is the last
     /// revision whose events may still be sent to the client. The second value is the reason for the cancellation.
     pending_cancellation: Option<(i64, ApplyError)>,
-    /// Audit record of the request that created the watch. If the client later loses its permission, the watch is
-    /// cancelled, and this value is used to write a second record.
+    /// Audit recorder of the request that created the watch. It is kept so that a second audit record can be written if
+    /// the watch is cancelled because the client has lost its permission.
     audit: CallAuditRecorder,
 }
 
@@ -104,13 +106,17 @@ where
         }
     }
 
-    /// Returns the next response to send on the watch stream. Returns `None` when the stream is finished. That happens
-    /// when the client disconnects, or when the client has half-closed the stream and no watch is open.
+    /// Returns the next response to send on the watch stream.
+    ///
+    /// Returns `None` once the client has disconnected. Also returns `None` once the client has half-closed the stream
+    /// and no watch is open.
     ///
     /// # Errors
-    /// Returns an error if reading from the store fails. Also returns an error if the member has installed a raft
-    /// snapshot and has thereby skipped over changes to the auth state, or no longer trusts the key that signed the
-    /// stream's JWT.
+    /// Returns an error in these cases:
+    ///
+    /// - Reading from the store fails.
+    /// - The member has installed a raft snapshot and has thereby skipped changes to the auth state.
+    /// - The member no longer trusts the key that signed the stream's JWT.
     pub(in crate::api) async fn next(
         &mut self,
     ) -> Result<Option<WatchResponseWithCancelReason>, CallFailure> {
@@ -324,8 +330,11 @@ where
         self.ready.extend(responses);
     }
 
-    /// Reads the next batch of past events from the store for watch `id`, starting at revision `from`. If the watch has
-    /// caught up with the current revision, it is instead switched to receiving new events as they happen.
+    /// Advances watch `id`, which is behind the current revision. `from` is the next revision that the watch needs.
+    ///
+    /// - If stored events remain, the next batch of them is read from the store and queued for sending.
+    /// - If the watch has caught up, it is switched to receiving new events as they happen.
+    /// - If `from` has been compacted, the watch is cancelled.
     fn catch_up_from_store(&mut self, id: i64, from: i64) -> Result<(), ApiError> {
         let Some(watch) = self.watches.get_mut(&id) else {
             return Ok(());
@@ -364,10 +373,10 @@ where
         Ok(())
     }
 
-    /// Cancels watch `id` if its field `pending_cancellation` is set. The server sets that field when, for example, the
-    /// client loses its permission.
+    /// Cancels watch `id` if the server has marked it for cancellation (`pending_cancellation`), for example because
+    /// the client has lost its permission.
     ///
-    /// The client may still be entitled to some earlier events. Queue those events for sending before you call this
+    /// The client may still be entitled to the events from before that loss. Queue those events before calling this
     /// method.
     fn cancel_if_pending(&mut self, id: i64, view: &ReadView) {
         let ended = self
@@ -388,14 +397,14 @@ where
         }
     }
 
-    /// Queues a progress notification for watch `id`. If `id` is [`NO_WATCH`], the notification covers the whole
-    /// stream. Returns whether a notification was queued.
+    /// Queues a progress notification for watch `id`, or for the whole stream if `id` is [`NO_WATCH`]. Returns whether
+    /// a notification was queued.
     ///
-    /// No notification is queued while events are still waiting to be sent.
+    /// Nothing is queued in two cases:
     ///
-    /// A watch may also have a start revision that lies in the future. No notification may cover that watch yet. After
-    /// a disconnect, a client resumes from the last revision that it has received, so the notification would make it
-    /// resume before its start revision.
+    /// - Events are still waiting to be sent.
+    /// - The notification would cover a watch whose start revision is still in the future. A client that reconnects
+    ///   resumes from the revision of the last notification. It would then get events from before its start revision.
     fn send_progress(&mut self, id: i64) -> bool {
         let Some(revision) = self.stream.progress().filter(|_| self.lagging.is_empty()) else {
             return false;
