@@ -20,14 +20,15 @@ pub type Schedule = Vec<u64>;
 /// Callbacks through which the caller of [`explore`] controls the search over combinations of delays. They restrict the
 /// search to a shard, store results so that it can be resumed, and show progress.
 pub trait DelaySearchCallbacks {
-    /// Whether this search should try the combinations of delays that begin with a delay at `point`. `point` is the
-    /// number of one opportunity for a delay, such as the sending of a raft message. This method lets the caller split
-    /// a search into shards.
+    /// Whether this shard of the search should try the combinations of delays whose first delay is at `point`. `point`
+    /// is the number of one opportunity for a delay, such as the sending of a raft message.
     fn covers(&self, point: u64) -> bool;
 
     /// Looks up `schedule` (a combination of delays) in the results of an earlier search, so that it need not run
-    /// again. If it passed then, returns the number of delay points (opportunities for a delay) in its run. Otherwise
-    /// returns `None`.
+    /// again.
+    ///
+    /// If its run passed in that search, returns how many opportunities for a delay the run had. Otherwise returns
+    /// `None`.
     fn recorded(&self, schedule: &Schedule) -> Option<u64>;
 
     /// Called at the start of each round of the search. The round consists of `runs` runs, and injects `delays` delays
@@ -116,8 +117,8 @@ pub fn explore(
     result
 }
 
-/// Returns every schedule (list of delays) that consists of `schedule` plus one more delay after its last one. `points`
-/// is the number of opportunities for a delay in the run of `schedule`.
+/// Returns every way to extend `schedule`, a list of delays, by one later delay. `points` is the number of
+/// opportunities for a delay in the run that used `schedule`.
 fn extensions(schedule: &Schedule, points: u64) -> impl Iterator<Item = Schedule> {
     let first = schedule.last().map_or(1, |last| last + 1);
     (first..=points).map(|point| [&schedule[..], &[point]].concat())

@@ -57,10 +57,11 @@ fn checker_accepts_correct_histories_with_only_client_calls() {
     }
 }
 
-/// A history from a real cluster contains only client calls, because real members report no internal events. This test
-/// shows that the checker can work with so little. It simulates the plans that are generated for real clusters, removes
-/// the members' events from each history, and checks the rest. No verdict may be a violation, and at least 90 % of the
-/// verdicts must be "ok".
+/// Tests that the checker can reach a verdict from client calls alone. A history from a real cluster contains nothing
+/// else, because real members report no internal events.
+///
+/// The test simulates the plans that are generated for real clusters, and removes the members' events from each
+/// history. No verdict may be a violation, and at least 90 % of the verdicts must be "ok".
 #[test]
 fn checker_reaches_a_verdict_on_most_histories_from_client_calls_alone() {
     let options = RunOptions {

@@ -50,7 +50,8 @@ fn trials() -> Result<Vec<Trial>, Box<dyn Error>> {
     Ok(trials)
 }
 
-/// Returns the seeds that madsim's environment variables select, or `None` if neither is set.
+/// Returns the seeds that the environment variables `MADSIM_TEST_SEED` (first seed) and `MADSIM_TEST_NUM` (count)
+/// select, or `None` if neither is set. `variable` looks up an environment variable by name.
 fn seeds_from(variable: impl Fn(&str) -> Option<String>) -> Result<Option<Vec<u64>>, String> {
     let number = |name: &str| {
         let parse = |text: String| {
@@ -124,9 +125,11 @@ fn passing_tests(scenario: &Scenario, seeds: &[u64]) -> impl Iterator<Item = Tri
     })
 }
 
-/// Builds two tests for each planted bug that the scenario file lists. Both tests run the scenario's first seed with
-/// the bug enabled, and require that the bug is detected. One test also checks the expectations written in the scenario
-/// file, and the other ignores them.
+/// Builds two tests for each planted bug that the scenario file lists. Both run the scenario's first seed with the bug
+/// enabled, and require that the bug is detected. They differ in the checks that may detect it:
+///
+/// - one test uses only the correctness properties that apply to every run;
+/// - the other also uses the expected outcomes written in the scenario file.
 fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     let bugs_of = |shown: &ExpectedBug| {
         let by = shown.by.clone();

@@ -25,8 +25,9 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// this record to wait for each other.
     fn labels(&self) -> &LabelledStepProgressTable;
 
-    /// Records in the history that `client` sends `op` to `member`, and returns the number that identifies this new
-    /// call. If the call carries an auth token, `token` is the number of the earlier call that produced the auth token.
+    /// Records in the history that `client` sends `op` to `member`, and returns the number assigned to this call.
+    ///
+    /// `token` identifies the call's auth token, if it has one, by the number of the call that produced the token.
     fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64;
 
     /// Records an event in the history.
@@ -67,8 +68,11 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// signing key.
     fn issue(&self, told: AuthStatus, issue: &ExternalJwt) -> Option<String>;
 
-    /// Returns the fallback auth token, which is sent with any call that has no token of its own. A plan's set-up steps
-    /// need this token on a real cluster that already has auth enabled. The default implementation returns `None`.
+    /// Returns the auth token to send with calls that have no token of their own. The default implementation returns
+    /// `None`.
+    ///
+    /// The set-up steps of a test plan run without a login. They need this token on a real cluster that already has
+    /// auth enabled.
     fn token_of_nobody(&self) -> Option<AsciiMetadataValue> {
         None
     }

@@ -35,8 +35,10 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Creates a machine and boots it. At every boot, including this first one, the machine calls `run` and executes
-    /// the returned future. That future should use `disk` and `clock` as its disk and its clock.
+    /// Creates a simulated machine and boots it.
+    ///
+    /// `run` is the machine's program: at every boot, the machine calls `run` and executes the returned future. That
+    /// future should use `disk` and `clock` as its disk and its clock.
     pub fn boot<F: Future + 'static>(
         handle: &Handle,
         (name, address): (String, IpAddr),

@@ -33,12 +33,11 @@ const TXN_OPS_MAX: usize = 128;
 /// etcd's default for `--max-request-bytes`.
 const REQUEST_BYTES_MAX: usize = 1_572_864;
 
-/// Returns the server configuration of the member with the number `member` and the IP address `address`.
+/// Returns the server configuration of the simulated member with the number `member` and the IP address `address`. The
+/// number is also used as the member ID.
 ///
-/// `created` lists the addresses of the members with which the cluster was created. Those members are numbered from 1.
-/// If `member` is not one of their numbers, the member is configured to join the existing cluster.
-///
-/// A member's number is also its member ID, so logs and reports can use the same value for both.
+/// `created` lists the addresses of the cluster's initial members, which are numbered from 1. A member with any other
+/// number is configured to join the existing cluster.
 pub fn settings((member, address): (u64, IpAddr), created: &[IpAddr]) -> Config {
     let created = (1..).zip(created.iter().copied());
     let joins = created.clone().all(|(id, _)| id != member);

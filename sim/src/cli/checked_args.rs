@@ -90,9 +90,11 @@ impl ValidatedArgs {
         }
     }
 
-    /// Returns the options for a faster run, with the planted bug `bug` enabled if one is given. Such a run does not
-    /// record raft messages. Its check relies on the members' internal events, and skips the linearizability search.
-    /// Its verdict therefore has no detailed explanation.
+    /// Returns the options for a fast run, whose verdict has no detailed explanation. `bug` is the planted bug to
+    /// enable, if any.
+    ///
+    /// A fast run records no raft messages. Its checker skips the linearizability search, and relies on the events that
+    /// the members report instead.
     pub(crate) fn brief_options(&self, bug: Option<Bug>) -> RunOptions {
         RunOptions {
             brief: true,

@@ -64,8 +64,8 @@ impl ExploreProgressFile {
         })
     }
 
-    /// Appends a line to the file, which says that the run with the delays in `schedule` has passed. `delay_points` is
-    /// the number of opportunities for a delay in that run.
+    /// Appends a line to the progress file, to record that a run has passed. `schedule` lists the delays that were
+    /// injected into the run. `delay_points` is the number of opportunities for a delay that the run had.
     ///
     /// # Errors
     /// Returns an error if the file cannot be written.

@@ -13,8 +13,8 @@ const COMMENT_WIDTH: usize = 118;
 
 /// A directory and a file name under which a test plan can be saved.
 pub(crate) struct PlanFileDestination {
-    /// Directory in which to save the plan. If the directory is missing, it is created, but its parent is not. A
-    /// missing parent means that the program is not running in a checkout of the repository.
+    /// Directory in which to save the plan. It is created if necessary, but only if its parent exists. A missing parent
+    /// means that the program is not running in a checkout of the repository.
     pub(crate) directory: PathBuf,
     /// Preferred name of the plan. A number is appended if another plan already has this name.
     pub(crate) name: String,

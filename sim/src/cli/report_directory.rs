@@ -120,12 +120,12 @@ impl ReportDirectory {
     }
 }
 
-/// Whether two histories with the same name and seed come from different plans.
+/// Whether two histories with the same name and seed are known to come from different plans.
 ///
-/// A run is fully determined by the simulator's build, the plan and the seed. The plans must therefore differ if the
-/// events differ and both simulators were built from the same Git commit.
+/// The same simulator build, plan and seed always give the same events. So if the histories have the same Git commit
+/// but different events, their plans must differ.
 ///
-/// The comparison ignores raft messages, because not every command records them.
+/// Raft messages are left out of the comparison, because not every command records them.
 fn is_from_different_plan(stored: &History, new: &History) -> bool {
     let [a, b] = [stored, new].map(|history| {
         history.events.iter().filter(|event| {

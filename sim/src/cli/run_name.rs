@@ -3,9 +3,11 @@
 use gatehouse_sim::plan::RunVariation;
 use std::str::FromStr;
 
-/// Command-line argument that identifies one run of a plan, such as `7` or `7/120:3`. It consists of a seed and an
-/// optional variation. The variation changes the seed's normal run, by injecting delays or by making different random
-/// choices after a given event.
+/// Command-line argument that identifies one run of a plan: a seed with an optional suffix. For example:
+///
+/// - `7` is the normal run of seed 7;
+/// - `7/120:3` switches to random sequence number 3 after event 120;
+/// - `7+5` injects a delay at the fifth opportunity for a delay.
 #[derive(Clone, Debug)]
 pub(crate) struct SimulationRunId {
     pub(crate) seed: u64,

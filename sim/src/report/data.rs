@@ -54,8 +54,10 @@ pub(super) struct HtmlReportCall {
     /// Kind of outcome: `ok`, `refused` or `unknown`.
     end: &'static str,
     pub(super) outcome: String,
-    /// Raft log index at which the call took effect. If the call has a log entry, this is the index of that entry. For
-    /// a call without an entry, such as a read, it is the member's applied index when the member answered the call.
+    /// Raft log index at which the call took effect:
+    ///
+    /// - for a call with a log entry, the index of that entry;
+    /// - for any other call, such as a read, the member's applied index when it answered.
     index: Option<u64>,
 }
 
@@ -77,10 +79,10 @@ struct HtmlReportLogEntry {
     call: Option<u64>,
     kind: String,
     user: String,
-    /// Auth revision that was current when the proposing member looked up the caller. It is taken from the request
-    /// header of the log entry.
+    /// Auth revision in the request header of the log entry. This is the auth revision at which the proposing member
+    /// looked up the caller.
     ///
-    /// It can differ from the field `revision`, which is the auth revision after the entry was applied.
+    /// In contrast, the field `revision` is the auth revision after the entry was applied.
     header: u64,
     revision: u64,
     decision: String,

@@ -68,8 +68,9 @@ pub fn page(history: &History, verdict: &Verdict, again: &[String]) -> String {
     page_with_plan(history, verdict, again, None)
 }
 
-/// Returns the same HTML report as the function `page`, with one addition. The report shows `plan`, the TOML text of
-/// the plan, next to the summary of the run's main events.
+/// Returns the HTML report for `history` and its `verdict`. `again` holds the command lines that reproduce the run.
+///
+/// Unlike the function `page`, it also shows `plan`, the TOML text of the run's test plan.
 pub fn page_with_plan(
     history: &History,
     verdict: &Verdict,

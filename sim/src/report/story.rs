@@ -20,11 +20,12 @@ pub(super) struct SummarisedCallOrFault {
     named: bool,
 }
 
-/// Selects the events for the short summary of a run, and returns them in time order.
+/// Selects the events for the short summary of a run, and returns them in time order. `named` holds the numbers of the
+/// calls that the checker's verdict blames. The summary contains:
 ///
-/// `named` holds the numbers of the calls that the checker's verdict lists as part of the failure. The summary contains
-/// those calls. It also contains the last few faults, auth changes and writes that began before those calls ended. If
-/// the run has only a few other calls, they are included too.
+/// - the blamed calls;
+/// - the last few faults, auth changes and writes that began before the blamed calls ended;
+/// - the remaining calls, if there are only a few.
 pub(super) fn summary_events(data: &HtmlReportData, named: &[u64]) -> Vec<SummarisedCallOrFault> {
     let (verdict_calls, mut others): (Vec<&HtmlReportCall>, Vec<&HtmlReportCall>) = data
         .calls

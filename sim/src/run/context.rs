@@ -85,14 +85,12 @@ impl RunContext {
             .collect()
     }
 
-    /// Whether `member` may be chosen as the target of a call or fault.
+    /// Whether `member` may be chosen as the target of a call or fault. This depends on whether the plan has spares,
+    /// which are machines that can join the cluster during a run.
     ///
-    /// The answer depends on whether the plan has spares, which are machines that can be added to the cluster during a
-    /// run. In a plan without spares, every member may be chosen, because clients cannot know which members are down.
-    ///
-    /// In a plan with spares, the member must have been added to the cluster and must still be in service. The reason
-    /// is that a spare which starts before it is added may wait for ever. Clients that call it would then wait for ever
-    /// too.
+    /// - Without spares, every member may be chosen, because clients cannot know which members are down.
+    /// - With spares, the member must have been added to the cluster and must still take part in the run. A spare that
+    ///   starts before it is added may wait for ever, and so would its clients.
     fn is_eligible(&self, member: u64) -> bool {
         let cluster = &self.plan.cluster;
         let has_been_added = member <= cluster.members || self.recorder.raft_id(member).is_some();

@@ -42,11 +42,14 @@ pub(super) fn stop() {
     POINTS.set(None);
 }
 
-/// Registers that the run has reached a delay point, and returns the delay to inject there. A delay point is one
-/// opportunity for a delay, such as the sending of a raft message. `subject` describes what would be delayed.
+/// Counts one opportunity for a delay, such as the sending of a raft message, and returns the delay to inject there.
+/// `subject` describes what would be delayed.
 ///
-/// Delay points are numbered in order. The delay is zero unless the plan lists this point's number. Only points in the
-/// part of the run selected by the plan's `[race]` section are numbered and can be delayed.
+/// The opportunities are numbered in order. The result is zero unless the test plan lists this one's number in
+/// `variation.delays`.
+///
+/// The plan's `[race]` section can restrict delays to a part of the run. Outside that part, nothing is counted and the
+/// result is zero.
 pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration {
     POINTS.with_borrow(|points| {
         let Some(DelayInjectionContext {
@@ -72,11 +75,11 @@ pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration
     })
 }
 
-/// Installs `faults`, a function that decides for each raft message whether to drop, duplicate or delay it. `None`
-/// removes the function.
+/// Sets the function that injects faults into raft messages. `faults` is called for each message, and decides whether
+/// to drop, duplicate or delay it. `None` turns these faults off.
 ///
-/// If a message gets none of these faults, it is numbered as an opportunity for a delay (a delay point). A plan can
-/// delay the message by listing that number.
+/// A message that `faults` leaves alone may still be delayed by a second mechanism. Such messages are numbered, and a
+/// message is delayed if the test plan lists its number in `variation.delays`.
 pub(super) fn set_message_faults(mut faults: Option<MessageDeliveryFn>) {
     decide(Some(Box::new(move |from, to| {
         let fate = faults

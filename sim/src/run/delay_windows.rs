@@ -81,10 +81,10 @@ impl InjectedDelayTracker {
         tracker
     }
 
-    /// Stops injecting delays into the server, then waits until every long delay that stalls a whole member has ended.
-    /// The wait is needed because the liveness check runs next, and its time limits do not allow for a stalled member.
+    /// Stops injecting delays into the server, and waits until no member is stalled by an earlier delay. The wait is
+    /// needed because the liveness check runs next, and its time limits assume that no member is stalled.
     ///
-    /// The tracker still counts how often the server reaches each delay window (a point where a delay can be added).
+    /// Afterwards, the tracker still counts how often the server reaches each point where a delay could be injected.
     pub(crate) async fn heal(&self) {
         let counter = self.clone();
         set_delay_fn(Some(Box::new(move |window, _| {

@@ -64,10 +64,10 @@ impl CallOutcomeCounts {
         counts
     }
 
-    /// Checks the run against the minimum counts in `expect`. There are minimums for call outcomes, which `self`
-    /// counts, and for rare situations (coverage points), which `marks` counts.
+    /// Checks that the run reached the minimum counts in `expect`. `self` holds the run's counts of call outcomes.
+    /// `marks` holds how often the run reached each named point in the code.
     ///
-    /// Returns a message that lists every count below its minimum, or `None` if all minimums were reached.
+    /// Returns a message that lists every count below its minimum, or `None` if there is no such count.
     pub(crate) fn shortfall(
         &self,
         expect: &RunExpectations,
@@ -117,12 +117,10 @@ pub(crate) struct ClientWaitInterval {
     pub(crate) duration: Duration,
 }
 
-/// Returns the longest time that a client had to wait for a definite response, that is, a success or
-/// `PermissionDenied`. Only clients that retry their calls are considered, and only the time until the faults were
-/// healed.
+/// Returns the longest time that a client waited for a definite response, that is, a success or `PermissionDenied`. A
+/// wait starts when the client sends a call, and continues through the retries after any other error.
 ///
-/// A wait starts when the client sends a call. If the call fails with any other error, the wait continues through the
-/// retries.
+/// Only clients that retry their calls are considered. Time after the faults were healed is not counted.
 pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ClientWaitInterval> {
     let mut client_by_call = BTreeMap::new();
     let mut waiting: BTreeMap<&str, (u64, u64)> = BTreeMap::new();

@@ -24,30 +24,35 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-/// Time within which a member must serve requests again after all faults are healed, in milliseconds. If the election
-/// timeout is longer than one second, this time is increased in proportion.
+/// Time within which a member must serve requests again after all faults are healed, in milliseconds. It is scaled up
+/// in proportion if the election timeout exceeds one second.
 ///
-/// The value is based on a measurement with 20 seeds for each kind of fault, and with keepalive pings from both ends of
-/// each connection. The first write after the faults took at most 3.0 s.
+/// The slowest measured recovery took 3.0 s until the first write. That measurement used 20 seeds for each kind of
+/// fault, with keepalive pings from both ends of each connection.
 const RECOVERY_MS: u64 = 5_000;
 
 /// Time limit for all members to report the same applied index at the end of a run, in milliseconds. A shorter limit
 /// applies if a member stops responding.
 ///
-/// The limit is generous because the applied index can keep advancing. This happens when short-lived auth tokens are in
-/// use and the network is slow. With a limit of 7 s, one of 6,000 generated plans failed.
+/// The limit is generous because the applied index can keep advancing: log entries refresh and expire short-lived auth
+/// tokens. On a slow network, the members then take a long time to reach the same index. A limit of 7 s failed one of
+/// 6,000 generated plans.
 const SAME_INDEX_MS: u64 = 60_000;
 
 /// Base timeout of a single call of the liveness check, in milliseconds. Extra time is added if the plan has a slow
 /// network or slow disks. A call that times out is retried.
 const CALL_MS: u64 = 2_000;
 
-/// Number of network round trips that a client needs to connect to a follower, log in and write a key. When the
-/// liveness check computes its time limits, it adds the time of one disk sync to each round trip.
+/// Number of network round trips that a client needs to connect to a follower, log in and write a key. The time limits
+/// of the liveness check allow for one disk sync in each of these round trips.
 const CALL_ROUND_TRIPS: u64 = 8;
 
-/// Number of network round trips that a cluster may need to recover from faults and serve a client. The members
-/// reconnect and elect a leader, and the leader finds the end of a follower's log. Then the client logs in and writes.
+/// Number of network round trips that a cluster may need to recover from faults and serve a client. The number covers
+/// these steps:
+///
+/// 1. the members reconnect and elect a leader;
+/// 2. the leader finds the end of a follower's log;
+/// 3. the client logs in and writes.
 const RECOVERY_ROUND_TRIPS: u64 = 12 + CALL_ROUND_TRIPS;
 
 /// Time limits of the liveness check, in virtual time.
@@ -219,12 +224,12 @@ impl LivenessCheckClient {
         }
     }
 
-    /// Returns the time limit for this client's repeated logins. The client logs in again whenever its auth token is
-    /// rejected, until this much time has passed since all faults were healed.
+    /// Returns how long this client keeps logging in again when its auth token is rejected. The time counts from the
+    /// moment at which all faults were healed.
     ///
-    /// The limit is longer if the plan allows fewer tokens per user than there are members. The liveness check runs one
-    /// client per member, and all of these clients log in as the same user. With so few tokens, each login can evict
-    /// another client's token, so a correct cluster keeps rejecting tokens while several clients are running.
+    /// The time is longer if the plan allows fewer tokens per user than there are members. The liveness check runs one
+    /// client per member, all as the same user. These clients then evict each other's tokens, even on a correct
+    /// cluster.
     ///
     /// `docs/etcd-users.md` describes the eviction: "The next login ends the token of this user that has been unused
     /// for longest".
@@ -243,11 +248,14 @@ impl LivenessCheckClient {
         signed.filter(|signed| signed.verify_only.contains(&self.member))
     }
 
-    /// Sends `op` to this client's member, retries until the call succeeds, and returns the completed call. Returns
-    /// `None` if the member no longer has to serve requests, for example because it was removed from the cluster.
+    /// Sends `op` to this client's member, retries until the call succeeds, and returns the completed call. Two errors
+    /// also end the retries and are returned as a completed call:
     ///
-    /// Two errors also end the retries and are returned as a completed call. One is "authentication is not enabled".
-    /// The other is a rejected auth token, after which the caller of this function logs in again.
+    /// - "authentication is not enabled";
+    /// - a rejected auth token, after which the caller logs in again.
+    ///
+    /// Returns `None` if the member no longer has to serve requests, for example because it was removed from the
+    /// cluster.
     async fn call_with_retries(
         &mut self,
         op: &Op,
@@ -310,13 +318,14 @@ impl LivenessCheckClient {
     }
 }
 
-/// Collects a hash of each voter's state, all taken at the same applied index, and records the hashes in the history.
-/// Then waits until the learners have applied that index too.
+/// Records in the history a hash of each voter's state, all taken at the same applied index. Then waits until the
+/// learners have applied that index too.
 ///
-/// The applied index can keep advancing, because the cluster proposes log entries of its own to refresh and expire auth
-/// tokens. Even the queries for the hashes cause such entries, because they use a token. The function therefore queries
-/// all voters concurrently, in repeated rounds, and remembers the hashes from every round. It stops once it has a hash
-/// from every voter for one index.
+/// The applied index can keep advancing, because the cluster proposes log entries to refresh and expire auth tokens.
+/// Even the hash queries cause such entries, because they use a token.
+///
+/// The function therefore queries all voters repeatedly and keeps every answer. It stops once some index has a hash
+/// from every voter.
 async fn record_hashes(
     context: &Arc<RunContext>,
     mut token: Option<ClientToken>,

@@ -87,10 +87,11 @@ fn is_runtime_abort(panic: &str) -> bool {
     panic.starts_with(TIME_LIMIT_PANIC) || panic.starts_with(DEADLOCK_PANIC)
 }
 
-/// Installs a panic hook for simulations. The hook prints a panic as a single line that includes the virtual time.
+/// Installs a panic hook that prints a panic inside a simulation as a single line. One line is enough, because the
+/// run's verdict later reports the panic in full. The line includes the virtual time, which is more useful than the
+/// source location.
 ///
-/// One line is enough, because the full report follows with the verdict. The virtual time is included because it helps
-/// more than the source location does. A panic outside a simulation is passed to the previous hook.
+/// A panic outside a simulation is passed to the previous hook.
 pub fn report_panics() {
     let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| match TimeHandle::try_current() {

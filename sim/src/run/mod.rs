@@ -439,8 +439,10 @@ fn unmet_step_expectation(options: &RunOptions, record: &RecordedRun) -> Option<
     }
 }
 
-/// Returns the verdict for a run that panicked. The verdict is "stuck" if madsim panicked because of its time limit or
-/// a deadlock, and "violation" if the server or the simulator's own code panicked.
+/// Returns the verdict for a run that panicked:
+///
+/// - "stuck" if madsim aborted the run because of its time limit or a deadlock;
+/// - "violation" if the server or the simulator's own code panicked.
 fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let text = text

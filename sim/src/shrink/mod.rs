@@ -23,8 +23,8 @@ use std::time::{Duration, Instant};
 
 pub use crate::deprecated::shrink::*;
 
-/// Number of seeds with which the minimiser runs each candidate plan, for each of its two phases. The first phase tries
-/// one seed per candidate. When that cannot make the plan any smaller, the second phase tries five.
+/// Number of seeds with which the minimiser runs each candidate plan, in its first and its second phase. The second
+/// phase begins when one seed per candidate no longer finds a smaller failing plan.
 const SEEDS_PER_PHASE: [u64; 2] = [1, 5];
 
 /// Default time limit for minimising a plan. Most plans need less.
@@ -156,10 +156,10 @@ impl PlanMinimiser<'_> {
         progressed && !(self.is_out_of_time)()
     }
 
-    /// Makes the current plan smaller for as long as it still fails. `candidates` derives smaller variants from the
-    /// current plan. Each variant is run with up to `seeds` seeds, and a variant that reproduces the failure becomes
-    /// the current plan. The search continues from there until no variant is left. Returns whether the current plan was
-    /// replaced at least once.
+    /// Shrinks the current plan with one kind of reduction, and returns whether the plan changed.
+    ///
+    /// `candidates` returns smaller variants of a plan. Each variant is run with up to `seeds` seeds. A variant that
+    /// reproduces the failure becomes the current plan, and the search continues with that plan's variants.
     fn adopt_failing_candidates(
         &mut self,
         seeds: u64,
@@ -216,9 +216,12 @@ impl PlanMinimiser<'_> {
         Some(*number)
     }
 
-    /// Whether `run` fails in the same way as the run that is being minimised. The two verdicts must be of the same
-    /// kind and name the same property. They must also concern the same kind of call or, if they name no call, have the
-    /// same kind of message.
+    /// Whether `run` fails in the same way as the run that is being minimised. The two verdicts must agree in all of
+    /// these:
+    ///
+    /// - the kind of verdict;
+    /// - the violated property;
+    /// - the kind of call that they blame, or the kind of message if they blame no call.
     fn has_same_failure(&self, run: &FinishedRun) -> bool {
         FailureSignature::of(run) == self.signature
     }

@@ -111,9 +111,9 @@ fn minimisation_returns_none_if_the_failure_is_not_reproducible() {
     assert!(shrink(&plan, run, &options, 1, &|| true).is_none());
 }
 
-/// With the planted bug, a user keeps a permission after the role that granted it is deleted. The plan shows this
-/// twice, once with a put and once with a delete. Both violate the same property, and the minimiser must not switch
-/// from one to the other.
+/// The planted bug lets a user keep a permission after its role is deleted. The plan triggers the bug twice, with a put
+/// and with a delete, and both violate the same property. The minimised plan must fail on the same operation as the
+/// original plan.
 #[test]
 fn minimiser_does_not_switch_to_a_different_violation() {
     let text = r#"

@@ -22,13 +22,15 @@ const OTHER_SEEDS_MAX: usize = 100;
 /// then.
 const OTHER_FAILURES_MAX: usize = 12;
 
-/// Accepted risk that a bug is wrongly taken to be fixed. The `why` command says how many seeds must pass to confirm a
-/// fix. If the bug is still there, all those seeds pass with at most this probability.
+/// Accepted probability of wrongly concluding that a bug is fixed. The `why` command tells the user how many seeds must
+/// pass to confirm a fix. It chooses that number so that an unfixed bug passes them all with at most this probability.
 const MISS_PROBABILITY: f64 = 0.01;
 
-/// Time tolerance for deciding whether a rerun shows the same failure as the original run, in microseconds. The
-/// tolerance applies if the rerun fails on a different call. The rerun must then fail at most this much later than the
-/// original run. A much later failure belongs to another repetition of the scenario's steps.
+/// Maximum time by which a rerun may fail later than the original run and still count as the same failure, in
+/// microseconds. The limit does not apply if both runs fail on the same call.
+///
+/// The limit exists because a scenario may run its steps several times, and can trigger the bug anew each time. A much
+/// later failure is such a new occurrence.
 const SAME_FAILURE_US: u64 = 250_000;
 
 /// Result of the `why` command's analysis of a failing run: the event that made the failure inevitable, and how often
@@ -39,8 +41,8 @@ pub struct FailureExplanation {
     /// The event after which the failure is inevitable: almost every rerun that repeats the run up to this event fails
     /// too. `None` if the failure is inevitable from the start of the run.
     pub decisive: Option<DecisiveEvent>,
-    /// Failure counts of the branches, with one element for each event at which the run was branched, in event order. A
-    /// branch repeats the run up to that event, and then makes different random choices.
+    /// How often the reruns failed, for each event that was tested, in event order. A rerun repeats the failing run up
+    /// to the tested event, and then makes different random choices.
     pub samples: Vec<RerunFailureCount>,
     /// Number of other seeds with which the failing plan was run to measure how often it fails.
     pub other_seeds: usize,
@@ -62,8 +64,8 @@ pub struct DecisiveEvent {
     pub at_us: u64,
     /// Description of the event.
     pub sentence: String,
-    /// Descriptions of the previous event in the history, and of each injected delay that began between that event and
-    /// this one. The random choices that decide the failure are made between these two events.
+    /// Descriptions of what happened just before this event: the previous event in the history, and each injected delay
+    /// that began since then. The random choices that decide the failure are made in this interval.
     pub preceded_by: Vec<String>,
     /// Descriptions of the client calls that had been sent but had not returned at the time of this event.
     pub in_flight: Vec<String>,
@@ -191,11 +193,11 @@ fn describe_decisive(run: &FinishedRun, event: usize) -> DecisiveEvent {
 }
 
 /// Returns how many seeds must pass in a row to confirm that a bug is fixed. Before the fix, the plan failed on
-/// `failures` out of `seeds` seeds. If the bug is still there, the returned number of seeds all pass with a probability
-/// of at most [`MISS_PROBABILITY`].
+/// `failures` out of `seeds` seeds.
 ///
-/// The true failure rate may be lower than the measured one. The probability that one more seed passes is therefore
-/// estimated with Laplace's rule of succession.
+/// The result is chosen so that an unfixed bug passes all those seeds with a probability of at most
+/// [`MISS_PROBABILITY`]. The chance that one seed passes is estimated with Laplace's rule of succession, because the
+/// true failure rate may be lower than the measured one.
 fn seeds_to_confirm(seeds: usize, failures: usize) -> u64 {
     let count = |count: usize| f64::from(u32::try_from(count).unwrap_or(u32::MAX));
     let (mut clean, mut probability) = (0, 1.0);

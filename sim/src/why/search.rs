@@ -9,8 +9,9 @@
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
 
-/// Number of equal intervals into which a failing run is divided, up to the point where its failure shows. The search
-/// first estimates the probability of the failure at each interval boundary, and then bisects one interval.
+/// Number of equal intervals into which the search divides a failing run, from its start until the failure is visible.
+/// The search estimates the probability of the failure at each boundary. It then bisects the interval in which the
+/// failure becomes inevitable.
 const INTERVALS: usize = 10;
 
 /// Number of reruns per sampled event when the search first scans the whole failing run. Each rerun (branch) repeats
@@ -21,24 +22,23 @@ const SAMPLE_BRANCHES: usize = 6;
 /// failing run up to that event, and then makes different random choices.
 const TEST_BRANCHES: usize = 12;
 
-/// Maximum number of reruns that may pass, out of [`TEST_BRANCHES`], for a failure to still count as inevitable. The
-/// number is not zero because a later random event, such as a lost connection, can hide almost any failure.
+/// Number of reruns, out of [`TEST_BRANCHES`], that may pass while a failure still counts as inevitable. It is not zero
+/// because a later random event, such as a lost connection, can hide almost any failure.
 const PASSES_TOLERATED: usize = 1;
 
-/// Number of reruns in the final test of the event that seems to make a failure inevitable. The test has two groups of
-/// reruns, each of this size. One group diverges from the failing run just before the event, and the other just after
-/// it.
+/// Number of reruns in each of the two samples that confirm which event makes a failure inevitable. The reruns of one
+/// sample diverge from the failing run just before that event. Those of the other diverge just after it.
 const FINAL_BRANCHES: usize = 20;
 
-/// Maximum number of passing reruns, out of [`FINAL_BRANCHES`], in the final test of whether an event makes the failure
-/// inevitable. If more reruns pass, the search continues at later events.
+/// Number of reruns, out of [`FINAL_BRANCHES`], that may pass when the search confirms that an event makes the failure
+/// inevitable. If more pass, the event is rejected and the search continues at later events.
 const FINAL_PASSES_TOLERATED: usize = 2;
 
-/// Executor of branches. A branch is a rerun that repeats the first `event` events of a failing run, and then makes
-/// different random choices, which a numeric key selects.
+/// Executor of reruns of a failing run. Each rerun repeats the first `event` events, and then makes different random
+/// choices.
 ///
-/// `run` executes one branch for each of `keys`, in order. It calls `each` with `true` if the branch failed, and stops
-/// when `each` returns `Break`.
+/// `run` executes one rerun for each number in `keys`, in order. The number selects the new random choices. After each
+/// rerun, `run` tells `each` whether the rerun failed, and stops if `each` returns `Break`.
 pub(super) trait RerunExecutor {
     fn run(
         &mut self,
@@ -83,10 +83,11 @@ impl<'r, R: RerunExecutor> DecisiveEventSearch<'r, R> {
         0
     }
 
-    /// Finds the event that makes the failure inevitable, by binary search between the event numbers `low` and `high`.
-    /// The failure must be avoidable after `low` events, and must seem inevitable after `high` events.
+    /// Returns the number of the event that makes the run's failure inevitable, found by binary search. The failure
+    /// must be avoidable after `low` events, and must seem inevitable after `high` events.
     ///
-    /// If further reruns show that the event found is wrong, the search continues at later events, up to `total`.
+    /// Each probe is a random sample of reruns, so the search can stop too early by chance. Its result is therefore
+    /// tested with more reruns. If that test fails, the search continues at later events, up to event number `total`.
     fn bisect(&mut self, mut low: usize, mut high: usize, total: usize) -> usize {
         loop {
             while high > low + 1 {
@@ -120,11 +121,12 @@ impl<'r, R: RerunExecutor> DecisiveEventSearch<'r, R> {
         self.sample(event, TEST_BRANCHES, PASSES_TOLERATED) <= PASSES_TOLERATED
     }
 
-    /// Reruns a failing run several times, and returns how many of the reruns passed. Each rerun (branch) repeats the
-    /// first `event` events, and then makes different random choices.
+    /// Reruns the failing run, and returns how many reruns passed. Each rerun repeats the first `event` events, and
+    /// then makes different random choices.
     ///
-    /// Stops after `count` reruns, or once more than `passes_max` reruns have passed. Reruns from earlier calls with
-    /// the same `event` are included in all these numbers.
+    /// Stops once there are `count` reruns, or once more than `passes_max` of them have passed.
+    ///
+    /// Results are cached per `event`. Cached reruns count towards both limits and towards the returned number.
     fn sample(&mut self, event: usize, count: usize, passes_max: usize) -> usize {
         let outcomes = self.outcomes.entry(event).or_default();
         let passes = |outcomes: &[bool]| outcomes.iter().filter(|failed| !**failed).count();

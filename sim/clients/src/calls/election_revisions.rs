@@ -5,8 +5,8 @@ use gatehouse_judge::text::Text;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// Placeholder for the create revision of the leader key. A client sends it in Proclaim and Resign requests if the
-/// client has not won the election. The value is the revision of an empty store, so it matches no leader key.
+/// Create revision that a client sends for the leader key in Proclaim and Resign requests when it has not won the
+/// election. This is the revision of an empty store, so it matches no leader key.
 const NEVER_ELECTED: i64 = 1;
 
 /// The create revisions of the leader keys that a client got from its successful Campaign calls. The map is keyed by

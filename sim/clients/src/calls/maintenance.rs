@@ -138,9 +138,8 @@ impl CallContext<'_> {
 
 /// Returns the empty reply that the history records for a long-running call such as Defragment.
 ///
-/// The revision in the response header is left out on purpose. The header holds the revision at the end of the call,
-/// but the member checked the caller's permissions at an earlier revision. The header's revision would therefore give a
-/// wrong time for the permission check.
+/// The reply omits the header's revision on purpose. The checker would take it as the revision at which the caller's
+/// permissions were checked. But that check happens at the start of the call, and the header is from its end.
 fn reply_without_header() -> Reply {
     Reply::default()
 }

@@ -88,8 +88,10 @@ pub struct RecordingClient {
     certificate: Option<String>,
     channels: BTreeMap<u64, Channel>,
     election_revisions: LeaderKeyRevisions,
-    /// Highest number of calls that this client has had in flight at once. The history records concurrent calls under
-    /// separate client names, so this is also the number of names that the client has used.
+    /// Highest number of calls that this client has had in flight at once.
+    ///
+    /// The history records each concurrent call under its own client name (`a`, `a#2` and so on). This is therefore
+    /// also the number of names used so far.
     max_concurrent_calls: u64,
 }
 
@@ -348,9 +350,8 @@ const DEADLINE_GRACE: Duration = Duration::from_millis(20);
 
 /// Awaits a whole gRPC call, including body and trailers, with a timeout.
 ///
-/// This function exists because the helper `with_deadline` of the server's `platform` module cannot be used here. That
-/// helper takes an async closure. When a spawned task passes borrowed arguments, the compiler cannot prove that the
-/// closure is `Send`.
+/// The server's helper `platform::with_deadline` cannot replace this function. It takes an async closure, and the
+/// compiler cannot prove that such a closure is `Send` when it borrows its arguments.
 async fn await_with_timeout<R>(
     timeout: Duration,
     call: impl Future<Output = Result<tonic::Response<R>, Status>>,

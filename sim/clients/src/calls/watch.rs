@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, Response, Status, Streaming};
 
-/// Watch IDs of two optional duplicates of the watch under test. The duplicates use the same stream. The first is
-/// created before the watch under test, and the second after it. The client ignores the events of the duplicates.
+/// Watch IDs of two optional duplicates of the watch under test, which share its stream. The first duplicate is created
+/// before that watch, and the second after it. The client ignores the duplicates' events.
 const DUPLICATE_WATCH_IDS: [i64; 2] = [7, 8];
 
 /// Watch ID of responses that apply to all watches on a stream, such as the response to a progress request.

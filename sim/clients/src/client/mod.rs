@@ -32,12 +32,16 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 struct LoginSession {
     token: Option<ClientToken>,
     login: Option<Op>,
-    /// The member to which this session's login was sent, if the plan's login step named one. If the cluster uses JWTs,
-    /// the client sends its automatic re-logins to the same member, because not every member can sign JWTs.
+    /// The member that the plan's login step was addressed to, or `None` if the step named no member.
+    ///
+    /// With JWTs, the client sends its automatic re-logins to this member too, because other members may lack the
+    /// signing key.
     login_member: Option<MemberSelector>,
-    /// Whether the client has given up on logging in again when its token is rejected. The flag is set when a step uses
-    /// up all its attempts because every new token was rejected. That can happen with JWTs, if the clocks of the
-    /// signing member and the verifying member differ by more than the token TTL.
+    /// Whether the client has stopped logging in again after a rejected token. The flag is set once a step has used up
+    /// all its attempts, with every new token rejected.
+    ///
+    /// This can happen with JWTs. If the members' clocks differ by more than the token TTL, a new JWT can already look
+    /// expired.
     relogin_is_futile: bool,
 }
 
@@ -50,8 +54,8 @@ struct ClientRunner {
     turn: usize,
     rng: Rng,
     sessions: BTreeMap<String, LoginSession>,
-    /// Start revision for resuming the client's previous watch. It is the revision after the last one that the previous
-    /// watch received. It is used only by a watch step that sets `resume`.
+    /// Revision at which the client's next watch starts if that watch step sets `resume`. It is one more than the last
+    /// revision that the previous watch received.
     resume_at: Option<i64>,
 }
 
@@ -182,8 +186,8 @@ impl ClientRunner {
 
     /// Makes one attempt at the step, without retrying, and returns the finished call.
     ///
-    /// A step that sets `in_flight` sends several calls concurrently. In that case, returns the first call whose
-    /// outcome differs from the step's expectation. If every outcome is as expected, returns the last call.
+    /// A step that sets `in_flight` sends several calls concurrently, but only one is returned. It is the first call
+    /// with an unexpected outcome, or the last call if there is no such call.
     async fn attempt(&mut self, step: &PlanStep, borrowed: Option<&ClientToken>) -> CompletedCall {
         let when = &step.when;
         let members = when.member.as_ref().unwrap_or(&self.members);

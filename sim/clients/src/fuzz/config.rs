@@ -68,9 +68,10 @@ pub(super) fn add_corruption_checks(
 /// Probability that a generated plan enables automatic compaction.
 const AUTO_COMPACTION_SHARE: f64 = 0.15;
 
-/// In a random share of the plans, enables periodic compaction with a short retention time. The other mode of automatic
-/// compaction, which retains a number of revisions, is never enabled. That mode first compacts after five minutes, and
-/// no generated plan runs that long.
+/// In a random share of the generated plans, enables periodic compaction with a short retention time.
+///
+/// Revision-based compaction is never enabled. It first compacts after five minutes, and no generated plan runs that
+/// long.
 pub(super) fn add_auto_compaction(cluster: &mut ClusterSpec, rng: &mut Rng) {
     if rng.chance(AUTO_COMPACTION_SHARE) {
         cluster.retention = Some(RecordedCompactionRetention::TimeMs(rng.between(100, 1_500)));

@@ -51,8 +51,8 @@ pub(super) fn plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
     plan_about(None, profile, plan, rng)
 }
 
-/// Fills an empty plan with one random fault scenario, and with the workload that tests the maintenance roles, such as
-/// `gatehouse:compact`.
+/// Fills an empty plan with one random fault scenario and a workload that tests maintenance roles. These are roles such
+/// as `gatehouse:compact`, with which Gatehouse lets a non-admin make certain maintenance calls.
 pub(super) fn maintenance_roles_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
     plan_about(Some(FeatureUnderTest::MaintenanceRoles), profile, plan, rng)
 }

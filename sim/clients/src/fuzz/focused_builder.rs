@@ -9,9 +9,10 @@ use gatehouse_judge::record::Op;
 /// Special user name that tells the builder to add a client that does not log in.
 pub(super) const ANONYMOUS: &str = "anonymous";
 
-/// Builder of a focused plan, which is a short generated test plan with one workload and one pattern of faults. The
-/// faults are added first. The builder remembers the facts about them that the workload needs, such as which member
-/// will lag.
+/// Builder of a focused plan, which is a short generated test plan with one workload and one pattern of faults.
+///
+/// The faults are added before the workload, so that the workload can be aimed at them. For example, the builder
+/// remembers which member the faults will cause to lag.
 pub(super) struct SingleFeaturePlanBuilder {
     pub(super) plan: Plan,
     /// Time for which the clients should run, in milliseconds.

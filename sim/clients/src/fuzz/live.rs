@@ -10,25 +10,23 @@ use crate::plan::{ClusterSpec, Plan, PlanStep, RandomRange, RunExpectations, Sim
 use gatehouse_judge::record::Op;
 use std::ops::RangeInclusive;
 
-/// The lease IDs that a plan may use on a real cluster. Each has a single hexadecimal digit.
+/// The lease IDs that a plan may use on a real cluster. Each has a single hexadecimal digit, to preserve the order of
+/// lock keys.
 ///
-/// The reason is that the key of a lock ends with a lease ID in hexadecimal. The plan's lease IDs are translated to
-/// other IDs before they are sent to the cluster. With single digits, the lock keys sort in the same order before and
-/// after this translation.
+/// A lock key ends with a lease ID in hexadecimal, and the plan's lease IDs are mapped to other IDs before they are
+/// sent. With single digits, the lock keys sort in the same order before and after that mapping.
 pub const LIVE_LEASE_IDS: RangeInclusive<i64> = 1..=15;
 
 /// Number by which the pauses between a plan's steps are divided when the plan runs on a real cluster. The pauses can
 /// be shorter, because a real local network delivers a message about ten times as fast as the simulated network.
 const PAUSE_DIVISOR: u64 = 10;
 
-/// Additional divisor for the pauses between steps, so that more plans per minute can run on a real cluster.
-/// [`generate_live_plan`] applies it to the result of [`live_plan`], whose pauses are already divided by
-/// `PAUSE_DIVISOR`.
+/// Second divisor for the pauses between steps, which lets a real cluster run more plans per minute. [`live_plan`]
+/// first divides the pauses by `PAUSE_DIVISOR`. [`generate_live_plan`] then divides them again by this number.
 const FURTHER_PAUSE_DIVISOR: u64 = 4;
 
-/// One seed in this many generates a plan that tests races with auth changes. [`generate_live_plan`] calls
-/// [`live_plan`] if the seed is a multiple of this number. For all other seeds, it generates a plan with calls from the
-/// whole v3 API.
+/// Interval between the seeds whose plans test races with auth changes. [`generate_live_plan`] generates such a plan if
+/// the seed is a multiple of this number. The remaining seeds give plans with calls from the whole v3 API.
 const AUTH_RACE_INTERVAL: u64 = 3;
 
 /// Time limit for running one plan on a real cluster, in milliseconds. It is many times the usual duration of a plan.
@@ -46,9 +44,12 @@ pub enum SharedOrDisposableCluster {
     Disposable,
 }
 
-/// Generates a test plan for a real cluster from `seed`. Depending on the seed, the plan either tests races with auth
-/// changes (see [`live_plan`]) or makes calls from the whole v3 API. The result passes [`Plan::check`], and needs no
-/// further changes by [`adapt_to_cluster`].
+/// Generates a test plan for a real cluster from `seed`. The seed selects one of two kinds of plan:
+///
+/// - a plan in which calls race with auth changes (the only kind that [`live_plan`] generates);
+/// - a plan with calls from the whole v3 API.
+///
+/// The result passes [`Plan::check`], and needs no further changes by [`adapt_to_cluster`].
 pub fn generate_live_plan(seed: u64, cluster_use: SharedOrDisposableCluster) -> Plan {
     if seed.is_multiple_of(AUTH_RACE_INTERVAL) {
         let mut plan = live_plan(seed);
@@ -81,10 +82,15 @@ fn as_live_plan(plan: Plan, seed: u64) -> Plan {
     }
 }
 
-/// Adapts `plan` to a real cluster, and returns the number of steps that were removed or replaced.
+/// Adapts `plan` to a real cluster, keeping as many kinds of calls as possible. Returns the number of steps that were
+/// removed or replaced.
 ///
-/// Watches and lease, lock, election and maintenance calls are kept if [`gatehouse_judge::live::check`] can verify them
-/// and `cluster_use` allows them. In contrast, [`for_real_members`] removes all of these calls.
+/// Watches and lease, lock, election and maintenance calls are kept if both of these hold:
+///
+/// - [`gatehouse_judge::live::check`] can verify them;
+/// - they are safe on the kind of cluster, shared or disposable, that `cluster_use` names.
+///
+/// The stricter function [`for_real_members`] always removes these calls.
 pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> usize {
     let client_steps = plan.clients.iter().flat_map(|client| &client.steps);
     let has_checkable_leases = plan
@@ -151,9 +157,13 @@ pub fn for_real_members(plan: &mut Plan) -> usize {
     adapt(plan, |_| false)
 }
 
-/// Adapts `plan` to a real cluster: removes the settings that only the simulator supports, and simplifies, replaces or
-/// removes the steps that cannot be checked there. A step keeps its operation if `is_supported` returns `true` for it.
-/// Returns the number of steps that were removed or replaced.
+/// Adapts `plan` to a real cluster, and returns the number of steps that were removed or replaced. Settings that only
+/// the simulator supports are removed. Each step is handled by the first case that applies:
+///
+/// - if `is_supported` returns `true` for the step, its operation is kept;
+/// - if the operation can be simplified to one that the checker can verify, it is simplified;
+/// - if the step has a label, which other steps may wait for, it becomes a plain read;
+/// - otherwise the step is removed.
 fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
     plan.cluster = ClusterSpec {
         members: plan.cluster.members,
@@ -183,8 +193,10 @@ fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
     omitted
 }
 
-/// Simplifies `op` for a real cluster, and returns whether the checker can verify the simplified operation from client
-/// requests and responses alone. A put loses its lease, and a RangeStream read becomes a plain Range read.
+/// Tries to make `op` checkable on a real cluster, where the checker sees only requests and responses. It removes the
+/// lease from a put, and turns a RangeStream read into a plain Range read.
+///
+/// Returns whether the resulting operation is checkable.
 fn make_checkable(op: &mut Op) -> bool {
     match op {
         op if op.has_options() => false,

@@ -113,6 +113,8 @@ fn v3_plan(profile: FuzzProfile, seed: u64) -> Plan {
 /// Fraction of the seeds that produce a focused plan: a short plan with one workload and one fault scenario.
 const FOCUSED_SHARE: f64 = 0.55;
 
-/// Fraction of the focused (single-workload) plans that test the maintenance roles, such as `gatehouse:compact`. A
-/// separate RNG makes this choice, so that it does not change the plans that the other seeds generate.
+/// Fraction of the short single-workload plans that test maintenance roles. These are roles such as
+/// `gatehouse:compact`, with which Gatehouse lets a non-admin make certain maintenance calls.
+///
+/// The choice has its own random number generator, so it does not affect the plans that are not chosen.
 const MAINTENANCE_ROLES_SHARE: f64 = 0.07;

@@ -62,9 +62,10 @@ pub(super) fn new_client(name: &str, member: MemberSelector, steps: Vec<PlanStep
     }
 }
 
-/// Makes the server pause for `ms` milliseconds whenever it reaches a named point in its code. `name` identifies the
-/// point. The delay applies to `member`, or to all members if `member` is `None`. It is added to `windows`, the plan's
-/// list of delays, where it replaces any delay for the same point.
+/// Makes the server pause for `ms` milliseconds whenever it reaches the point called `name` in its code. The pause
+/// applies to `member`, or to all members if `member` is `None`.
+///
+/// `windows` is the test plan's list of such pauses. The new entry replaces any entry for the same point.
 pub(super) fn set_delay(
     windows: &mut Vec<DelayWindow>,
     name: &str,
@@ -80,8 +81,8 @@ pub(super) fn set_delay(
     });
 }
 
-/// Injects a delay like [`set_delay`], unless a delay is already set. `name` identifies the point in the server's code
-/// at which to delay. `windows` holds the delays that the plan has so far.
+/// Makes the server pause at the point called `name` in its code. Unlike [`set_delay`], does nothing if `windows`, the
+/// test plan's list of such pauses, already has an entry for that point.
 pub(super) fn set_delay_if_absent(
     windows: &mut Vec<DelayWindow>,
     name: &str,

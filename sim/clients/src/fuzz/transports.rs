@@ -3,8 +3,11 @@
 use crate::plan::ClientSpec;
 use crate::rng::Rng;
 
-/// Probability that a generated plan sends some of its calls through the JSON gateway. The value is also used, in an
-/// independent decision, as the probability that a plan sends some of its calls concurrently.
+/// Probability that a generated plan uses an optional way of sending calls. There are two such ways, and each is chosen
+/// independently with this probability:
+///
+/// - some calls go through the JSON gateway;
+/// - some calls are sent concurrently.
 const SEED_SHARE: f64 = 0.15;
 
 pub(super) fn vary(clients: &mut [ClientSpec], rng: &mut Rng) {

@@ -92,10 +92,11 @@ fn root_client(calls: &mut V3ApiCallGenerator, rng: &mut Rng) -> ClientSpec {
     new_client("admin", ANY_MEMBER, steps(with_logins.collect()))
 }
 
-/// Returns a client that makes random calls as `user`, or without a token if `user` is `None`.
+/// Returns a client that makes random calls as `user`, or without a token if `user` is `None`. The client sometimes
+/// logs in again, for two reasons:
 ///
-/// The client sometimes logs in again, for two reasons. First, an auth change by `root` may have invalidated its token.
-/// Second, new tokens need testing, because they are the ones that a lagging member is most likely to reject.
+/// - an auth change by `root` may have invalidated its token;
+/// - new tokens need testing, because a lagging member is most likely to reject those.
 fn ordinary_client(
     user: Option<&str>,
     cluster: &ClusterSpec,

@@ -17,8 +17,8 @@ const COMPACTION_STEP_ROWS: u64 = 8;
 /// those of other connections.
 const QUEUEING_MS: u64 = 40;
 
-/// Minimum bandwidth of a network link between members, in bits per heartbeat interval. With slower links, the
-/// simulator does not require the cluster to keep its leader and serve every call.
+/// Lowest bandwidth at which the cluster is required to keep its leader and serve every call. The unit is bits per
+/// heartbeat interval, on each network link between members.
 const BITS_PER_HEARTBEAT_MIN: u64 = 12_800;
 
 /// Highest mean round-trip time at which a network counts as local, in milliseconds.
@@ -201,9 +201,10 @@ impl Plan {
     }
 }
 
-/// Returns whether an upper bound on the duration of `op` can be calculated. Two conditions must hold. First,
-/// [`NetworkAndDiskLoadEstimate::of`] must not underestimate the work that `op` causes. Second, the call must wait only
-/// for the cluster to process it, unlike a Lock call, for example.
+/// Returns whether an upper bound on the duration of `op` can be calculated. Both of these must hold:
+///
+/// - [`NetworkAndDiskLoadEstimate::of`] covers all the work that `op` causes;
+/// - the call waits only for the cluster, and not for another client as a Lock call does.
 fn has_known_cost(op: &Op) -> bool {
     match op {
         Op::Delete { range_end, .. } => range_end.is_empty(),

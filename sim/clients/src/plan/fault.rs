@@ -88,9 +88,11 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "LinkDirection::is_both")]
         direction: LinkDirection,
     },
-    /// Cuts a member, usually the leader, off from its peers. The fault waits until the peers have elected a leader,
-    /// and reconnects the member `for_ms` after that. Clients can still reach the member in the meantime. Their writes
-    /// leave uncommitted entries at the end of the member's log, which the member must later truncate.
+    /// Cuts a member, usually the leader, off from its peers until they have elected a leader. The member is
+    /// reconnected `for_ms` after that election.
+    ///
+    /// Clients can still reach the member in the meantime. Their writes leave uncommitted entries in its log, which it
+    /// must later truncate.
     CutPeers {
         /// The member to cut off.
         member: MemberSelector,

@@ -47,9 +47,8 @@ pub struct JwtKeyRotationSchedule {
     /// Time for which the members still accept the old JWT key after they have all switched to signing with the new
     /// key, in milliseconds.
     pub keep_old_ms: RandomRange,
-    /// Probability, in percent, that an update of a member's key files is not atomic. One of the files then stays
-    /// half-written for a short time before the update completes. The choice is made for each member in each step of a
-    /// key rotation.
+    /// Probability, in percent, that the simulator leaves one of a member's JWT key files half-written for a short time
+    /// while it updates them. This is decided separately for each member in each step of a key rotation.
     pub half_written_percent: u64,
 }
 

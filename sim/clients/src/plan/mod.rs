@@ -57,9 +57,8 @@ pub struct Plan {
     /// must expose each planted bug that the field `shows` lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty", with = "seeds")]
     pub seeds: Vec<u64>,
-    /// Changes to the normal run of each seed: switches to other random numbers in the middle of the run, and injected
-    /// delays. The field is set in a plan that was saved from a run with such changes, so that the plan reproduces that
-    /// run.
+    /// Changes to the normal run of each seed: injected delays, and switches to other random numbers in the middle of
+    /// the run. When such a changed run is saved as a plan, this field lets the plan reproduce it.
     #[serde(default, skip_serializing_if = "RunVariation::is_empty")]
     pub variation: RunVariation,
     /// The part of the run in which the `explore` command delays messages and server steps to search for race
@@ -363,9 +362,11 @@ pub struct ClientSpec {
     /// - If the server rejects the token of a call, the client logs in again and then repeats the call.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retry: bool,
-    /// Number of identical clients to run, each with its own random number generator. The default is 1. The copies are
-    /// named `name-1`, `name-2` and so on. If this field is set, the client's steps cannot have labels, but can wait
-    /// for the labelled steps of other clients.
+    /// Number of identical clients to run. The default is 1. The copies are named `name-1`, `name-2` and so on, and
+    /// each has its own random number generator.
+    ///
+    /// If this field is set, the client's steps cannot have a `label`, the name by which other steps wait for a step.
+    /// They can still wait for the steps of other clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copies: Option<u64>,
     /// The client's steps, in order.
@@ -480,9 +481,8 @@ pub enum MemberRole {
     LastFollower,
 }
 
-/// A delay that the simulator injects at a named point in the server's code. The delay opens a window of time in which
-/// other events can happen before the server takes its next step. Like faults, delays are no longer injected once the
-/// clients have finished.
+/// A delay that the simulator injects at a named point in the server's code, so that other events can overtake the
+/// server's next step. Delays are injected only while the clients are running.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DelayWindow {
@@ -514,9 +514,8 @@ fn is_always(chance: &f64) -> bool {
 /// The minimum activity that a run must show, such as a number of successful logins. A run with less activity proves
 /// nothing, so its verdict is `undecided`.
 ///
-/// The field `max_gap_ms` is an exception, because it is an upper limit on how long a client waits. The simulator
-/// ignores that limit when it runs with the flag `--general`, which turns off the expectations that are specific to a
-/// scenario.
+/// One field is a maximum instead: `max_gap_ms` limits how long a client may wait. The flag `--general`, which turns
+/// off scenario-specific expectations, disables that limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RunExpectations {
@@ -532,15 +531,17 @@ pub struct RunExpectations {
     /// Minimum number of calls rejected for lack of permission.
     #[serde(skip_serializing_if = "is_zero")]
     pub denied: u64,
-    /// Minimum number of times that the run must reach certain points, keyed by the name of the point. A point is
-    /// either a delay window or a coverage point. A delay window is a place in the server's code where the simulator
-    /// can inject a delay. A coverage point is a rare situation that the simulator counts.
+    /// Minimum number of times that the run must reach each named point in the code. A name refers to one of these:
+    ///
+    /// - a delay window (a place in the server's code where the simulator can inject a delay);
+    /// - a coverage point (a rare situation that the simulator counts).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub marks: BTreeMap<String, u64>,
     /// Maximum time that a retrying client may have to wait for a definite response, in milliseconds. A definite
-    /// response is a success or a `PermissionDenied` error. The wait starts when the client sends a call. It continues
-    /// across failed calls, and ends with the next definite response. The client's pause after a definite response is
-    /// not part of any wait.
+    /// response is a success or a `PermissionDenied` error.
+    ///
+    /// The time is measured from the first attempt at a call, across all failed attempts, to the next definite
+    /// response. The pause before the client's next call is not counted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_gap_ms: Option<u64>,
 }

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
 
-/// Maximum value of [`RngBranchPoint::key`], the number that selects the random sequence with which a run continues. The limit
-/// exists because the simulator switches sequences by drawing and discarding `key` random numbers, which takes time.
+/// Maximum value of [`RngBranchPoint::key`], the number that selects a new random sequence in the middle of a run. The
+/// simulator reaches that sequence by discarding `key` random numbers, so a larger key would be slow.
 const BRANCH_KEY_MAX: u64 = 1_000_000;
 
 /// A point in a simulated run at which the random number generators switch to a different sequence. Up to this point,
@@ -25,17 +25,21 @@ pub struct RngBranchPoint {
     pub key: u64,
 }
 
-/// Changes that make a simulated run differ from the normal run of its seed: switches to other random numbers in the
-/// middle of the run, and delays of chosen messages or server steps.
+/// Changes that make a simulated run differ from the normal run of its seed. There are two kinds:
+///
+/// - a switch to other random numbers in the middle of the run;
+/// - a delay of one chosen raft message or server step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 #[non_exhaustive]
 pub struct RunVariation {
     /// The points at which the run switches to different random numbers, earliest first.
     pub branches: Vec<RngBranchPoint>,
-    /// The delay points at which the simulator injects a delay, in ascending order. A delay point is one opportunity
-    /// for a delay: a raft message is sent, or a member reaches a named place in the server's code. The points are
-    /// numbered from 1, and only those in the part of the run that the plan's [`DelayExplorationSettings`] selects are counted.
+    /// The numbers of the delay points at which the simulator injects a delay, in ascending order.
+    ///
+    /// A delay point is one opportunity for a delay: a raft message is sent, or a member reaches a named place in the
+    /// server's code. A run numbers these points from 1 as they occur. [`DelayExplorationSettings`] can restrict the
+    /// numbering to a part of the run.
     pub delays: Vec<u64>,
 }
 
@@ -45,9 +49,10 @@ impl RunVariation {
         self.branches.is_empty() && self.delays.is_empty()
     }
 
-    /// Returns a copy of this variation in which the run switches to different random numbers after `event` events.
-    /// `key` selects the new random sequence. Existing switches (branches) at or after `event` are left out of the
-    /// copy.
+    /// Returns a copy of `self` that also makes the run switch to different random numbers after `event` events. `key`
+    /// selects the new random sequence.
+    ///
+    /// The copy keeps the existing switches before `event`, and drops all others.
     #[must_use]
     pub fn branched(&self, event: usize, key: u64) -> RunVariation {
         let mut variation = self.clone();

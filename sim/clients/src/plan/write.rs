@@ -59,8 +59,8 @@ fn write_section(text: &mut String, heading: &str, section: &Value) {
     }
 }
 
-/// Writes the TOML array `name` with one element per line. If the array is empty, the result depends on `name`. An
-/// empty `setup` array is omitted. An empty `steps` array is still written, because a client must have that field.
+/// Appends the TOML array `name` to `text`, with one element per line. An empty `setup` array is omitted. An empty
+/// `steps` array is still written, because a client must have that field.
 fn write_list(text: &mut String, name: &str, all: &[Value]) {
     if all.is_empty() && name == "setup" {
         return;

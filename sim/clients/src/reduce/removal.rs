@@ -47,8 +47,8 @@ impl ShrinkablePlanSection {
         }
     }
 
-    /// Returns smaller variants of `plan` for the minimiser to try. The list that `self` selects is split into chunks
-    /// of `size` elements. Each variant lacks one of these chunks.
+    /// Returns smaller variants of `plan` for the minimiser to try. `self` names one list in the plan, such as its
+    /// faults. That list is split into chunks of `size` elements, and each variant lacks one chunk.
     pub fn without_each_chunk(self, plan: &Plan, size: usize) -> Vec<Plan> {
         let starts = (0..self.len(plan)).step_by(size.max(1));
         starts
@@ -87,11 +87,10 @@ fn remove_range<T>(list: &mut Vec<T>, removed: &Range<usize>) {
     });
 }
 
-/// Repairs `plan` after steps were removed from it. Steps and faults can refer to a step by its label, and that step
-/// may be gone.
+/// Repairs the references to steps that were removed from `plan`. Steps and faults refer to a step by its label.
 ///
-/// A step or fault that waits for a removed step stops waiting for it. A step that uses the auth token of a removed
-/// step is removed too.
+/// - A step or fault that waited for a removed step no longer waits for it.
+/// - A step that used the auth token of a removed step is removed too.
 fn remove_dangling_references(plan: &mut Plan) {
     loop {
         let steps = plan.clients.iter().flat_map(|client| &client.steps);

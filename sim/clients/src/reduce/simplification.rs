@@ -19,7 +19,8 @@ pub const SIMPLIFIERS: [PlanSimplifier; 5] = [
     simplify_faults,
 ];
 
-/// The functions that simplify a plan for a real cluster, whose settings do not come from the plan.
+/// The functions that simplify a failing plan for a real cluster. They simplify only clients, steps and faults. The
+/// cluster's settings are left alone, because a real cluster does not take them from the plan.
 pub const REAL_CLUSTER_SIMPLIFIERS: [PlanSimplifier; 3] =
     [simplify_clients, simplify_steps, simplify_faults];
 

@@ -111,9 +111,10 @@ pub(crate) struct RunReporter<'r, W: Write> {
     exit: ExitStatus,
     found_bugs: Vec<&'static str>,
     with_bug: bool,
-    /// Whether this batch of runs is expected to reach every coverage point and every delay window. A coverage point is
-    /// a rare situation whose occurrences the simulator counts. A delay window is a place in the server's code where
-    /// the simulator can inject a delay.
+    /// Whether this batch of runs is expected to reach all of the following:
+    ///
+    /// - every coverage point (a rare situation whose occurrences the simulator counts);
+    /// - every delay window (a place in the server's code where the simulator can inject a delay).
     pub(crate) expects_full_coverage: bool,
 }
 

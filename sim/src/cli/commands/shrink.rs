@@ -28,10 +28,10 @@ pub(crate) struct MinimisationSummary {
     property: Option<String>,
     bug: Option<&'static str>,
     /// Number of client steps in the plan before minimisation. A repeated step counts once per repetition.
-    ///
-    /// For the minimised plan, `shrunk_ops` is the number of steps and `shrunk_faults` is the number of faults.
     steps: u64,
+    /// Number of calls that the clients make in the minimised plan, not counting retries.
     pub(crate) shrunk_ops: u64,
+    /// Number of faults in the minimised plan.
     shrunk_faults: usize,
     runs: u64,
     wall_ms: u128,

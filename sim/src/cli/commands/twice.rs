@@ -20,9 +20,8 @@ use std::process::{Command, Stdio};
 struct ChildProcessConfig {
     name: &'static str,
     jobs: &'static str,
-    /// Log filter of the child process. The determinism check runs two child processes, and one of them enables logging
-    /// for every crate. If both still produce the same runs, logging has no effect on a run. The log output itself is
-    /// discarded.
+    /// Log filter of the child process. The determinism check enables full logging in one of its two child processes,
+    /// to show that logging does not change a run. The log output itself is discarded.
     log: &'static str,
     /// Whether the child process executes the runs in reverse order. Reversing the order tests that a run leaves no
     /// state in the process that affects the next run.
@@ -238,9 +237,10 @@ fn print_mismatch(
 /// Number of matching trace lines to show before the first difference.
 const CONTEXT_LINES: usize = 5;
 
-/// Shows where a nondeterministic run diverges. `line` is a run whose trace hash differed between the two child
-/// processes. The function repeats only that run in both processes, and prints the first line in which their traces
-/// differ.
+/// Prints where the two executions of a nondeterministic run diverge. `line` identifies the run, which gave different
+/// trace hashes in two child processes.
+///
+/// The function repeats that run in both processes, and prints the first line in which their event traces differ.
 fn print_first_difference(
     line: &ChildProcessRunResult,
     command_args: &[OsString],

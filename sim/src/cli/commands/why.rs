@@ -20,7 +20,8 @@ use serde::Serialize;
 use std::io::{self, Write};
 use std::path::Path;
 
-/// Number of simulation runs that the `why` command rarely exceeds. It is used only for the progress display.
+/// Estimated number of simulation runs in one `why` command, used only for the progress display. The actual number is
+/// rarely higher.
 const RUNS_ESTIMATE: usize = 300;
 
 /// The line that `why --format json` prints.

@@ -44,9 +44,9 @@ impl SimulatedCluster {
 
     /// Tells a member's simulated disk that the next power cut will be followed by data corruption (bit rot).
     ///
-    /// A member counts its database commits in a separate file, to detect that its database was rolled back. After this
-    /// call, the power cut loses no write to that file. If such a write were lost, even a correct member could miss the
-    /// corruption. See `SimDisk::expect_rot`.
+    /// The power cut then loses no write to the file in which the member counts its database commits. The member
+    /// compares that count with its database to detect destroyed commits. Without the latest count, even a correct
+    /// member could miss the corruption. See `SimDisk::expect_rot`.
     pub(crate) fn expect_rot(&self, member: u64) {
         self.machine(member).disk().expect_rot();
     }

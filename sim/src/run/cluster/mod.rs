@@ -354,12 +354,13 @@ impl SimulatedCluster {
         }
     }
 
-    /// Returns the counts of the run's disk and network operations. The counts are added to the trace hash, which is
-    /// used to detect nondeterminism.
+    /// Returns the counts of the run's disk and network operations. They are added to the trace hash, which is compared
+    /// between runs to detect nondeterminism.
     ///
-    /// The contents of the disks are not added to the hash, because debug and release builds must produce the same
-    /// hash. Their disk contents differ: with debug assertions, redb writes markers into unused pages. The stored data
-    /// still affects the trace hash, through the hashes of the members' states that the liveness check records.
+    /// Only counts are hashed, not the disks' contents, because debug and release builds must produce the same hash. In
+    /// a debug build, the database library redb writes markers into unused pages, so the contents differ.
+    ///
+    /// The stored data is still covered: the trace hash also includes each member's state hash from the end of the run.
     pub(crate) fn io_counters(&self) -> Vec<u64> {
         let disks = self.servers.iter().flat_map(|server| {
             let counters = server.machine.disk().counters();
@@ -464,10 +465,12 @@ fn boot_member(
     }
 }
 
-/// Records that a member's server exited without being killed by the simulator.
+/// Records that a member's server exited without being killed by the simulator. Such an exit makes the run fail, except
+/// in these cases:
 ///
-/// Such an exit makes the run fail, except in three cases: the member was removed from the cluster, it could not join
-/// the cluster, or an injected disk fault stopped it.
+/// - the member was removed from the cluster;
+/// - the member could not join the cluster;
+/// - an injected disk fault stopped the member.
 fn record_exit(
     member: u64,
     result: Result<(), ServerError>,

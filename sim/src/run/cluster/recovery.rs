@@ -6,11 +6,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 impl SimulatedCluster {
-    /// Cuts the power of all members, and restarts `survivor` with `--force-new-cluster`. Spare machines that were
-    /// never added to the old cluster can later be added to the new one.
+    /// Cuts the power of all members, and restarts `survivor` with `--force-new-cluster`.
     ///
-    /// The other members no longer count as part of the cluster. If `former_return_after` is set, they boot again with
-    /// their old data after that time.
+    /// The other members are not part of the new cluster. If `former_return_after` is set, they boot again with their
+    /// old data after that time.
+    ///
+    /// A spare machine that never belonged to the old cluster can still be added to the new one.
     pub(crate) async fn force_new_cluster(
         &self,
         survivor: u64,

@@ -260,7 +260,8 @@ impl SimulatedJwtKeys {
     }
 }
 
-/// Returns the claims of a token from the identity provider. `message` is the token without its signature.
+/// Decodes the claims of a JWT from the simulated external identity provider. `message` is the JWT without its
+/// signature, and `call` is the number of the call that produced it.
 fn decode_provider_token(call: u64, message: &str, forged: bool) -> Option<IssuedJwt> {
     let body = URL_SAFE_NO_PAD.decode(message.split_once('.')?.1).ok()?;
     let claims: Value = serde_json::from_slice(&body).ok()?;

@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// Some faults wait until a new leader is elected. This is the interval at which they check for one, in milliseconds.
+/// Interval at which a fault that waits for a leader election checks for the new leader, in milliseconds.
 const LEADER_POLL_MS: u64 = 5;
 
 /// Longest wait for a new leader after a fault has partitioned one member from its peers. The unit is election
@@ -219,15 +219,14 @@ fn peers(cluster: &SimulatedCluster, member: u64) -> Vec<u64> {
     others.filter(|peer| *peer != member).collect()
 }
 
-/// Partitions `member` from its peers and waits until the peers have a leader. Then waits for `duration` more, and
-/// heals the partition.
+/// Partitions `member` from its peers until they have elected a leader, and for `duration` after that. The wait for a
+/// leader has a time limit, because other faults may prevent an election.
 ///
-/// The aim is to make `member` truncate conflicting entries at the end of its log. The partition must therefore heal
-/// shortly after the election, which a fixed duration cannot ensure. Before the election, no entries conflict yet. Long
-/// after the election, the new leader's log is at least as long as the log of `member`. Every stale entry is then
-/// overwritten, and the log never gets shorter.
+/// The aim is to leave `member` with a longer log than the new leader's, so that it must truncate the log. That works
+/// only if the partition heals shortly after the election, which a fixed duration cannot ensure:
 ///
-/// The wait for a leader has a time limit, because other faults may prevent an election.
+/// - before the election, no entries conflict yet;
+/// - long after it, the new leader's log has grown so much that it overwrites every stale entry.
 async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>) {
     let peers = peers(&context.cluster, member);
     let description = describe(&[member], &peers, LinkDirection::Both);

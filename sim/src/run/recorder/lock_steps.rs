@@ -8,8 +8,9 @@ use gatehouse_judge::record::{Compare, CompareTargetValue, HistoryEventKind, Op,
 use gatehouse_judge::text::Text;
 
 impl RecordedRun {
-    /// Records that `member` proposes `op` to raft on behalf of a client. A member executes a call to the Lock or
-    /// Election service as a series of such proposals. `call_id` identifies the client's call.
+    /// Records one of the raft proposals with which `member` executes a client's call to the Lock or Election service.
+    /// The history shows the proposal as a separate call with the operation `op`. `call_id` identifies the client's
+    /// original call.
     pub(super) fn record_lock_step(
         &mut self,
         member: u64,

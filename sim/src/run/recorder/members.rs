@@ -71,8 +71,10 @@ impl MembershipTracker {
     }
 
     /// Updates the tracked membership after `member` has successfully applied `op`. Does nothing if `op` is not a
-    /// membership change. The function is called once per member for the same change, and a lagging member may call it
-    /// much later than the others.
+    /// membership change.
+    ///
+    /// Every member reports each change, so the same change arrives several times. A lagging member may report it much
+    /// later than the others.
     pub(super) fn applied(&mut self, member: u64, op: &Op) {
         let Op::Member(op) = op else { return };
         match op.change() {

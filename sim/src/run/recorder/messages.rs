@@ -192,9 +192,8 @@ impl RaftMessageLog {
         }
     }
 
-    /// Returns the earliest time, at or after `at_us`, at which `outage` is in effect. If the outage is in effect at
-    /// `at_us`, the result is `at_us`. Otherwise it is the next start of the outage, or `None` if the outage does not
-    /// start again.
+    /// Returns the earliest time, at or after `at_us`, at which `outage` is in effect. Returns `None` if there is no
+    /// such time.
     fn first_active_time(&self, outage: LinkOrMemberOutage, at_us: u64) -> Option<u64> {
         let times = self.outages.get(&outage)?;
         let ended = times.partition_point(|(_, end)| end.is_some_and(|end| end < at_us));

@@ -73,9 +73,10 @@ pub(crate) struct RecordedRun {
     pub(crate) collector: RunDiagnosticsCollector,
     /// Raft votes cast by the members.
     pub(crate) votes: VoteTracker,
-    /// The client name and auth token of each call to the Lock or Election service, keyed by call number. A member
-    /// executes such a call as several raft proposals. This map is used to record each proposal with the client and
-    /// token of the original call.
+    /// The client name and auth token of each call to the Lock or Election service, keyed by call number.
+    ///
+    /// A member executes such a call as several raft proposals. The history attributes each proposal to the client and
+    /// token stored here.
     lock_calls: BTreeMap<u64, (Text, Option<u64>)>,
     /// Current cluster membership.
     members: MembershipTracker,

@@ -67,8 +67,10 @@ pub(crate) struct RunDiagnosticsCollector {
 }
 
 impl RunDiagnosticsCollector {
-    /// Reseeds the run's random number generators if the plan asks for that after exactly `events` events. From there
-    /// on, the run branches off from the normal run of its seed. This is the only place where recording affects a run.
+    /// Reseeds the run's random number generators if the plan's `variation.branches` has an entry for `events`, the
+    /// number of events recorded so far. The rest of the run then differs from the normal run of its seed.
+    ///
+    /// Apart from this reseeding, recording never affects a run.
     pub(super) fn branch_if_due(&mut self, events: usize) {
         let Some(branch) = self
             .pending_branches
@@ -86,8 +88,10 @@ impl RunDiagnosticsCollector {
         self.notes.variation.branches.push(branch);
     }
 
-    /// Applies `change` to the recorded state of `member`. Does nothing after the virtual time `inspect_at`, so that
-    /// the record ends up showing the member at that time. Also does nothing if `inspect_at` is `None`.
+    /// Applies `change` to the snapshot of `member`'s state that is kept for inspection.
+    ///
+    /// The snapshot must show the member at the virtual time `inspect_at`, so later changes are ignored. All changes
+    /// are ignored if `inspect_at` is `None`.
     pub(super) fn update_member(&mut self, member: u64, change: impl FnOnce(&mut MemberState)) {
         if self
             .inspect_at

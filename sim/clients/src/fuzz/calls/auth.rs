@@ -41,9 +41,10 @@ pub(in crate::fuzz) fn permission_change(rng: &mut Rng) -> Vec<Op> {
     ops
 }
 
-/// Generates calls that test an edge case of the auth rules, such as an attempt to delete `root`. The calls never give
-/// `root` a different password, because the simulator logs in as `root` at the end of a run to check that the cluster
-/// has recovered.
+/// Generates calls that test an edge case of the auth rules, such as an attempt to delete `root`.
+///
+/// The calls never give `root` a different password. The simulator needs that password for the login with which it
+/// checks the cluster at the end of the run.
 pub(in crate::fuzz) fn auth_edge_case(rng: &mut Rng) -> Vec<Op> {
     let name = rng.one_of(&["root", "root", "boss", "alice", "nobody"]);
     let (user, password) = (name.into(), password(name, 1).into());
@@ -73,8 +74,12 @@ pub(in crate::fuzz) fn auth_edge_case(rng: &mut Rng) -> Vec<Op> {
     vec![op]
 }
 
-/// Returns calls that try to enable auth while the user `root` is missing or lacks the role `root`. That attempt is
-/// followed by calls that restore the user and its role, and then enable auth.
+/// Returns calls that test AuthEnable without a valid `root` user. The calls do the following, in order:
+///
+/// 1. disable auth;
+/// 2. in most cases, delete the user `root` or revoke its role `root`;
+/// 3. try to enable auth;
+/// 4. restore the user and its role, enable auth, and log in.
 fn enable_auth_without_root(rng: &mut Rng) -> Vec<Op> {
     let removal = match rng.between(1, 3) {
         1 => Op::UserDelete {

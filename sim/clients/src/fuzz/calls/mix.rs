@@ -53,7 +53,9 @@ impl WorkloadGenerator {
     }
 
     /// Adds a client that logs in as `user` and makes `count` random calls. `mix` gives the weight of each kind of
-    /// call. If `user` is `root`, the client never calls the lagging member, so that the lagging member learns of
+    /// call.
+    ///
+    /// The plan's faults may make one member lag. A `root` client never calls that member, so that the member learns of
     /// root's changes late.
     pub(in crate::fuzz) fn add(
         &mut self,

@@ -27,8 +27,8 @@ const ELECTION: &str = "b";
 enum V3ApiCallKind {
     KeyValue,
     Put,
-    /// A single key-value operation inside one to three nested transactions. One permission check then decides whether
-    /// the whole call is allowed.
+    /// A single key-value operation, nested inside one to three transactions. The permission check for that operation
+    /// alone decides whether the whole call is allowed.
     Wrapped,
     Watch,
     Lease,

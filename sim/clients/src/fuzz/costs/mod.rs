@@ -20,8 +20,9 @@ use steps::up_to;
 /// Fraction of the generated plans that are dedicated to a slow network, slow disks or slow CPUs.
 const COST_PLAN_SHARE: f64 = 0.06;
 
-/// Probability that a generated plan gets a moderately slow network, moderately slow disks and moderately slow CPUs.
-/// This does not apply to the plans that are dedicated to testing a slow cluster.
+/// Probability that a generated plan gets a moderately slow network, disks and CPUs.
+///
+/// Plans that are dedicated to testing a slow cluster choose their own speeds, and ignore this value.
 const MODERATE_SHARE: f64 = 0.1;
 
 /// Decides at random whether to generate a plan that is dedicated to testing a cluster with a slow network, slow disks

@@ -15,8 +15,8 @@ const METHODS: [&str; 6] = ["EdDSA", "EdDSA", "ES256", "ES256", "HS256", "RS256"
 /// Token TTLs from which a generated plan picks one, in seconds. With the short TTLs, tokens expire during the run.
 const TTLS_S: [u64; 5] = [2, 4, 10, 60, 300];
 
-/// Upper bound on the size of a clock jump, in milliseconds. It applies to most jumps, but not to all. The bound is of
-/// the same order of magnitude as the token TTLs.
+/// Bound to which most generated clock jumps are reduced, in milliseconds. It has the same order of magnitude as the
+/// token TTLs. A few jumps are left larger.
 const JUMP_MS_MAX: i64 = 12_000;
 
 /// Changes a broad plan (a generated test plan with many workloads), so that it uses JWTs instead of simple tokens.
@@ -58,9 +58,8 @@ fn random_config(cluster: &ClusterSpec, rng: &mut Rng) -> JwtConfig {
     }
 }
 
-/// Returns whether `faults` permanently stop the only member that can sign JWTs. After that, no login can succeed. The
-/// other members cannot help, as `docs/server.md` explains: "A member that has only the public key verifies tokens and
-/// does not issue them."
+/// Returns whether `faults` permanently stop the only member that can sign JWTs. No login can succeed after that, as
+/// `docs/server.md` explains: "A member that has only the public key verifies tokens and does not issue them."
 fn loses_only_signer(config: &JwtConfig, cluster: &ClusterSpec, faults: &[Fault]) -> bool {
     let stops_member_1 = |fault: &Fault| match &fault.kind {
         FaultKind::Kill { member } | FaultKind::DiskRot { member, .. } => {

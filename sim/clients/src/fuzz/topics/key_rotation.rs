@@ -24,9 +24,10 @@ const USER: &str = "service";
 /// The key in the key-value store that clients write and watch while the JWT keys rotate.
 const KEY: &str = "rotation";
 
-/// Adds JWT key rotations to a random share of the plans that use JWTs. In those plans, some JWTs that clients would
-/// sign themselves come from an external identity provider instead. Also adds clients that use tokens issued before,
-/// during and after a rotation.
+/// Adds JWT key rotations to a random share of the generated plans that use JWTs. Such a plan also gets:
+///
+/// - clients that use tokens issued before, during and after a rotation;
+/// - JWTs from an external identity provider, in place of some JWTs that the clients would sign themselves.
 pub(in crate::fuzz) fn add(plan: &mut Plan, rng: &mut Rng) {
     let config = plan.cluster.signed_tokens.as_mut();
     let Some(config) = config.filter(|_| rng.chance(SEED_SHARE)) else {

@@ -55,11 +55,11 @@ pub(in crate::fuzz) fn add_broad(setup: &[PlanStep], clients: &mut Vec<ClientSpe
     clients.push(new_client("surveyor", ANY_MEMBER, steps));
 }
 
-/// Returns watches with consecutive start revisions, beginning with `setup_revision`. That argument is the store's
-/// revision at the end of the plan's set-up.
+/// Returns watches with consecutive start revisions, beginning with `setup_revision`, the store's revision after the
+/// plan's set-up steps.
 ///
-/// The aim is to start one watch at exactly the store's current revision. The current revision is not known in advance,
-/// because other clients write concurrently. The watches therefore try several revisions.
+/// The aim is that one watch starts at exactly the store's current revision. Several are needed because other clients
+/// write concurrently, so that revision is not known in advance.
 fn watches(setup_revision: i64) -> Vec<Op> {
     let watch = |start_revision| Op::Watch {
         key: "a".into(),
@@ -70,11 +70,11 @@ fn watches(setup_revision: i64) -> Vec<Op> {
     (setup_revision..setup_revision + 12).map(watch).collect()
 }
 
-/// Returns several compactions, each followed by three reads: at the compacted revision, at the revision before it, and
-/// at the revision after it. The reads test that a value stays readable at the compacted revision, even if the next
-/// revision overwrote the value.
+/// Returns several compactions, each followed by reads at the compacted revision and at the revisions just before and
+/// after it. The reads test that a value stays readable at the compacted revision, even if the next revision overwrote
+/// it.
 ///
-/// `setup_revision` is the store's revision at the end of the plan's set-up. All compactions are at later revisions.
+/// All compactions are at revisions after `setup_revision`, the store's revision after the plan's set-up steps.
 fn around_a_compaction(setup_revision: i64, rng: &mut Rng) -> Vec<Op> {
     let mut ops = Vec::new();
     let mut revision = setup_revision;

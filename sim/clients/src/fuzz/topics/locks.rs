@@ -69,9 +69,10 @@ fn contender_steps(lease: i64, is_election: bool, rng: &mut Rng) -> Vec<PlanStep
 
 /// Returns the calls with which a client acquires and releases the lock or election called `name`.
 ///
-/// If `election_values` is `None`, the calls are Lock and Unlock. Otherwise they are Campaign, Proclaim and Resign.
-/// Campaign sends the first value in `election_values`, and Proclaim sends the second. `elected` is the create revision
-/// of the leader key, as sent in the Resign request.
+/// - If `election_values` is `None`, the calls are Lock and Unlock.
+/// - Otherwise they are Campaign (with the first value), Proclaim (with the second value) and Resign.
+///
+/// `elected` is used only by Resign, as the create revision of the leader key.
 fn round_ops(
     name: &str,
     lease: i64,

@@ -35,8 +35,9 @@ const KIND_WEIGHTS: [(u64, MaintenanceCallKind); 5] = [
     (2, MaintenanceCallKind::Compact),
 ];
 
-/// In a random share of the plans, adds clients that make maintenance calls. The new clients go at the end of
-/// `clients`, because a client's position in the list determines its random choices.
+/// In a random share of the generated plans, adds clients that make maintenance calls.
+///
+/// They are appended to `clients`, so that the existing clients keep their positions, which seed their random choices.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<ClientSpec>,
     cluster: &ClusterSpec,

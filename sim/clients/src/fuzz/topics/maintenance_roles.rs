@@ -9,7 +9,8 @@ use crate::plan::{MemberRole, MemberSelector, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// The users of this workload, as `(user, role)`. `role` is the maintenance role that the user has at the start.
+/// The users of the workload that tests maintenance roles, each with its initial role. A maintenance role is a
+/// Gatehouse role that lets a non-admin make certain maintenance calls, such as Compact.
 const HOLDERS: [(&str, &str); 3] = [
     ("compactor", "gatehouse:compact"),
     ("archivist", "gatehouse:backup"),
@@ -18,12 +19,16 @@ const HOLDERS: [(&str, &str); 3] = [
 
 const CALLS_PER_USER: usize = 14;
 
-/// Number of rounds in which `root` takes a maintenance role away from a user, and usually grants it again.
+/// Number of times that `root` revokes a maintenance role, such as `gatehouse:compact`, from a user. It usually grants
+/// the role again each time.
 const ROUNDS: u64 = 5;
 
-/// Adds the workload for the maintenance roles: three users who each have one such role, a client for each user, and a
-/// `root` client that revokes and grants the roles. Another `root` client writes a key, so that there are revisions to
-/// compact.
+/// Adds the workload that tests maintenance roles. These are roles such as `gatehouse:compact`, with which Gatehouse
+/// lets a non-admin make certain maintenance calls. The workload consists of:
+///
+/// - three users, each with one such role and one client;
+/// - a `root` client that revokes and grants the roles;
+/// - a `root` client that writes a key, so that there are revisions to compact.
 pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let members = builder.plan.cluster.members;
     for (user, role) in HOLDERS {
@@ -44,9 +49,10 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
     add_role_changes(builder, rng);
 }
 
-/// Adds a client that revokes and grants maintenance roles as `root`, through the leader. Right after each change, the
-/// client makes a maintenance call as the affected user, through another member if there is one. That member must
-/// already allow or deny the call according to the change.
+/// Adds a client that tests whether a change of roles takes effect on all members at once.
+///
+/// As `root`, the client revokes or grants a maintenance role, such as `gatehouse:compact`, through the leader. It then
+/// immediately makes a maintenance call as the affected user, through another member if there is one.
 fn add_role_changes(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let other_member = match (builder.lagging_member, builder.plan.cluster.members) {
         (Some(member), _) | (None, member @ 1) => MemberSelector::One(member),
@@ -86,8 +92,11 @@ fn add_role_changes(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     }
 }
 
-/// Returns a random call that the maintenance role `role` allows. The call never raises an alarm, because the alarm
-/// would stay active forever if the call to disarm it were lost or denied.
+/// Returns a random call that `role` permits. `role` is one of Gatehouse's roles for maintenance calls, such as
+/// `gatehouse:compact`.
+///
+/// The call never raises an alarm. If the later call to disarm it were lost or denied, the alarm would stay active
+/// forever.
 fn call_allowed_by(role: &str, members: u64, rng: &mut Rng) -> Op {
     let member = rng.between(1, members);
     match (role, rng.between(1, 5)) {
@@ -103,8 +112,8 @@ fn call_allowed_by(role: &str, members: u64, rng: &mut Rng) -> Op {
     }
 }
 
-/// Returns a random call that none of the maintenance roles allows, such as a put, a role grant or the removal of a
-/// member.
+/// Returns a random call that no maintenance role (such as `gatehouse:compact`) permits. Examples are a put, a role
+/// grant and the removal of a member.
 fn call_without_role(user: &str, rng: &mut Rng) -> Op {
     match rng.between(1, 6) {
         1 => plain_get("a"),

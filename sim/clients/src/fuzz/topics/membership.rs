@@ -36,9 +36,11 @@ enum MembershipChange {
     Replace,
 }
 
-/// In a random share of the plans, adds a client that changes the cluster's membership. Also adds the faults that the
-/// change needs, such as the start of the new member. The new client goes at the end of `clients`, because a client's
-/// position in the list determines its random choices.
+/// In a random share of the generated plans, adds a client that changes the cluster's membership. Also adds the faults
+/// that the change needs, such as the start of the new member.
+///
+/// The client is appended to `clients`, so that the existing clients keep their positions, which seed their random
+/// choices.
 pub(in crate::fuzz) fn add_broad(
     profile: FuzzProfile,
     cluster: &mut ClusterSpec,
@@ -127,7 +129,8 @@ fn unauthorised_client(cluster: &ClusterSpec, rng: &mut Rng) -> ClientSpec {
     client("intruder", steps)
 }
 
-/// Returns several attempts at `op`. Attempts after the first success are rejected, which is harmless.
+/// Returns `ATTEMPTS` steps that each send the membership change `op`. Once one step has succeeded, the cluster rejects
+/// the remaining ones, which is harmless.
 fn repeated_attempts(op: &Op, rng: &mut Rng) -> Vec<PlanStep> {
     (0..ATTEMPTS)
         .map(|_| after_random_pause(op.clone(), rng))

@@ -50,8 +50,8 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
     }
 }
 
-/// Returns a client that makes `CALLS` calls to `member` within about `lasts_ms`, some with a token and some without.
-/// The client logs in at the leader, because `member` may not be running yet.
+/// Returns a client that makes `CALLS` calls to `member`, spread over about `lasts_ms` milliseconds. Some calls carry
+/// no auth token. The client sends its login to the leader instead, because `member` may not be running yet.
 fn poller(member: u64, lasts_ms: u64, rng: &mut Rng) -> ClientSpec {
     let mut login = login_step(rng.one_of(&["root", "root", "alice"]));
     login.when.member = Some(LEADER);

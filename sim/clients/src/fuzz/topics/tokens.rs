@@ -21,8 +21,8 @@ const IDLE_UNTIL_EXPIRY_MS: RandomRange = RandomRange {
     high: BROAD_TTL_MS * 12 / 10 + 50,
 };
 
-/// Time for which a client leaves its token unused, in milliseconds. After this time, the token has certainly expired.
-/// A token must expire within 1.5 times its TTL after its last use, unless the leader changes in the meantime.
+/// Time for which a client leaves its token unused so that the token expires, in milliseconds. It is two to three times
+/// the TTL. That is enough because an unused token must expire within 1.5 times its TTL, unless the leader changes.
 const IDLE_PAST_EXPIRY_MS: RandomRange = RandomRange {
     low: BROAD_TTL_MS * 2,
     high: BROAD_TTL_MS * 3,
@@ -32,11 +32,12 @@ const IDLE_PAST_EXPIRY_MS: RandomRange = RandomRange {
 /// the clients use their tokens at about the time of expiry.
 const PAST_EXPIRY_SHARE: f64 = 0.3;
 
-/// In a random share of the plans, shortens the token TTL and adds clients that test token expiry.
+/// In a random share of the generated plans, shortens the token TTL and adds clients that test token expiry. The
+/// clients do one of the following:
 ///
-/// Usually these clients use their tokens just before the tokens expire. The serving member then proposes to refresh a
-/// token while the leader proposes to expire it, and the two proposals race. In some plans, the clients instead wait
-/// until their tokens have certainly expired.
+/// - Usually, they use a token just before it expires. The serving member's proposal to refresh the token then races
+///   with the leader's proposal to expire it.
+/// - In some plans, they wait until the token has certainly expired.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<ClientSpec>,
     tokens: &mut SimpleTokenConfig,

@@ -21,8 +21,9 @@ const SEED_SHARE: f64 = 0.3;
 /// duration is long enough for a busy admin client to make several auth changes while the watch is open.
 const FOR_MS_MAX: u64 = 3_000;
 
-/// In a random share of the plans, adds clients that watch keys. The new clients go at the end of `clients`, because a
-/// client's position in the list determines its random choices.
+/// In a random share of the generated plans, adds clients that watch keys.
+///
+/// They are appended to `clients`, so that the existing clients keep their positions, which seed their random choices.
 pub(in crate::fuzz) fn add_broad(clients: &mut Vec<ClientSpec>, rng: &mut Rng) {
     if !rng.chance(SEED_SHARE) {
         return;

@@ -15,9 +15,10 @@ const FAILING_MAX: u64 = 1_000_000;
 const ROOM_BYTES_MAX: u64 = 1 << 30;
 
 impl Plan {
-    /// Checks that a quorum of members remains after the plan's `disk-rot` and `disk-loss` faults. A member whose store
-    /// is corrupted or lost may never return, and no other member replaces it. It is not known in advance which member
-    /// a fault will hit, so the check assumes that each fault hits a different member.
+    /// Checks that a quorum of members remains after the plan's `disk-rot` and `disk-loss` faults.
+    ///
+    /// A member that such a fault hits may never return, and is not replaced. The targets are not known in advance, so
+    /// the check assumes the worst case: each fault hits a different member.
     pub(super) fn check_quorum_survives_data_loss(&self) -> CheckResult {
         let loses_store = |kind: &FaultKind| {
             matches!(kind, FaultKind::DiskRot { .. } | FaultKind::DiskLoss { .. })

@@ -31,9 +31,10 @@ use value::{CheckResult, invalid, latency, name, rate, span, time};
 pub const MEMBERS_MAX: u64 = 7;
 /// Maximum number of clients. Each is a task with a connection to every member.
 pub(super) const CLIENTS_MAX: u64 = 64;
-/// Minimum TTL of simple tokens, in heartbeat intervals. While a token is in use, a member proposes a refresh of the
-/// token up to four times per TTL. A member makes these proposals only on a raft tick, once per heartbeat interval.
-/// With a much shorter TTL, a token could therefore expire while in use.
+/// Minimum TTL of simple tokens, in heartbeat intervals.
+///
+/// While a token is in use, a member proposes to refresh it up to four times per TTL. The member makes such proposals
+/// only once per heartbeat interval. With a much shorter TTL, a token could therefore expire while in use.
 pub(super) const TOKEN_TTL_HEARTBEATS_MIN: u64 = 10;
 /// Maximum number of steps in a plan. A repeated step counts once for each repetition. This limit keeps histories small
 /// enough for the checker.

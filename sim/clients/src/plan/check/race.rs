@@ -3,9 +3,10 @@
 use super::value::{CheckResult, invalid};
 use crate::plan::Plan;
 
-/// Maximum value of the plan field `race.delay_ms`, the length of each delay that the `explore` command injects. The
-/// history does not record these delays as faults, so the checker does not extend its time limits for them. A delay
-/// must therefore be short enough not to make a correct server miss those limits.
+/// Maximum length of a delay that the `explore` command injects (the plan field `race.delay_ms`), in milliseconds.
+///
+/// These delays are not recorded as faults, so the checker's time limits make no allowance for them. A longer delay
+/// could make a correct server miss those limits.
 const DELAY_MS_MAX: u64 = 500;
 
 impl Plan {

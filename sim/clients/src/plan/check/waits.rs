@@ -30,13 +30,15 @@ impl Plan {
     }
 }
 
-/// Simulates the clients' progress to detect a deadlock. Each client has a list of remaining steps. The function
-/// removes the first step of a list unless that step still waits for another step. It stops when every client has
-/// finished or is blocked. The labels of the removed steps are added to `done`.
+/// Detects a deadlock among steps that wait for each other, by stepping through the clients without making calls.
 ///
-/// Returns `None` if all clients finish. On a deadlock, returns two strings about the first blocked step. One is the
-/// location of the blocking field, such as `client "alice", step 2, wait_for`. The other is the label of the awaited
-/// step.
+/// `clients` holds each client's remaining steps, and `done` holds the labels of the finished steps. A client's next
+/// step finishes once all labels that it waits for are in `done`. The function updates both arguments.
+///
+/// Returns `None` if all clients finish. Otherwise returns two strings about the first blocked step:
+///
+/// - its location in the plan, such as `client "alice", step 2, wait_for`;
+/// - the label that it waits for.
 fn advance<'p>(
     clients: &mut Vec<(&'p ClientSpec, &'p [PlanStep])>,
     done: &mut BTreeSet<&'p str>,

@@ -23,9 +23,8 @@ pub(super) struct BugDetectionResult {
     pub(super) runs_found: usize,
     /// Median number of runs that it takes to detect the bug.
     ///
-    /// Each executed run is taken as a starting point. From there, the runs are counted up to and including the next
-    /// run that detected the bug. This field is the median of those counts. It is `None` if no detection follows for at
-    /// least half of the starting points.
+    /// Each executed run gives one sample: the number of runs from that run to the next detection, both included. A
+    /// sample with no later detection counts as infinite. The field is `None` if the median is infinite.
     pub(super) median_runs_to_find: Option<usize>,
     pub(super) seconds_to_find: Option<f64>,
     /// Number of calls in the minimised plan, or `None` if the plan was not minimised.

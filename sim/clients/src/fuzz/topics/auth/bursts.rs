@@ -15,8 +15,9 @@ const SEED_SHARE: f64 = 0.15;
 /// Longest pause between a client's calls, in milliseconds. It is a few times the duration of a call.
 const PAUSE_MS_MAX: u64 = 20;
 
-/// In a random share of the plans, adds several clients that send bursts of calls to the same member at the same time.
-/// The new clients go at the end of `clients`, because a client's position in the list determines its random choices.
+/// In a random share of the generated plans, adds several clients that all send a burst of calls to one member at once.
+///
+/// They are appended to `clients`, so that the existing clients keep their positions, which seed their random choices.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<ClientSpec>,
     windows: &mut Vec<DelayWindow>,

@@ -21,9 +21,8 @@ const DELAY_WINDOW: &str = "token-resolved-to-proposed";
 /// revokes the caller's access.
 const SENT_LABEL: &str = "in-flight";
 
-/// In a random share of the plans, adds a race between calls and a revocation of access. One member delays the calls of
-/// some clients before it proposes them. During the delay, another client, logged in as `root`, revokes the access of
-/// those clients.
+/// In a random share of the generated plans, adds a race between calls that wait to be proposed and a revocation of
+/// access. One member delays the calls before it proposes them. Meanwhile, `root` revokes the callers' access.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<ClientSpec>,
     windows: &mut Vec<DelayWindow>,
@@ -63,8 +62,11 @@ pub(in crate::fuzz) fn add_broad(
 /// run, and the client's steps.
 type DelayedClient = (&'static str, Option<u64>, Vec<PlanStep>);
 
-/// Returns many clients that write as the user `alice` almost without pause. Also returns one client that makes a
-/// single write. That write has the label `SENT_LABEL`, so that the admin client can wait until the writes have begun.
+/// Returns the clients that write as the user `alice` while that user's access is revoked:
+///
+/// - many clients that write almost without pause;
+/// - one client that makes a single write, labelled `SENT_LABEL`. The admin client waits for this label to learn that
+///   the writes have begun.
 fn writers(rng: &mut Rng) -> Vec<DelayedClient> {
     let put = plain_put("a", "in-flight");
     let writes = repeated(put.clone(), rng.between(4, 8), 5);

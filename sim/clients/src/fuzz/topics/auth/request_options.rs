@@ -27,7 +27,7 @@ const READ_WRITE_KEY: &str = "f";
 /// A key that the user may neither read nor write. It is attached to [`SHARED_LEASE`].
 const FORBIDDEN_KEY: &str = "g";
 
-/// ID of a lease whose attached keys are all writable by the test user. No other client uses this lease or
+/// ID of a lease whose attached keys the test user may all write. Only the test user's client uses this lease and
 /// [`SHARED_LEASE`].
 const OWN_LEASE: i64 = 21;
 /// ID of a lease that holds [`FORBIDDEN_KEY`], the key that the test user may not access.

@@ -32,8 +32,10 @@ enum CallRacingWithRevocation {
     SerializableTxn,
 }
 
-/// In a random share of the plans, adds a client for the user `alice`, and an admin client that revokes that user's
-/// access. The new clients go at the end of `clients`, because a client's position in the list determines its random
+/// In a random share of the generated plans, adds a race between a login or serializable read and a revocation of
+/// access. One new client makes the call as the user `alice`, and another revokes that user's access as `root`.
+///
+/// The clients are appended to `clients`, so that the existing clients keep their positions, which seed their random
 /// choices.
 pub(in crate::fuzz) fn add_broad(
     clients: &mut Vec<ClientSpec>,
@@ -68,9 +70,10 @@ pub(in crate::fuzz) fn add_broad(
     }
 }
 
-/// Adds the steps for one race between a call and a revocation of access. The call of the user `alice` is appended to
-/// the step list `racer`. The admin's revocation of that user's access is appended to the step list `rival`. Further
-/// steps then restore the user's role or password.
+/// Adds the steps for one race between a call of the user `alice` and a revocation of that user's access.
+///
+/// - `racer` is the step list of `alice`, and gets the call.
+/// - `rival` is the step list of the admin. It gets the revocation, and a later step that restores the access.
 fn race(
     kind: CallRacingWithRevocation,
     round: u64,

@@ -24,9 +24,8 @@ const PAUSE_MS_MAX: u64 = 600;
 enum AuthCheckUnderTest {
     /// The permission check for a comparison inside a nested transaction.
     InnerComparison,
-    /// The permission check for a key at the exclusive end of a permitted range. For example, a user may read the range
-    /// from `a` to `c`, which excludes `c`. A read of `c` is then allowed only by the user's separate permission on
-    /// that single key.
+    /// The permission check for the key at which a permitted range ends. For example, a permission for the range from
+    /// `a` to `c` excludes `c`. The user may read `c` only with a second permission for that single key.
     LastKey,
     /// The check that prevents the user `root` from being deleted, or from losing the role `root`, while auth is
     /// enabled.
@@ -66,8 +65,8 @@ pub(in crate::fuzz) fn add_broad(
     clients.push(new_client("insister", ANY_MEMBER, steps));
 }
 
-/// Returns a transaction that contains a nested transaction. The nested transaction reads the key `a`, which the user
-/// `alice` may read. Its comparison is on another key, which that user usually may not read.
+/// Returns a nested transaction that tests the permission check for its inner comparison. The user `alice` may read the
+/// key `a`, which the transaction reads, but usually not the key that it compares.
 fn inner_comparison(rng: &mut Rng) -> Op {
     let compare = Compare {
         key: rng.one_of(&["c", "d"]).into(),
@@ -80,8 +79,8 @@ fn inner_comparison(rng: &mut Rng) -> Op {
     }])
 }
 
-/// Returns the operation that grants the role of the user `alice` read access to the single key `c`. The role already
-/// has access to the range from `a` to `c`, which excludes `c` itself.
+/// Returns the operation that grants the role of the user `alice` read access to the single key `c`. That key is the
+/// exclusive end of the range from `a` to `c`, which the role can already access.
 fn grant_last_key() -> Op {
     grant_permission(ALICES_ROLE, GrantKind::Read, "c", "")
 }

@@ -21,9 +21,11 @@ const KEY: &str = "/a";
 enum V2PermissionRace {
     /// The user's permission is revoked, and the user then sends a request to a member that is cut off from its peers.
     LaggingMember,
-    /// Tests that a member reads a user's roles and the roles' permissions from one consistent state. While the member
-    /// verifies the user's password, an admin takes a role from the user and then grants a permission to that role. The
-    /// user never has the permission, so the user's request must be denied.
+    /// Tests that a member reads a user's roles and the roles' permissions from one consistent state.
+    ///
+    /// While the member verifies the user's password, an admin revokes a role from the user and then adds a permission
+    /// to that role. The user never has that permission, so the request must be denied. A member that combines the old
+    /// roles with the new permissions would allow it.
     TornPermissionRead,
     /// Tests that a revocation is not lost. One admin revokes a permission from a role, while another admin
     /// concurrently grants a different permission to the same role.

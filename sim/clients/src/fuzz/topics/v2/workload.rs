@@ -15,8 +15,8 @@ const USERS: [&str; 2] = ["alice", "bob"];
 
 /// Label of the client step that enables auth. Only plans that start with auth disabled have such a step.
 pub(super) const ENABLE_AUTH_LABEL: &str = "switching";
-/// Label of the client step that deletes the v2 API's `guest` role. The client runs this step directly after the step
-/// that enables auth.
+/// Label of the client step that deletes the `guest` role, which the v2 API applies to requests without credentials.
+/// The client runs this step directly after the step that enables auth.
 pub(super) const GUEST_DELETED_LABEL: &str = "guarded";
 
 /// Upper bounds on the pause between two steps of a client, in milliseconds. Each client picks one of these bounds at
