@@ -146,8 +146,8 @@ pub(crate) mod platform {
     pub type Backend = crate::platform::DiskFile;
     #[deprecated(note = "renamed to `CommitRegisterSlot`")]
     pub type Slot = crate::platform::CommitRegisterSlot;
-    #[deprecated(note = "renamed to `CommitCounterFileHandle`")]
-    pub type Register = crate::platform::CommitCounterFileHandle;
+    #[deprecated(note = "renamed to `DatabaseCommitCounterFileHandle`")]
+    pub type Register = crate::platform::DatabaseCommitCounterFileHandle;
     #[deprecated(note = "renamed to `RedundantFlushSkippingStream`")]
     pub type Io<S> = crate::platform::RedundantFlushSkippingStream<S>;
     #[deprecated(note = "renamed to `HyperExecutor`")]
@@ -199,12 +199,12 @@ pub(crate) mod server {
 }
 
 pub(crate) mod state {
-    use crate::state::{ApplyError, AuthRequirement, Caller, State};
+    use crate::state::{ApplyError, Caller, RpcAuthorisationRequirement, State};
 
-    #[deprecated(note = "renamed to `AuthRequirement`")]
-    pub use crate::state::AuthRequirement as Gate;
     #[deprecated(note = "renamed to `CallerPrivilegeLevel`")]
     pub use crate::state::CallerPrivilegeLevel as Who;
+    #[deprecated(note = "renamed to `RpcAuthorisationRequirement`")]
+    pub use crate::state::RpcAuthorisationRequirement as Gate;
     #[deprecated(note = "renamed to `AppliedEntry`")]
     pub type Applied = crate::state::AppliedEntry;
     #[deprecated(note = "renamed to `DeleteResult`")]
@@ -237,8 +237,8 @@ pub(crate) mod state {
     pub type TokenKey = crate::state::SimpleTokenId;
     #[deprecated(note = "renamed to `KvValueReadError`")]
     pub type ValueError = crate::state::KvValueReadError;
-    #[deprecated(note = "renamed to `ReadRequestError`")]
-    pub use crate::state::ReadRequestError as ReadError;
+    #[deprecated(note = "renamed to `KvReadRejectionOrFailure`")]
+    pub use crate::state::KvReadRejectionOrFailure as ReadError;
 
     impl State {
         #[deprecated(note = "renamed to `revalidate_caller`")]
@@ -249,7 +249,7 @@ pub(crate) mod state {
         #[deprecated(note = "renamed to `check_requirement`")]
         pub fn pass(
             &self,
-            requirement: AuthRequirement,
+            requirement: RpcAuthorisationRequirement,
             caller: &Caller,
         ) -> Result<(), ApplyError> {
             self.check_requirement(requirement, caller)
@@ -264,15 +264,15 @@ pub(crate) mod state {
 
 pub(crate) mod state_v2 {
     use crate::state::v2::{
-        Caller, V2CallerRoleNames, V2EventAction, V2KeyEvent, V2KeyScope, V2Rejection, V2State,
+        Caller, V2CallerRoleNames, V2EventAction, V2KeyEvent, V2KeyOrSubtree, V2Rejection, V2State,
     };
 
     #[deprecated(note = "renamed to `V2CallerRoleNames`")]
     pub use crate::state::v2::V2CallerRoleNames as Standing;
     #[deprecated(note = "renamed to `V2Response`")]
     pub use crate::state::v2::V2Response as Done;
-    #[deprecated(note = "renamed to `AuthChangePlan`")]
-    pub type Plan = crate::state::v2::AuthChangePlan;
+    #[deprecated(note = "renamed to `V2AuthWritesAndResponse`")]
+    pub type Plan = crate::state::v2::V2AuthWritesAndResponse;
     #[deprecated(note = "renamed to `AuthChangeResponse`")]
     pub use crate::state::v2::AuthChangeResponse as AuthAnswer;
     #[deprecated(note = "renamed to `UserOrRoleChange`")]
@@ -289,8 +289,8 @@ pub(crate) mod state_v2 {
     pub use crate::state::v2::V2WriteMethod as Method;
     #[deprecated(note = "renamed to `V2WriteConditions`")]
     pub type Conditions = crate::state::v2::V2WriteConditions;
-    #[deprecated(note = "renamed to `V2KeyScope`")]
-    pub type Scope = crate::state::v2::V2KeyScope;
+    #[deprecated(note = "renamed to `V2KeyOrSubtree`")]
+    pub type Scope = crate::state::v2::V2KeyOrSubtree;
     #[deprecated(note = "renamed to `V2TreeNode`")]
     pub type Node = crate::state::v2::V2TreeNode;
     #[deprecated(note = "renamed to `V2EventAction`")]
@@ -327,7 +327,7 @@ pub(crate) mod state_v2 {
         pub fn told(
             &self,
             caller: &Caller,
-            scope: &V2KeyScope,
+            scope: &V2KeyOrSubtree,
             index: u64,
         ) -> Result<Option<(u64, &V2KeyEvent)>, V2Rejection> {
             self.next_event(caller, scope, index)

@@ -6,7 +6,7 @@ use crate::error::LiveError;
 use crate::etcdctl::{script, shell_quoted};
 use crate::findings::{PlanFailure, Reproduction, ShrunkPlanStats};
 use crate::results::{AccumulatedPlanResults, write_file};
-use crate::shrink::{FailedRun, PlanTester, ShrunkPlan, make_loadable, shrink};
+use crate::shrink::{FailedRun, ShrinkCandidateRunner, ShrunkPlan, make_loadable, shrink};
 use gatehouse_clients::plan::{self, Plan};
 use gatehouse_judge::history_file::save_history;
 use gatehouse_judge::record::History;
@@ -33,7 +33,7 @@ struct FindingReproducer<'t> {
     signature: &'t str,
 }
 
-impl PlanTester for FindingReproducer<'_> {
+impl ShrinkCandidateRunner for FindingReproducer<'_> {
     async fn run(&mut self, plan: &Plan, seed: u64) -> Result<Option<FailedRun>, LiveError> {
         let run = self.cluster.run_plan(&Arc::new(plan.clone()), seed).await?;
         let mut failures = PlanFailure::all_of(&run).into_iter();

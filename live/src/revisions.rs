@@ -21,7 +21,7 @@ pub(crate) struct ClusterToPlanRevisionMap {
 
 /// The purpose for which a request contains a revision: to read at that revision, or to compare with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ReadOrCompareRevision {
+enum RequestRevisionPurpose {
     /// The operation reads at the revision, watches from it, or compacts up to it.
     Read,
     /// The revision is the operand of a transaction's comparison with a key's create revision or mod revision.
@@ -29,7 +29,7 @@ enum ReadOrCompareRevision {
 }
 
 /// Calls `change` on every revision in an operation, including nested operations.
-fn for_each_revision(op: &mut Op, change: &mut impl FnMut(ReadOrCompareRevision, &mut i64)) {
+fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RequestRevisionPurpose, &mut i64)) {
     match op {
         Op::Get { revision, .. }
         | Op::Compact { revision }
@@ -40,7 +40,7 @@ fn for_each_revision(op: &mut Op, change: &mut impl FnMut(ReadOrCompareRevision,
         | Op::WatchWith {
             start_revision: revision,
             ..
-        } if *revision != 0 => change(ReadOrCompareRevision::Read, revision),
+        } if *revision != 0 => change(RequestRevisionPurpose::Read, revision),
         Op::Txn {
             compare,
             success,
@@ -50,7 +50,7 @@ fn for_each_revision(op: &mut Op, change: &mut impl FnMut(ReadOrCompareRevision,
                 if let CompareTargetValue::ModRevision(revision)
                 | CompareTargetValue::CreateRevision(revision) = &mut compare.equals
                 {
-                    change(ReadOrCompareRevision::Compare, revision);
+                    change(RequestRevisionPurpose::Compare, revision);
                 }
             }
             for op in success.iter_mut().chain(failure) {
@@ -132,14 +132,14 @@ impl ClusterToPlanRevisionMap {
         let mut reads = false;
         for_each_revision(op, &mut |usage, revision| {
             let sent = ClusterToPlanRevisionMap::to_cluster(self.base, *revision);
-            let is_foreign = usage == ReadOrCompareRevision::Compare
+            let is_foreign = usage == RequestRevisionPurpose::Compare
                 && self.foreign.binary_search(&sent).is_ok();
             *revision = if is_foreign {
                 IMPOSSIBLE_REVISION
             } else {
                 self.to_plan(sent)
             };
-            reads |= usage == ReadOrCompareRevision::Read;
+            reads |= usage == RequestRevisionPurpose::Read;
         });
         reads
     }

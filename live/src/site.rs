@@ -5,7 +5,7 @@ use crate::namespace::{PlanNamespace, ROOT};
 use crate::revisions;
 use gatehouse::platform::{Channel, random_bytes};
 use gatehouse_clients::environment::ClientEnvironment;
-use gatehouse_clients::labels::LabelledStepProgressTable;
+use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector as Chosen, Plan};
 use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::{AuthStatus, Event, HistoryEventKind, IssuedJwt, Op, Reply};
@@ -34,7 +34,7 @@ pub(crate) struct ClusterStateBeforePlan {
 
 /// The history events that were recorded during a test plan, and the number of calls among them.
 #[derive(Default)]
-pub(crate) struct RecordedEvents {
+pub(crate) struct HistoryEventsAndCallCount {
     pub(crate) events: Vec<Event>,
     pub(crate) calls: u64,
 }
@@ -44,7 +44,7 @@ pub(crate) struct RecordedEvents {
 pub(crate) struct LiveClusterEnvironment {
     plan: Arc<Plan>,
     seed: u64,
-    labels: LabelledStepProgressTable,
+    labels: PlanStepProgressByLabel,
     members: Arc<AdminClient>,
     names: PlanNamespace,
     before: ClusterStateBeforePlan,
@@ -52,7 +52,7 @@ pub(crate) struct LiveClusterEnvironment {
     is_setup_done: AtomicBool,
     passwords: Mutex<BTreeMap<String, String>>,
     start: Instant,
-    recorded: Mutex<RecordedEvents>,
+    recorded: Mutex<HistoryEventsAndCallCount>,
 }
 
 impl LiveClusterEnvironment {
@@ -68,7 +68,7 @@ impl LiveClusterEnvironment {
         });
         let passwords = root_password_id.map(|id| (id, members.password().to_owned()));
         LiveClusterEnvironment {
-            labels: LabelledStepProgressTable::new(&plan),
+            labels: PlanStepProgressByLabel::new(&plan),
             plan,
             seed,
             members,
@@ -89,16 +89,16 @@ impl LiveClusterEnvironment {
 
     /// Removes and returns the events recorded so far, which form the plan's history. An event that is recorded after
     /// this call is not part of the history.
-    pub(crate) fn take_recorded(&self) -> RecordedEvents {
+    pub(crate) fn take_recorded(&self) -> HistoryEventsAndCallCount {
         std::mem::take(&mut self.lock_recorded())
     }
 
-    fn lock_recorded(&self) -> MutexGuard<'_, RecordedEvents> {
+    fn lock_recorded(&self) -> MutexGuard<'_, HistoryEventsAndCallCount> {
         // Every update is a single push, so a poisoned lock still holds consistent data.
         self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn push(&self, recorded: &mut RecordedEvents, what: HistoryEventKind) {
+    fn push(&self, recorded: &mut HistoryEventsAndCallCount, what: HistoryEventKind) {
         let at_us = u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX);
         recorded.events.push(Event { at_us, what });
     }
@@ -135,7 +135,7 @@ impl ClientEnvironment for LiveClusterEnvironment {
         self.seed
     }
 
-    fn labels(&self) -> &LabelledStepProgressTable {
+    fn labels(&self) -> &PlanStepProgressByLabel {
         &self.labels
     }
 

@@ -5,7 +5,7 @@
 use super::line::AuditLineBuilder;
 use super::missing::MissingPermission;
 use super::queue::AuditRecordQueue;
-use super::subject::RequestTargets;
+use super::subject::AuditedRequestResources;
 use crate::config::AuditLevel;
 use crate::platform::ClientAddress;
 use crate::state::{ApplyError, Caller, CallerIdentity, Credential, State, UserName, v2};
@@ -107,7 +107,7 @@ struct AuditedCallDetails {
     user: Option<UserName>,
     /// Kind of the caller's credential, or `None` if the call ended before the credential was examined.
     credential: Option<CredentialKind>,
-    subject: RequestTargets,
+    subject: AuditedRequestResources,
     is_proposed: bool,
     /// Raft log index and auth revision of the state against which the call was authorised. If the call was proposed to
     /// raft, the index is that of its own log entry.
@@ -134,7 +134,7 @@ impl CallAuditRecorder {
             call,
             user: None,
             credential: None,
-            subject: RequestTargets::default(),
+            subject: AuditedRequestResources::default(),
             is_proposed: false,
             position: None,
             state: None,
@@ -156,7 +156,7 @@ impl CallAuditRecorder {
 
     /// Sets the keys, leases, users, roles or members that the audit record lists for the call. The closure `subject`
     /// is not called if the audit log is off.
-    pub(crate) fn describe(&self, subject: impl FnOnce() -> RequestTargets) {
+    pub(crate) fn describe(&self, subject: impl FnOnce() -> AuditedRequestResources) {
         self.update(|facts| facts.subject = subject());
     }
 

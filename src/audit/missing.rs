@@ -1,9 +1,10 @@
 //! Finds the permission that the caller of a denied call lacked, so that an administrator knows what to grant.
 
 use super::line::AuditLineBuilder;
-use super::subject::{RequestTargets, write_range};
+use super::subject::{AuditedRequestResources, write_range};
 use crate::state::{
-    AuthRequirement, KeyAndRangeEnd, MaintenanceRole, PermissionKind, ROOT, State, UserName,
+    KeyAndRangeEnd, MaintenanceRole, PermissionKind, ROOT, RpcAuthorisationRequirement, State,
+    UserName,
 };
 
 /// A permission that a denied call needed.
@@ -31,15 +32,15 @@ impl MissingPermission {
         state: &State,
         user: &UserName,
         call: &str,
-        subject: &RequestTargets,
+        subject: &AuditedRequestResources,
     ) -> Option<MissingPermission> {
-        if let Some(role) = AuthRequirement::maintenance_role_for(call) {
+        if let Some(role) = RpcAuthorisationRequirement::maintenance_role_for(call) {
             return Some(MissingPermission::Maintenance(
                 role,
                 state.is_inactive(role),
             ));
         }
-        if AuthRequirement::of(call) != AuthRequirement::Keys {
+        if RpcAuthorisationRequirement::of(call) != RpcAuthorisationRequirement::Keys {
             return Some(MissingPermission::Role(ROOT));
         }
         let check = |kind: Option<PermissionKind>, range: &KeyAndRangeEnd, lease| {
@@ -65,7 +66,10 @@ impl MissingPermission {
 
     /// Returns the permission that a denied v2 API request needed. A request for a key needs access to that key. Every
     /// other request needs the role `root`.
-    pub(super) fn of_v2(call: &str, subject: &RequestTargets) -> Option<MissingPermission> {
+    pub(super) fn of_v2(
+        call: &str,
+        subject: &AuditedRequestResources,
+    ) -> Option<MissingPermission> {
         match call {
             "V2Get" | "V2Watch" | "V2Put" | "V2Post" | "V2Delete" => {
                 MissingPermission::only_key(subject)
@@ -74,7 +78,7 @@ impl MissingPermission {
         }
     }
 
-    fn only_key(subject: &RequestTargets) -> Option<MissingPermission> {
+    fn only_key(subject: &AuditedRequestResources) -> Option<MissingPermission> {
         let [(Some(kind), range)] = &subject.keys[..] else {
             return None;
         };

@@ -23,7 +23,7 @@ pub(crate) use call::{
     CallAuditRecorder, CallOutcome, CallProtocol, ClientAddressAndProtocol, CredentialKind,
 };
 pub(crate) use queue::AuditLogStats;
-pub(crate) use subject::{RequestTargets, v2_call_name};
+pub(crate) use subject::{AuditedRequestResources, v2_call_name};
 
 use crate::config::{AuditConfig, AuditLevel};
 use crate::observer::Observer;
@@ -157,7 +157,7 @@ impl AuditLog {
         };
         call::write_identity(&mut line, user, credential);
         line.text("call", name);
-        RequestTargets::of(&command.op).write_to(&mut line);
+        AuditedRequestResources::of(&command.op).write_to(&mut line);
         line.text("decision", "allowed");
         line.position(applied.index, meta.auth_revision);
         log.queue.push_change(line, applied.index, applied.index);

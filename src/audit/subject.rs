@@ -3,7 +3,7 @@
 
 use super::line::AuditLineBuilder;
 use crate::state::v2::{
-    self, AuthChange, UserOrRoleChange, V2AuthStoreWrite, V2KeyScope, V2WriteMethod,
+    self, AuthChange, UserOrRoleChange, V2AuthStoreWrite, V2KeyOrSubtree, V2WriteMethod,
 };
 use crate::state::{
     DeleteRange, KeyAndRangeEnd, MemberOp, Op, PermissionKind, Put, RoleName, Txn, TxnOp, UserName,
@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 /// The keys, leases, user, role or member that a request refers to, as its audit record lists them.
 #[derive(Default)]
-pub(crate) struct RequestTargets {
+pub(crate) struct AuditedRequestResources {
     /// Key ranges that the request refers to, each with a kind of access:
     ///
     /// - For a read or a write, these are the accessed keys.
@@ -47,10 +47,10 @@ enum V2RoleOrKeyPermission {
     Pattern(PermissionKind, String),
 }
 
-impl RequestTargets {
+impl AuditedRequestResources {
     /// Returns the keys, leases, user, role or member that `op`, the operation of a log entry, refers to.
-    pub(crate) fn of(op: &Op) -> RequestTargets {
-        let mut subject = RequestTargets::default();
+    pub(crate) fn of(op: &Op) -> AuditedRequestResources {
+        let mut subject = AuditedRequestResources::default();
         match op {
             Op::Put(put) => subject.add_put(put),
             Op::DeleteRange(delete) => subject.add_delete(delete),
@@ -79,76 +79,76 @@ impl RequestTargets {
                 subject.keys.push((None, range.clone()));
             }
             Op::Member(op) => subject.member = Some(member_of(op)),
-            Op::V2(command) => return RequestTargets::of_v2(&command.op),
+            Op::V2(command) => return AuditedRequestResources::of_v2(&command.op),
             _ => {}
         }
         subject
     }
 
     /// Returns the audit record's targets for a read or a watch of the keys in `range`.
-    pub(crate) fn range(range: &KeyAndRangeEnd) -> RequestTargets {
-        RequestTargets {
+    pub(crate) fn range(range: &KeyAndRangeEnd) -> AuditedRequestResources {
+        AuditedRequestResources {
             keys: vec![(Some(PermissionKind::Read), range.clone())],
-            ..RequestTargets::default()
+            ..AuditedRequestResources::default()
         }
     }
 
     /// Returns the keys and leases that a transaction refers to, in its comparisons and in both branches.
-    pub(crate) fn txn(txn: &Txn) -> RequestTargets {
-        let mut subject = RequestTargets::default();
+    pub(crate) fn txn(txn: &Txn) -> AuditedRequestResources {
+        let mut subject = AuditedRequestResources::default();
         subject.add_txn(txn);
         subject
     }
 
     /// Returns the audit record's targets for a request that looks up the lease `id`. `reads_keys` is true if the
     /// request also asks for the keys that are attached to the lease.
-    pub(crate) fn lease(id: i64, reads_keys: bool) -> RequestTargets {
-        RequestTargets {
+    pub(crate) fn lease(id: i64, reads_keys: bool) -> AuditedRequestResources {
+        AuditedRequestResources {
             leases: vec![(reads_keys.then_some(PermissionKind::Read), id)],
-            ..RequestTargets::default()
+            ..AuditedRequestResources::default()
         }
     }
 
     /// Returns the audit record's targets for a request that lists all leases.
-    pub(crate) fn all_leases() -> RequestTargets {
-        RequestTargets {
+    pub(crate) fn all_leases() -> AuditedRequestResources {
+        AuditedRequestResources {
             lists_leases: true,
-            ..RequestTargets::default()
+            ..AuditedRequestResources::default()
         }
     }
 
     /// Returns the audit record's targets for a request that looks up the user `name`.
-    pub(crate) fn user(name: &str) -> RequestTargets {
-        RequestTargets {
+    pub(crate) fn user(name: &str) -> AuditedRequestResources {
+        AuditedRequestResources {
             user: Some(name.into()),
-            ..RequestTargets::default()
+            ..AuditedRequestResources::default()
         }
     }
 
     /// Returns the audit record's targets for a request that looks up the role `name`.
-    pub(crate) fn role(name: &str) -> RequestTargets {
-        RequestTargets {
+    pub(crate) fn role(name: &str) -> AuditedRequestResources {
+        AuditedRequestResources {
             role: Some(name.into()),
-            ..RequestTargets::default()
+            ..AuditedRequestResources::default()
         }
     }
 
     /// Returns the audit record's targets for a v2 API request that reads or writes the keys in `scope`.
-    pub(crate) fn v2_keys(kind: PermissionKind, scope: &V2KeyScope) -> RequestTargets {
+    pub(crate) fn v2_keys(kind: PermissionKind, scope: &V2KeyOrSubtree) -> AuditedRequestResources {
         let key = Bytes::copy_from_slice(scope.path.as_bytes());
-        RequestTargets {
+        AuditedRequestResources {
             keys: vec![(Some(kind), KeyAndRangeEnd::single(&key))],
             is_recursive: scope.recursive,
-            ..RequestTargets::default()
+            ..AuditedRequestResources::default()
         }
     }
 
     /// Returns the key, user or role that `op`, an operation of the v2 API, refers to.
-    pub(crate) fn of_v2(op: &v2::Op) -> RequestTargets {
-        let mut subject = RequestTargets::default();
+    pub(crate) fn of_v2(op: &v2::Op) -> AuditedRequestResources {
+        let mut subject = AuditedRequestResources::default();
         match op {
             v2::Op::Write(write) => {
-                return RequestTargets::v2_keys(PermissionKind::Write, &write.scope());
+                return AuditedRequestResources::v2_keys(PermissionKind::Write, &write.scope());
             }
             v2::Op::Change(change) => subject.add_v2_change(change),
             v2::Op::Store(writes) => writes.iter().for_each(|write| subject.add_v2_write(write)),

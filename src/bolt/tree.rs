@@ -154,7 +154,7 @@ impl TreeBuilder {
             );
         }
         let node = &mut self.levels[level];
-        node.elements.push(UnwrittenBoltPageElement {
+        node.elements.push(BoltPageBuilderElement {
             offset: node.data.len(),
             key_len: length(key),
             payload,
@@ -168,7 +168,7 @@ impl TreeBuilder {
 #[derive(Debug)]
 struct BoltPageBuilder {
     kind: BoltPageType,
-    elements: Vec<UnwrittenBoltPageElement>,
+    elements: Vec<BoltPageBuilderElement>,
     /// The keys and values of the page, concatenated. Each key is directly followed by its value.
     data: Vec<u8>,
 }
@@ -194,7 +194,7 @@ impl BoltPageBuilder {
 }
 
 #[derive(Debug)]
-struct UnwrittenBoltPageElement {
+struct BoltPageBuilderElement {
     /// Offset of this element's key in the `data` buffer of the page that is being built.
     offset: usize,
     key_len: u32,
@@ -207,7 +207,7 @@ enum BoltElementContent {
     Child(u64),
 }
 
-impl UnwrittenBoltPageElement {
+impl BoltPageBuilderElement {
     /// Encodes the fixed-size part of this bbolt page element. A page stores all its keys and values in one area, which
     /// follows the elements. `data_distance` is the number of bytes from the start of this element to the start of that
     /// area.

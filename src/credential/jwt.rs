@@ -13,7 +13,7 @@ pub use super::key_reload::{JwtSettings, KeyFileReader};
 pub(crate) use super::claims::JwtClaims;
 
 use super::key_reload::{CurrentJwtKeys, KeyReloader, POLL_INTERVAL, log_keys};
-use super::key_set::{JwtKeySet, KeyFile, KeyFileContents, TrustedKey};
+use super::key_set::{JwtKeyFileContents, JwtKeySet, KeyFile, TrustedKey};
 use crate::platform::{WatchChannelReceiver, blocking, watched};
 use crate::state::UserName;
 use serde_json::json;
@@ -95,7 +95,7 @@ impl Jwt {
             error_prefix: String::new(),
             bytes: bytes.to_vec(),
         };
-        let files = KeyFileContents {
+        let files = JwtKeyFileContents {
             private: private.map(file),
             public: public.map(file).into_iter().collect(),
             jwks: None,

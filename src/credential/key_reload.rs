@@ -5,7 +5,7 @@
 //! modification time as the old one.
 
 use super::claims::JwtClaimRequirements;
-use super::key_set::{JwtKeySet, KeyFile, KeyFileContents};
+use super::key_set::{JwtKeyFileContents, JwtKeySet, KeyFile};
 use super::public_keys::JwtKeyType;
 use crate::planted::{Bug, planted};
 use crate::platform::{WatchChannelReceiver, WatchChannelSender, watched};
@@ -65,7 +65,7 @@ pub(super) struct CurrentJwtKeys {
 }
 
 /// The contents of all key files, or the reason why one cannot be read.
-type KeyFilesReadResult = Result<KeyFileContents, String>;
+type KeyFilesReadResult = Result<JwtKeyFileContents, String>;
 
 /// Keeps a member's JWT keys up to date with their files.
 pub(super) struct KeyReloader {
@@ -174,7 +174,7 @@ pub(super) fn log_keys(message: &str, keys: &JwtKeySet) {
     }
 }
 
-fn parse(settings: &JwtSettings, files: &KeyFileContents) -> Result<JwtKeySet, String> {
+fn parse(settings: &JwtSettings, files: &JwtKeyFileContents) -> Result<JwtKeySet, String> {
     JwtKeySet::parse(&settings.method, files, &settings.claims).map_err(|error| error.to_string())
 }
 
@@ -197,7 +197,7 @@ fn read_files(
         None => settings.private.as_ref().map(&mut read).transpose()?,
     };
     let public: Result<_, _> = settings.public.iter().map(&mut read).collect();
-    Ok(KeyFileContents {
+    Ok(JwtKeyFileContents {
         private,
         public: public?,
         jwks: settings.jwks.as_ref().map(read).transpose()?,

@@ -36,7 +36,7 @@ impl KeyFile {
 
 /// The contents of the files that the options `priv-key`, `pub-key` and `jwks` name.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(super) struct KeyFileContents {
+pub(super) struct JwtKeyFileContents {
     pub(super) private: Option<KeyFile>,
     pub(super) public: Vec<KeyFile>,
     pub(super) jwks: Option<KeyFile>,
@@ -86,7 +86,7 @@ impl JwtKeySet {
     /// of `priv-key`.
     pub(super) fn parse(
         method: &str,
-        files: &KeyFileContents,
+        files: &JwtKeyFileContents,
         rules: &JwtClaimRequirements,
     ) -> Result<JwtKeySet, JwtError> {
         install_crypto_provider();
@@ -108,7 +108,7 @@ impl JwtKeySet {
         Ok(set)
     }
 
-    fn add_own_keys(&mut self, method: &str, files: &KeyFileContents) -> Result<(), JwtError> {
+    fn add_own_keys(&mut self, method: &str, files: &JwtKeyFileContents) -> Result<(), JwtError> {
         let kind =
             JwtKeyType::of_method(method).ok_or_else(|| JwtError::Method(method.to_owned()))?;
         let private = files.private.as_ref();

@@ -12,7 +12,7 @@
 
 use super::jwt::Jwt;
 use super::passwords::{PasswordHasher, PasswordHashingError, PlainPassword};
-use super::simple_token::SecretTokenPrefix;
+use super::simple_token::SimpleTokenSecret;
 use crate::node::{Node, NodeError, ProposalOutcome, ReadView};
 use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
@@ -143,7 +143,7 @@ impl PendingLogin<'_> {
             self.node.member_id(),
         )
         .await;
-        let prefix = SecretTokenPrefix::generate();
+        let prefix = SimpleTokenSecret::generate();
         let request_id = self.node.next_request_id();
         let op = Op::Authenticate(Authenticate {
             user: self.user.clone(),

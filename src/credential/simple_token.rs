@@ -21,11 +21,11 @@ const UNBIASED_LIMIT: u8 = 208;
 
 /// The secret random part of a simple token. The `Debug` output is redacted.
 #[derive(Clone)]
-pub(crate) struct SecretTokenPrefix(String);
+pub(crate) struct SimpleTokenSecret(String);
 
-impl SecretTokenPrefix {
+impl SimpleTokenSecret {
     /// Generates the random letters of a new simple token, using the operating system's random number generator.
-    pub(crate) fn generate() -> SecretTokenPrefix {
+    pub(crate) fn generate() -> SimpleTokenSecret {
         let mut letters = String::with_capacity(PREFIX_LETTERS);
         while letters.len() < PREFIX_LETTERS {
             for byte in random_bytes::<32>() {
@@ -34,7 +34,7 @@ impl SecretTokenPrefix {
                 }
             }
         }
-        SecretTokenPrefix(letters)
+        SimpleTokenSecret(letters)
     }
 
     /// Returns the SHA-256 hash of the token prefix, which is the secret random part of a simple token. The raft log
@@ -50,7 +50,7 @@ impl SecretTokenPrefix {
     }
 }
 
-impl fmt::Debug for SecretTokenPrefix {
+impl fmt::Debug for SimpleTokenSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Prefix(redacted)")
     }
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn parsing_a_simple_token_returns_its_hash_and_log_index() {
-        let prefix = SecretTokenPrefix::generate();
+        let prefix = SimpleTokenSecret::generate();
         let text = prefix.token(7);
         assert_eq!(text.len(), PREFIX_LETTERS + 2);
         assert!(
@@ -99,7 +99,7 @@ mod tests {
                 prefix_hash: prefix.hash()
             })
         );
-        assert_ne!(prefix.hash(), SecretTokenPrefix::generate().hash());
+        assert_ne!(prefix.hash(), SimpleTokenSecret::generate().hash());
     }
 
     #[test]
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn secret_part_of_token_is_redacted_in_debug_output() {
         assert_eq!(
-            format!("{:?}", SecretTokenPrefix::generate()),
+            format!("{:?}", SimpleTokenSecret::generate()),
             "Prefix(redacted)"
         );
     }

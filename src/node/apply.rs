@@ -18,7 +18,7 @@ use crate::state::{
     Caller, Command, KeyOrAuthChangeEvent, LeaseRecord, Op, PersistedStateRecords, State,
     StoreWrite, Version,
 };
-use crate::storage::{CommitCounter, CommitDurability, Storage, StorageError};
+use crate::storage::{CommitDurability, DatabaseCommitCounter, Storage, StorageError};
 use crate::wire::entry;
 use raft::eraftpb::{ConfChangeV2, Entry, HardState, SnapshotMetadata};
 use std::sync::Arc;
@@ -82,7 +82,7 @@ impl AppliedBatchResults {
 pub(super) struct LogEntryApplier {
     pub(super) storage: Storage,
     pub(super) disk: Disk,
-    pub(super) commits: CommitCounter,
+    pub(super) commits: DatabaseCommitCounter,
     pub(super) state: State,
     /// Gatehouse version of this member.
     pub(super) version: Version,

@@ -30,7 +30,8 @@ use crate::platform::{
 };
 use crate::state::{MaintenanceRole, MemberRecord, PersistedStateRecords, State, Version};
 use crate::storage::{
-    CommitCounter, CommitDurability, LoadedStore, Storage, StorageError, StoreUsageCounts,
+    CommitDurability, DatabaseCommitCounter, LoadedStore, Storage, StorageError,
+    StoreSpaceEstimateInputs,
 };
 use raft::RawNode;
 use std::sync::Arc;
@@ -233,7 +234,7 @@ impl RunningMember {
 
 /// Returns the status of a member that has just started and knows no leader.
 fn first_status(storage: &Storage, term: u64, last_index: u64, applied_index: u64) -> NodeStatus {
-    let (db_size, db_size_in_use) = storage.size_and_use(StoreUsageCounts::default());
+    let (db_size, db_size_in_use) = storage.size_and_use(StoreSpaceEstimateInputs::default());
     NodeStatus {
         leader: 0,
         term,
@@ -303,7 +304,7 @@ async fn prepare_store(
     disk: &Disk,
     observer: &dyn Observer,
     audit: &AuditLog,
-) -> Result<(Storage, LoadedStore, CommitCounter), MemberError> {
+) -> Result<(Storage, LoadedStore, DatabaseCommitCounter), MemberError> {
     let mut existing = None;
     if options.force_new_cluster {
         // Do not check that the store belongs to the configured member. For the recovery, the store may have been moved
@@ -350,7 +351,7 @@ async fn open_or_create_store(
     peer_tls: Option<&ClientTls>,
     disk: &Disk,
     is_unknown: bool,
-) -> Result<(Storage, LoadedStore, CommitCounter), MemberError> {
+) -> Result<(Storage, LoadedStore, DatabaseCommitCounter), MemberError> {
     let uses_tls = peer_tls.is_some();
     let may_create = is_unknown
         || config.joins

@@ -5,7 +5,7 @@ use crate::config::{Config, Member as ConfigMember, RollingUpgradeConfig};
 use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking, unix_socket_path};
 use crate::state::{MemberRecord, PersistedStateRecords, State, Version};
-use crate::storage::{CommitCounter, ExpectedStoreIdentity, LoadedStore, Storage};
+use crate::storage::{DatabaseCommitCounter, LoadedStore, Storage, StoreOpenOrCreateOptions};
 
 /// Size of redb's cache, in bytes. It is small in simulations, which run many members with small stores in one process.
 const CACHE_BYTES: usize = if cfg!(simulated) { 1 << 20 } else { 32 << 20 };
@@ -18,7 +18,7 @@ pub(super) async fn open(
     uses_tls: bool,
     may_create: bool,
     disk: &Disk,
-) -> Result<(Storage, LoadedStore, CommitCounter), MemberError> {
+) -> Result<(Storage, LoadedStore, DatabaseCommitCounter), MemberError> {
     let members = match config.joins {
         // A joining member receives the membership with the replicated state.
         true => Vec::new(),
@@ -47,9 +47,9 @@ pub(super) async fn open_as(
     (members, version): (&[(u64, MemberRecord)], Version),
     may_create: bool,
     disk: &Disk,
-) -> Result<(Storage, LoadedStore, CommitCounter), MemberError> {
+) -> Result<(Storage, LoadedStore, DatabaseCommitCounter), MemberError> {
     let backend = disk.backend().map_err(MemberError::Disk)?;
-    let identity = ExpectedStoreIdentity {
+    let identity = StoreOpenOrCreateOptions {
         cluster_id,
         member_id,
         members,
@@ -70,7 +70,7 @@ pub(super) async fn open_as(
     }
     // Opening may have written to the disk, to initialise a new store or to repair an existing one.
     disk.barrier().await.map_err(MemberError::Disk)?;
-    let counted = blocking(|| CommitCounter::open(disk.register(), &loaded));
+    let counted = blocking(|| DatabaseCommitCounter::open(disk.register(), &loaded));
     let commits = counted.map_err(open_error)?;
     disk.mark_initialised().map_err(MemberError::Disk)?;
     Ok((storage, loaded, commits))

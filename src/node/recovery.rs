@@ -8,7 +8,7 @@ use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking, random_u64};
 use crate::state::{MemberRecord, State, Version};
-use crate::storage::{CommitCounter, LoadedStore, Storage};
+use crate::storage::{DatabaseCommitCounter, LoadedStore, Storage};
 
 /// Maximum total size of the log entries read in one batch, in bytes.
 const ENTRY_BATCH_BYTES_MAX: u64 = 16 << 20;
@@ -48,7 +48,7 @@ pub(super) struct ForceNewClusterInputs<'a> {
 /// Returns an error if the disk fails or the log cannot be applied.
 pub(super) async fn apply_flag(
     forced: Option<ForceNewClusterInputs<'_>>,
-    (storage, commits, disk): (&Storage, &CommitCounter, &Disk),
+    (storage, commits, disk): (&Storage, &DatabaseCommitCounter, &Disk),
     mut loaded: LoadedStore,
 ) -> Result<LoadedStore, MemberError> {
     let number = match (forced, storage.is_forced()?) {

@@ -56,7 +56,9 @@ pub use blocking::blocking;
 #[doc(hidden)]
 pub use dedicated_thread::spawn_on_own_thread;
 #[doc(hidden)]
-pub use disk::{CommitCounterFileHandle, CommitRegisterSlot, DiskFile, REGISTER_BYTES, REPLACE};
+pub use disk::{
+    CommitRegisterSlot, DatabaseCommitCounterFileHandle, DiskFile, REGISTER_BYTES, REPLACE,
+};
 #[doc(hidden)]
 pub use net::{CertificatePolicy, ClientAddressCheck, TlsSide};
 #[doc(hidden)]

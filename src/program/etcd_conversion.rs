@@ -15,7 +15,7 @@ use super::etcd_files::{LockedEtcdDataFiles, MEMBER_DIR};
 use super::restore::build_store;
 use crate::args::ServerSettings;
 use gatehouse::node;
-use gatehouse::storage::{EtcdClusterKind, EtcdMembership, WalReplayOptions};
+use gatehouse::storage::{EtcdDataDirOrigin, EtcdMembership, WalReplayOptions};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -102,7 +102,7 @@ fn convert(settings: &ServerSettings) -> Result<(), ProgramError> {
         apply_uncommitted: false,
         bcrypt_cost: config.bcrypt_cost,
     })?;
-    if etcd.membership.kind == EtcdClusterKind::Replicated {
+    if etcd.membership.kind == EtcdDataDirOrigin::Replicated {
         let steps = steps_for_larger_cluster(settings, &etcd.membership);
         return Err(unusable(io::Error::other(steps)));
     }

@@ -2,11 +2,11 @@
 //! entry, executes the entry, and adds the outcome to the digest (the running hash that members compare). A rejected
 //! entry changes only the applied index and the digest.
 
-use super::auth_requirement::AuthRequirement;
+use super::auth_requirement::RpcAuthorisationRequirement;
 use super::command::{Caller, CallerIdentity, Command, MemberOp, Op};
 use super::effects::ApplyEffects;
 use super::outcome::{AppliedEntry, ApplyError, ApplyResponse, StoreWrite};
-use super::{KvValueReadError, KvValueSource, ReadRequestError, State, digest, kv, v2};
+use super::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource, State, digest, kv, v2};
 use crate::planted::{Bug, planted};
 
 impl State {
@@ -37,8 +37,8 @@ impl State {
         };
         let result = match executed {
             Ok(response) => Ok(response),
-            Err(ReadRequestError::Value(error)) => return Err(error),
-            Err(ReadRequestError::Refused(rejection)) => {
+            Err(KvReadRejectionOrFailure::Value(error)) => return Err(error),
+            Err(KvReadRejectionOrFailure::Refused(rejection)) => {
                 assert!(effects.is_empty(), "a rejected entry must have no effects");
                 Err(rejection)
             }
@@ -69,7 +69,7 @@ impl State {
         command: Command,
         values: &dyn KvValueSource,
         effects: &mut ApplyEffects,
-    ) -> Result<ApplyResponse, ReadRequestError> {
+    ) -> Result<ApplyResponse, KvReadRejectionOrFailure> {
         let Command {
             request_id: _,
             caller,
@@ -202,32 +202,44 @@ impl State {
                     false => Ok(()),
                 };
             }
-            Op::Authenticate(_) => const { AuthRequirement::of("Authenticate") },
-            Op::LeaseGrant(_) => const { AuthRequirement::of("LeaseGrant") },
-            Op::Compact(_) => const { AuthRequirement::of("Compact") },
-            Op::AuthEnable => const { AuthRequirement::of("AuthEnable") },
-            Op::AuthDisable => const { AuthRequirement::of("AuthDisable") },
-            Op::UserAdd(_) => const { AuthRequirement::of("UserAdd") },
-            Op::UserDelete(_) => const { AuthRequirement::of("UserDelete") },
-            Op::UserChangePassword(..) => const { AuthRequirement::of("UserChangePassword") },
-            Op::UserGrantRole(..) => const { AuthRequirement::of("UserGrantRole") },
-            Op::UserRevokeRole(..) => const { AuthRequirement::of("UserRevokeRole") },
-            Op::RoleAdd(_) => const { AuthRequirement::of("RoleAdd") },
-            Op::RoleDelete(_) => const { AuthRequirement::of("RoleDelete") },
-            Op::RoleGrantPermission(..) => const { AuthRequirement::of("RoleGrantPermission") },
-            Op::RoleRevokePermission(..) => const { AuthRequirement::of("RoleRevokePermission") },
-            Op::Member(MemberOp::Add(_)) => const { AuthRequirement::of("MemberAdd") },
-            Op::Member(MemberOp::Remove(_)) => const { AuthRequirement::of("MemberRemove") },
-            Op::Member(MemberOp::Update(..)) => const { AuthRequirement::of("MemberUpdate") },
-            Op::Member(MemberOp::Promote(_)) => const { AuthRequirement::of("MemberPromote") },
+            Op::Authenticate(_) => const { RpcAuthorisationRequirement::of("Authenticate") },
+            Op::LeaseGrant(_) => const { RpcAuthorisationRequirement::of("LeaseGrant") },
+            Op::Compact(_) => const { RpcAuthorisationRequirement::of("Compact") },
+            Op::AuthEnable => const { RpcAuthorisationRequirement::of("AuthEnable") },
+            Op::AuthDisable => const { RpcAuthorisationRequirement::of("AuthDisable") },
+            Op::UserAdd(_) => const { RpcAuthorisationRequirement::of("UserAdd") },
+            Op::UserDelete(_) => const { RpcAuthorisationRequirement::of("UserDelete") },
+            Op::UserChangePassword(..) => {
+                const { RpcAuthorisationRequirement::of("UserChangePassword") }
+            }
+            Op::UserGrantRole(..) => const { RpcAuthorisationRequirement::of("UserGrantRole") },
+            Op::UserRevokeRole(..) => const { RpcAuthorisationRequirement::of("UserRevokeRole") },
+            Op::RoleAdd(_) => const { RpcAuthorisationRequirement::of("RoleAdd") },
+            Op::RoleDelete(_) => const { RpcAuthorisationRequirement::of("RoleDelete") },
+            Op::RoleGrantPermission(..) => {
+                const { RpcAuthorisationRequirement::of("RoleGrantPermission") }
+            }
+            Op::RoleRevokePermission(..) => {
+                const { RpcAuthorisationRequirement::of("RoleRevokePermission") }
+            }
+            Op::Member(MemberOp::Add(_)) => const { RpcAuthorisationRequirement::of("MemberAdd") },
+            Op::Member(MemberOp::Remove(_)) => {
+                const { RpcAuthorisationRequirement::of("MemberRemove") }
+            }
+            Op::Member(MemberOp::Update(..)) => {
+                const { RpcAuthorisationRequirement::of("MemberUpdate") }
+            }
+            Op::Member(MemberOp::Promote(_)) => {
+                const { RpcAuthorisationRequirement::of("MemberPromote") }
+            }
             // Members raise alarms themselves.
             Op::Member(MemberOp::Alarm(_)) if caller.identity == CallerIdentity::Internal => {
-                AuthRequirement::Open
+                RpcAuthorisationRequirement::Open
             }
             Op::Member(MemberOp::Unchecked(op)) => {
                 return self.permit(caller, &Op::Member(op.change().clone()));
             }
-            Op::Member(MemberOp::Alarm(_)) => AuthRequirement::ALARM_CHANGE,
+            Op::Member(MemberOp::Alarm(_)) => RpcAuthorisationRequirement::ALARM_CHANGE,
         };
         self.check_requirement(requirement, caller)
     }

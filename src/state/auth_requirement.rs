@@ -10,7 +10,7 @@ use crate::planted::{Bug, planted};
 
 /// The authorisation that an RPC requires of its caller while auth is enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AuthRequirement {
+pub enum RpcAuthorisationRequirement {
     /// No credential is required. This applies to the calls that a client needs in order to log in.
     Open,
     /// The caller must be authenticated. Any valid credential is enough.
@@ -27,7 +27,7 @@ pub enum AuthRequirement {
     Maintenance(MaintenanceRole),
 }
 
-/// A class of callers, such as anonymous callers or admins. An [`AuthRequirement`] treats all callers of one class
+/// A class of callers, such as anonymous callers or admins. An [`RpcAuthorisationRequirement`] treats all callers of one class
 /// alike: it either allows them all or rejects them all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallerPrivilegeLevel {
@@ -57,10 +57,10 @@ impl CallerPrivilegeLevel {
     ];
 }
 
-use AuthRequirement::{Admin, Keys, Known, Maintenance, Open, Own};
+use RpcAuthorisationRequirement::{Admin, Keys, Known, Maintenance, Open, Own};
 
 /// Every etcd RPC that the server implements, by protocol name, with its auth requirement.
-pub const CALLS: [(&str, AuthRequirement); 49] = [
+pub const CALLS: [(&str, RpcAuthorisationRequirement); 49] = [
     ("Range", Keys),
     ("RangeStream", Keys),
     ("Put", Keys),
@@ -105,7 +105,7 @@ pub const CALLS: [(&str, AuthRequirement); 49] = [
     ("MemberUpdate", Admin),
     ("MemberPromote", Admin),
     ("Status", Known),
-    // This applies to listing alarms. Changing one requires `AuthRequirement::ALARM_CHANGE`.
+    // This applies to listing alarms. Changing one requires `RpcAuthorisationRequirement::ALARM_CHANGE`.
     ("Alarm", Known),
     ("Hash", Maintenance(Maintain)),
     ("HashKV", Maintenance(Maintain)),
@@ -115,17 +115,17 @@ pub const CALLS: [(&str, AuthRequirement); 49] = [
     ("Downgrade", Admin),
 ];
 
-impl AuthRequirement {
+impl RpcAuthorisationRequirement {
     /// The authorisation that the Alarm RPC requires for raising or disarming an alarm, as opposed to listing the
     /// alarms.
-    pub const ALARM_CHANGE: AuthRequirement = Maintenance(Maintain);
+    pub const ALARM_CHANGE: RpcAuthorisationRequirement = Maintenance(Maintain);
 
     /// Returns the maintenance role that allows the RPC named `call`, or `None` if there is none. A maintenance role,
     /// such as `gatehouse:backup`, is a Gatehouse extension. It lets a user call certain RPCs without having the role
     /// `root`.
     pub(crate) fn maintenance_role_for(call: &str) -> Option<MaintenanceRole> {
         let requirement = match call {
-            "Alarm" => AuthRequirement::ALARM_CHANGE,
+            "Alarm" => RpcAuthorisationRequirement::ALARM_CHANGE,
             _ => CALLS.iter().find(|(name, _)| *name == call)?.1,
         };
         match requirement {
@@ -139,7 +139,7 @@ impl AuthRequirement {
     ///
     /// # Panics
     /// Panics if the table has no RPC with that name.
-    pub const fn of(call: &str) -> AuthRequirement {
+    pub const fn of(call: &str) -> RpcAuthorisationRequirement {
         let mut at = 0;
         while at < CALLS.len() {
             let (name, gate) = CALLS[at];
@@ -159,16 +159,16 @@ impl AuthRequirement {
     /// a caller is rejected.
     pub fn answer(self, caller: CallerPrivilegeLevel) -> Result<(), ApplyError> {
         match (self, caller) {
-            (AuthRequirement::Open, _) | (_, CallerPrivilegeLevel::Admin) => Ok(()),
+            (RpcAuthorisationRequirement::Open, _) | (_, CallerPrivilegeLevel::Admin) => Ok(()),
             (_, CallerPrivilegeLevel::Anonymous) => Err(ApplyError::UserEmpty),
             (_, CallerPrivilegeLevel::BadToken) => Err(ApplyError::InvalidAuthToken),
             (
-                AuthRequirement::Known,
+                RpcAuthorisationRequirement::Known,
                 CallerPrivilegeLevel::Powerless | CallerPrivilegeLevel::Entitled,
             )
             | (Keys | Own | Maintenance(_), CallerPrivilegeLevel::Entitled) => Ok(()),
             (Keys | Own | Admin | Maintenance(_), CallerPrivilegeLevel::Powerless)
-            | (AuthRequirement::Admin, CallerPrivilegeLevel::Entitled) => {
+            | (RpcAuthorisationRequirement::Admin, CallerPrivilegeLevel::Entitled) => {
                 Err(ApplyError::PermissionDenied)
             }
         }
@@ -200,19 +200,21 @@ impl State {
     /// Returns the errors of [`State::check_identity`] or [`State::check_admin`].
     pub fn check_requirement(
         &self,
-        requirement: AuthRequirement,
+        requirement: RpcAuthorisationRequirement,
         caller: &Caller,
     ) -> Result<(), ApplyError> {
         match requirement {
-            AuthRequirement::Open => Ok(()),
-            AuthRequirement::Known if planted(Bug::MaintenanceUnguardedC) => {
+            RpcAuthorisationRequirement::Open => Ok(()),
+            RpcAuthorisationRequirement::Known if planted(Bug::MaintenanceUnguardedC) => {
                 self.check_admin(caller)
             }
-            AuthRequirement::Known | AuthRequirement::Keys | AuthRequirement::Own => {
-                self.check_identity(caller)
+            RpcAuthorisationRequirement::Known
+            | RpcAuthorisationRequirement::Keys
+            | RpcAuthorisationRequirement::Own => self.check_identity(caller),
+            RpcAuthorisationRequirement::Admin => self.check_admin(caller),
+            RpcAuthorisationRequirement::Maintenance(role) => {
+                self.auth.check_maintenance(caller, role)
             }
-            AuthRequirement::Admin => self.check_admin(caller),
-            AuthRequirement::Maintenance(role) => self.auth.check_maintenance(caller, role),
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::fingerprint::StateHasher;
 use super::kv::ReadRevision;
 use super::{
-    ApplyError, KeyAndRangeEnd, KvRecord, KvValueSource, ReadRequestError, State, Version,
+    ApplyError, KeyAndRangeEnd, KvReadRejectionOrFailure, KvRecord, KvValueSource, State, Version,
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;
@@ -21,12 +21,12 @@ impl State {
     ///
     /// # Errors
     /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
-    /// [`ReadRequestError::Value`] if the store fails.
+    /// [`KvReadRejectionOrFailure::Value`] if the store fails.
     pub fn kv_hash(
         &self,
         revision: i64,
         values: &dyn KvValueSource,
-    ) -> Result<u32, ReadRequestError> {
+    ) -> Result<u32, KvReadRejectionOrFailure> {
         if revision > self.kv.revision {
             return Err(ApplyError::FutureRevision.into());
         }
@@ -46,7 +46,11 @@ impl State {
         Ok(u32::try_from(hash & u64::from(u32::MAX)).expect("the hash was masked to 32 bits"))
     }
 
-    fn hash_history(&self, last: i64, values: &dyn KvValueSource) -> Result<u64, ReadRequestError> {
+    fn hash_history(
+        &self,
+        last: i64,
+        values: &dyn KvValueSource,
+    ) -> Result<u64, KvReadRejectionOrFailure> {
         let mut hasher = StateHasher::default();
         for (at, mut record) in self.kv.records() {
             if at.main > last {
@@ -64,7 +68,7 @@ impl State {
         &self,
         revision: i64,
         values: &dyn KvValueSource,
-    ) -> Result<u64, ReadRequestError> {
+    ) -> Result<u64, KvReadRejectionOrFailure> {
         let all_keys = KeyAndRangeEnd {
             key: Bytes::from_static(b"\0"),
             range_end: Bytes::from_static(b"\0"),

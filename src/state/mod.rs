@@ -40,7 +40,7 @@ mod version;
 mod tests;
 
 pub(crate) use auth::{merge_role_rows, role_row};
-pub use auth_requirement::{AuthRequirement, CALLS, CallerPrivilegeLevel};
+pub use auth_requirement::{CALLS, CallerPrivilegeLevel, RpcAuthorisationRequirement};
 pub use command::*;
 pub(crate) use kv::CompactionSweep;
 pub use maintenance_role::{MaintenanceRole, MaintenanceRoleSet};
@@ -48,7 +48,7 @@ pub use name::*;
 pub use outcome::*;
 pub use password::PasswordHash;
 pub use record::*;
-pub use values::{KvValueReadError, KvValueSource, ReadRequestError};
+pub use values::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
 pub use version::{ParseVersionError, Version};
 
 use crate::planted::{Bug, planted};
@@ -185,13 +185,13 @@ impl State {
     ///
     /// # Errors
     /// Returns the errors of `permit_range` first, then [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for
-    /// an unavailable revision, and [`ReadRequestError::Value`] if the store fails.
+    /// an unavailable revision, and [`KvReadRejectionOrFailure::Value`] if the store fails.
     pub fn range(
         &self,
         caller: &Caller,
         range: &Range,
         values: &dyn KvValueSource,
-    ) -> Result<RangeResult, ReadRequestError> {
+    ) -> Result<RangeResult, KvReadRejectionOrFailure> {
         self.permit_range(caller, range)?;
         kv::read_range(&self.kv, range, values)
     }
@@ -208,7 +208,7 @@ impl State {
         caller: &Caller,
         txn: &Txn,
         values: &dyn KvValueSource,
-    ) -> Result<TxnResponse, ReadRequestError> {
+    ) -> Result<TxnResponse, KvReadRejectionOrFailure> {
         self.permit_txn(caller, txn)?;
         kv::read_txn(&self.kv, txn, values)
     }

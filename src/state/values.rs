@@ -27,7 +27,7 @@ pub struct KvValueReadError {
 
 /// Reason why a read failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReadRequestError {
+pub enum KvReadRejectionOrFailure {
     /// The request was rejected, for example for lack of permission.
     #[error(transparent)]
     Refused(#[from] ApplyError),

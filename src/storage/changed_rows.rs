@@ -1,7 +1,7 @@
 //! Records which rows the store's transactions change while a defragmentation copies the store. The copy then catches
 //! up by copying these rows again.
 
-use super::row_checksum::{ChecksummedTable, PrintableTableKey};
+use super::row_checksum::{ChecksummedTable, PrintableRedbKey};
 use redb::TableHandle as _;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,7 +66,7 @@ pub(super) struct ChangedRowKeyCollector {
 
 impl ChangedRowKeyCollector {
     /// Records that the transaction inserts, updates or removes the row `key` of `table`.
-    pub(super) fn record<K: PrintableTableKey>(
+    pub(super) fn record<K: PrintableRedbKey>(
         &self,
         table: ChecksummedTable<K>,
         key: &K::SelfType<'_>,

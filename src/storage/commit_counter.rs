@@ -7,7 +7,7 @@
 //! transactions committed during the last two syncs of the counter file.
 
 use super::{LoadedStore, StorageError};
-use crate::platform::{CommitCounterFileHandle, CommitRegisterSlot, REGISTER_BYTES};
+use crate::platform::{CommitRegisterSlot, DatabaseCommitCounterFileHandle, REGISTER_BYTES};
 use std::io;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -24,24 +24,24 @@ const CHECKSUM_OFFSET: usize = 28;
 /// A counter that records the number of the store's latest durable transaction. It is kept in a file separate from the
 /// store, so that the server can detect a store that has rolled back to an older state.
 #[derive(Debug)]
-pub(crate) struct CommitCounter {
-    register: CommitCounterFileHandle,
+pub(crate) struct DatabaseCommitCounter {
+    register: DatabaseCommitCounterFileHandle,
     store_id: u64,
 }
 
 /// The decoded contents of one intact record in the file that counts the store's database commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct CommitCounterRecord {
+struct DatabaseCommitCounterRecord {
     store_id: u64,
     number: u64,
 }
 
 /// The result of reading the commit counter file, which records the number of the store's latest durable transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CommitCounterReadResult {
+enum DatabaseCommitCounterReadResult {
     /// The counter file does not exist.
     Missing,
-    Intact(CommitCounterRecord),
+    Intact(DatabaseCommitCounterRecord),
     /// The commit counter file is damaged: it holds two records, and neither of them is intact.
     Damaged,
     /// A record in the commit counter file has a newer format than this server supports. The field is the record's
@@ -49,7 +49,7 @@ enum CommitCounterReadResult {
     NewerFormat(u32),
 }
 
-impl CommitCounter {
+impl DatabaseCommitCounter {
     /// Opens the commit counter, which counts the store's durable transactions in the separate file `register`. Checks
     /// that the `loaded` store has all counted transactions, and then updates the count.
     ///
@@ -61,12 +61,12 @@ impl CommitCounter {
     /// [`StorageError::ForeignCounter`] or [`StorageError::NewerFormat`] if the member must not serve from this store,
     /// and [`StorageError::Failed`] on a disk error.
     pub(crate) fn open(
-        register: CommitCounterFileHandle,
+        register: DatabaseCommitCounterFileHandle,
         loaded: &LoadedStore,
-    ) -> Result<CommitCounter, StorageError> {
+    ) -> Result<DatabaseCommitCounter, StorageError> {
         let state = decode_slots(register.read().map_err(redb::Error::Io)?);
         check(state, loaded)?;
-        let commits = CommitCounter {
+        let commits = DatabaseCommitCounter {
             register,
             store_id: loaded.store_id,
         };
@@ -85,7 +85,7 @@ impl CommitCounter {
     }
 
     fn encode(&self, number: u64) -> CommitRegisterSlot {
-        CommitCounterRecord {
+        DatabaseCommitCounterRecord {
             store_id: self.store_id,
             number,
         }
@@ -93,7 +93,7 @@ impl CommitCounter {
     }
 }
 
-impl CommitCounterRecord {
+impl DatabaseCommitCounterRecord {
     fn encode(self) -> CommitRegisterSlot {
         let mut slot = [0; REGISTER_BYTES];
         slot[..8].copy_from_slice(&MAGIC);
@@ -106,7 +106,7 @@ impl CommitCounterRecord {
     }
 }
 
-fn decode(slot: &CommitRegisterSlot) -> CommitCounterReadResult {
+fn decode(slot: &CommitRegisterSlot) -> DatabaseCommitCounterReadResult {
     let number = |at: usize| {
         let bytes = slot[at..]
             .first_chunk()
@@ -114,7 +114,7 @@ fn decode(slot: &CommitRegisterSlot) -> CommitCounterReadResult {
         u64::from_be_bytes(*bytes)
     };
     if slot[..8] != MAGIC || number(CHECKSUM_OFFSET) != xxh3_64(&slot[..CHECKSUM_OFFSET]) {
-        return CommitCounterReadResult::Damaged;
+        return DatabaseCommitCounterReadResult::Damaged;
     }
     let format = u32::from_be_bytes(
         *slot[8..]
@@ -122,9 +122,9 @@ fn decode(slot: &CommitRegisterSlot) -> CommitCounterReadResult {
             .expect("the field lies within the commit counter record"),
     );
     if format > FORMAT {
-        return CommitCounterReadResult::NewerFormat(format);
+        return DatabaseCommitCounterReadResult::NewerFormat(format);
     }
-    CommitCounterReadResult::Intact(CommitCounterRecord {
+    DatabaseCommitCounterReadResult::Intact(DatabaseCommitCounterRecord {
         store_id: number(12),
         number: number(20),
     })
@@ -132,55 +132,58 @@ fn decode(slot: &CommitRegisterSlot) -> CommitCounterReadResult {
 
 /// Decodes the file that counts the store's database commits. The file has two slots with one record each. Returns the
 /// record with the higher count. A partly written or corrupt record is ignored.
-fn decode_slots(slots: Option<[CommitRegisterSlot; 2]>) -> CommitCounterReadResult {
+fn decode_slots(slots: Option<[CommitRegisterSlot; 2]>) -> DatabaseCommitCounterReadResult {
     let Some([first, second]) = slots else {
-        return CommitCounterReadResult::Missing;
+        return DatabaseCommitCounterReadResult::Missing;
     };
     match (decode(&first), decode(&second)) {
-        (CommitCounterReadResult::Intact(one), CommitCounterReadResult::Intact(other)) => {
-            CommitCounterReadResult::Intact(if one.number > other.number {
-                one
-            } else {
-                other
-            })
-        }
-        (newer @ CommitCounterReadResult::NewerFormat(_), _)
-        | (_, newer @ CommitCounterReadResult::NewerFormat(_)) => newer,
-        (CommitCounterReadResult::Damaged, other) => other,
+        (
+            DatabaseCommitCounterReadResult::Intact(one),
+            DatabaseCommitCounterReadResult::Intact(other),
+        ) => DatabaseCommitCounterReadResult::Intact(if one.number > other.number {
+            one
+        } else {
+            other
+        }),
+        (newer @ DatabaseCommitCounterReadResult::NewerFormat(_), _)
+        | (_, newer @ DatabaseCommitCounterReadResult::NewerFormat(_)) => newer,
+        (DatabaseCommitCounterReadResult::Damaged, other) => other,
         (one, _) => one,
     }
 }
 
-fn check(state: CommitCounterReadResult, loaded: &LoadedStore) -> Result<(), StorageError> {
+fn check(state: DatabaseCommitCounterReadResult, loaded: &LoadedStore) -> Result<(), StorageError> {
     match state {
-        CommitCounterReadResult::NewerFormat(found) => Err(StorageError::NewerFormat {
+        DatabaseCommitCounterReadResult::NewerFormat(found) => Err(StorageError::NewerFormat {
             found,
             known: FORMAT,
         }),
-        CommitCounterReadResult::Missing if loaded.has_orphaned_journal => Err(
+        DatabaseCommitCounterReadResult::Missing if loaded.has_orphaned_journal => Err(
             StorageError::corrupt("a journal exists but its store is missing"),
         ),
         // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
-        CommitCounterReadResult::Missing
-        | CommitCounterReadResult::Intact(CommitCounterRecord { number: 1, .. })
+        DatabaseCommitCounterReadResult::Missing
+        | DatabaseCommitCounterReadResult::Intact(DatabaseCommitCounterRecord {
+            number: 1, ..
+        }) if loaded.created => Ok(()),
+        DatabaseCommitCounterReadResult::Intact(DatabaseCommitCounterRecord { number, .. })
             if loaded.created =>
         {
-            Ok(())
-        }
-        CommitCounterReadResult::Intact(CommitCounterRecord { number, .. }) if loaded.created => {
             Err(StorageError::LostStore { commits: number })
         }
-        CommitCounterReadResult::Missing => Err(StorageError::Uncounted { what: "missing" }),
-        CommitCounterReadResult::Damaged => Err(StorageError::Uncounted { what: "damaged" }),
-        CommitCounterReadResult::Intact(CommitCounterRecord { store_id, .. })
-            if store_id != loaded.store_id =>
-        {
-            Err(StorageError::ForeignCounter {
-                found: store_id,
-                expected: loaded.store_id,
-            })
+        DatabaseCommitCounterReadResult::Missing => {
+            Err(StorageError::Uncounted { what: "missing" })
         }
-        CommitCounterReadResult::Intact(CommitCounterRecord { number, .. })
+        DatabaseCommitCounterReadResult::Damaged => {
+            Err(StorageError::Uncounted { what: "damaged" })
+        }
+        DatabaseCommitCounterReadResult::Intact(DatabaseCommitCounterRecord {
+            store_id, ..
+        }) if store_id != loaded.store_id => Err(StorageError::ForeignCounter {
+            found: store_id,
+            expected: loaded.store_id,
+        }),
+        DatabaseCommitCounterReadResult::Intact(DatabaseCommitCounterRecord { number, .. })
             if number > loaded.recovered_commit =>
         {
             Err(StorageError::LostCommits {
@@ -189,7 +192,7 @@ fn check(state: CommitCounterReadResult, loaded: &LoadedStore) -> Result<(), Sto
                 missing: number - loaded.recovered_commit,
             })
         }
-        CommitCounterReadResult::Intact(_) => Ok(()),
+        DatabaseCommitCounterReadResult::Intact(_) => Ok(()),
     }
 }
 
@@ -197,8 +200,8 @@ fn check(state: CommitCounterReadResult, loaded: &LoadedStore) -> Result<(), Sto
 mod tests {
     use super::*;
 
-    fn counter_record(number: u64) -> CommitCounterRecord {
-        CommitCounterRecord {
+    fn counter_record(number: u64) -> DatabaseCommitCounterRecord {
+        DatabaseCommitCounterRecord {
             store_id: 7,
             number,
         }
@@ -210,7 +213,7 @@ mod tests {
         for slots in [[old, new], [new, old], [new, new]] {
             assert_eq!(
                 decode_slots(Some(slots)),
-                CommitCounterReadResult::Intact(counter_record(5))
+                DatabaseCommitCounterReadResult::Intact(counter_record(5))
             );
         }
     }
@@ -223,11 +226,11 @@ mod tests {
             corrupt[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(
                 decode_slots(Some([corrupt, old])),
-                CommitCounterReadResult::Intact(counter_record(4))
+                DatabaseCommitCounterReadResult::Intact(counter_record(4))
             );
             assert_eq!(
                 decode_slots(Some([corrupt, corrupt])),
-                CommitCounterReadResult::Damaged
+                DatabaseCommitCounterReadResult::Damaged
             );
         }
     }
@@ -240,7 +243,7 @@ mod tests {
         slot[CHECKSUM_OFFSET..CHECKSUM_OFFSET + 8].copy_from_slice(&checksum.to_be_bytes());
         assert_eq!(
             decode_slots(Some([slot, slot])),
-            CommitCounterReadResult::NewerFormat(FORMAT + 1)
+            DatabaseCommitCounterReadResult::NewerFormat(FORMAT + 1)
         );
     }
 }

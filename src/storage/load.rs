@@ -3,7 +3,7 @@
 use super::blobs::{BlobRef, split};
 use super::entry::decode_entry_row;
 use super::revision_gaps::check_history;
-use super::row_checksum::{ChecksummedTable, PrintableTableKey, verify_checksum};
+use super::row_checksum::{ChecksummedTable, PrintableRedbKey, verify_checksum};
 use super::tables::{
     BLOBS_KEY, CLUSTER_KEY, COMMIT_KEY, FIRST_INDEX_KEY, FORMAT, FORMAT_KEY, GENERATION_KEY,
     HARD_STATE_KEY, JOURNALED_KEY, KV, KV_STAGED, LEASES, LOG, MEMBER_KEY, MEMBERS, META,
@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 /// The cluster and the member that a store is expected to belong to. It also holds the initial contents to write if the
 /// store is new.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ExpectedStoreIdentity<'a> {
+pub(crate) struct StoreOpenOrCreateOptions<'a> {
     /// Id of the cluster that the store is expected to belong to. It is 0 if the member joined an existing cluster.
     /// Such a member reads the cluster id from its store.
     pub(crate) cluster_id: u64,
@@ -90,7 +90,7 @@ pub(crate) struct LoadedStore {
 /// the store. Startup uses them to check that the write-ahead log (journal) belongs to the store, and to select the
 /// records to replay.
 #[derive(Clone, Copy)]
-pub(super) struct StoreCommitProgress {
+pub(super) struct DatabaseCommitAndSyncPosition {
     pub(super) store_id: u64,
     /// Sequence number of the store's latest database transaction, or 0 for a new store.
     pub(super) commit: u64,
@@ -105,7 +105,7 @@ pub(super) struct StoreCommitProgress {
     pub(super) last_synced_blob: Option<BlobRef>,
 }
 
-impl StoreCommitProgress {
+impl DatabaseCommitAndSyncPosition {
     /// Returns whether the store records what its write-ahead log (journal) and its file of large values must contain.
     /// Startup needs this to detect an outdated copy of either file.
     ///
@@ -129,13 +129,13 @@ impl StoreCommitProgress {
 /// that the store has a supported format and belongs to this member.
 pub(super) fn read_position(
     database: &Database,
-    identity: &ExpectedStoreIdentity<'_>,
-) -> Result<StoreCommitProgress, StorageError> {
+    identity: &StoreOpenOrCreateOptions<'_>,
+) -> Result<DatabaseCommitAndSyncPosition, StorageError> {
     let store = database.begin_read()?;
     let meta = match store.open_table(META) {
         Ok(meta) if meta.get(FORMAT_KEY)?.is_some() => MetaTable(meta),
         Ok(_) | Err(TableError::TableDoesNotExist(_)) => {
-            return Ok(StoreCommitProgress {
+            return Ok(DatabaseCommitAndSyncPosition {
                 store_id: identity.new_store_id,
                 commit: 0,
                 generation: 0,
@@ -147,7 +147,7 @@ pub(super) fn read_position(
     };
     // Check the owner first, so that nothing is written to another member's store.
     check_identity(&store, &meta, identity)?;
-    let position = StoreCommitProgress {
+    let position = DatabaseCommitAndSyncPosition {
         store_id: meta.number(STORE_ID_KEY)?,
         commit: meta.number(COMMIT_KEY)?,
         generation: meta.number(GENERATION_KEY)?,
@@ -157,7 +157,7 @@ pub(super) fn read_position(
     let witness = position
         .last_synced_blob
         .filter(|_| position.tracks_side_files());
-    Ok(StoreCommitProgress {
+    Ok(DatabaseCommitAndSyncPosition {
         last_synced_blob: witness,
         ..position
     })
@@ -265,7 +265,7 @@ fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
 fn check_identity(
     store: &ReadTransaction,
     meta: &MetaTable,
-    identity: &ExpectedStoreIdentity<'_>,
+    identity: &StoreOpenOrCreateOptions<'_>,
 ) -> Result<(), StorageError> {
     // Check the format first, because no other row of a newer format can be relied on.
     let (found, known) = (meta.format()?, FORMAT);
@@ -364,7 +364,7 @@ fn staged_blobs(store: &ReadTransaction) -> Result<Vec<BlobRef>, StorageError> {
 }
 
 /// Returns the locations of the large values (blobs) that the rows of `table` refer to. Damaged rows are skipped.
-pub(super) fn blobs_in<K: PrintableTableKey>(
+pub(super) fn blobs_in<K: PrintableRedbKey>(
     table: &impl ReadableTable<K, &'static [u8]>,
     checksum_table: ChecksummedTable<K>,
 ) -> Result<Vec<BlobRef>, StorageError> {
@@ -502,7 +502,7 @@ fn v2_image(store: &impl ReadableTransaction) -> Result<v2::PersistedV2StateReco
     Ok(image)
 }
 
-fn each_row<K: PrintableTableKey>(
+fn each_row<K: PrintableRedbKey>(
     store: &impl ReadableTransaction,
     table: ChecksummedTable<K>,
     mut take: impl FnMut(&K::SelfType<'_>, &[u8]) -> Result<(), StorageError>,

@@ -34,18 +34,18 @@ pub use error::StorageError;
 pub use reader::KvValueReader;
 pub use snapshot::backup::{BackupError, BackupFile, BackupStatus, BackupStream};
 pub use snapshot::backup::{
-    EtcdClusterKind, EtcdDirError, EtcdMemberData, EtcdMemberPaths, EtcdMembership,
+    EtcdDataDirOrigin, EtcdDirError, EtcdMemberData, EtcdMemberPaths, EtcdMembership,
     WalReplayOptions,
 };
 pub use snapshot::restore::RestoreError;
 
-pub(crate) use commit_counter::CommitCounter;
+pub(crate) use commit_counter::DatabaseCommitCounter;
 pub(crate) use defragment::{BlobMover, DefragmentedStore, ReplacedStoreFile, StoreCopy};
-pub(crate) use load::{ExpectedStoreIdentity, LoadedStore};
+pub(crate) use load::{LoadedStore, StoreOpenOrCreateOptions};
 pub(crate) use log_size::RaftLogSizeTracker;
 pub(crate) use record::conf_state;
 pub(crate) use snapshot::{SnapshotCursor, StoreSnapshot, part};
-pub(crate) use space_usage::StoreUsageCounts;
+pub(crate) use space_usage::StoreSpaceEstimateInputs;
 pub(crate) use transaction::{CommitDurability, StoreTransaction, TransactionTables};
 
 use crate::state::PersistedStateRecords;
@@ -100,7 +100,7 @@ impl Storage {
         backend: impl redb::StorageBackend,
         journal: impl redb::StorageBackend,
         blobs: impl redb::StorageBackend,
-        identity: &ExpectedStoreIdentity<'_>,
+        identity: &StoreOpenOrCreateOptions<'_>,
         cache_bytes: usize,
     ) -> Result<(Storage, LoadedStore), StorageError> {
         let health = StoreHealth::default();
@@ -115,7 +115,7 @@ impl Storage {
         backend: impl redb::StorageBackend,
         journal: Box<dyn redb::StorageBackend>,
         blobs: BlobFile,
-        identity: &ExpectedStoreIdentity<'_>,
+        identity: &StoreOpenOrCreateOptions<'_>,
         cache_bytes: usize,
         health: &StoreHealth,
     ) -> Result<(Storage, LoadedStore), StorageError> {

@@ -19,7 +19,7 @@ const EMPTY_STORE_BYTES: u64 = 4 * 4096;
 /// The number of key versions in a store and the size of its raft log. They are used to estimate how much of the
 /// store's space is in use.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct StoreUsageCounts {
+pub(crate) struct StoreSpaceEstimateInputs {
     /// Number of versions of all keys.
     pub(crate) versions: u64,
     pub(crate) log_entries: u64,
@@ -31,7 +31,7 @@ impl Storage {
     /// Returns the two sizes that a member reports as `dbSize` and `dbSizeInUse`, in bytes. The first is the size of
     /// the store's files. As in etcd, it excludes space that is only preallocated. The second is an estimate of how
     /// much of that size holds live data.
-    pub(crate) fn size_and_use(&self, contents: StoreUsageCounts) -> (u64, u64) {
+    pub(crate) fn size_and_use(&self, contents: StoreSpaceEstimateInputs) -> (u64, u64) {
         let keys = self.kv_bytes() + contents.versions * ROW_OVERHEAD_BYTES;
         let log = contents.log_bytes + contents.log_entries * ENTRY_OVERHEAD_BYTES;
         // The newest keys may still be in the write buffer.

@@ -32,7 +32,7 @@ const DEFECTS: [(&str, &str); 4] = [
 /// Properties of the certificates that one test issues, such as the key type, the signature digest and the X.509
 /// version.
 #[derive(Clone, Copy)]
-struct CertificateKind {
+struct TestCertificateProperties {
     key: &'static str,
     digest: &'static str,
     extensions: &'static str,
@@ -43,7 +43,7 @@ struct CertificateKind {
     is_self_signed: bool,
 }
 
-const PLAIN: CertificateKind = CertificateKind {
+const PLAIN: TestCertificateProperties = TestCertificateProperties {
     key: P256,
     digest: "sha256",
     extensions: "",
@@ -52,7 +52,7 @@ const PLAIN: CertificateKind = CertificateKind {
     is_self_signed: false,
 };
 
-impl CertificateKind {
+impl TestCertificateProperties {
     fn issue(self, pki: &TestCertificateAuthority, name: &str, usage: &str, arguments: &str) {
         let extensions = format!("{LOOPBACK}\nextendedKeyUsage={usage}\n{}", self.extensions);
         if self.is_self_signed {
@@ -193,7 +193,7 @@ fn connect(pki: &TestCertificateAuthority, address: &str, without_1_3: bool) -> 
 
 #[test]
 fn x509_v1_certificate_is_accepted_only_if_valid() {
-    CertificateKind {
+    TestCertificateProperties {
         is_version_1: true,
         ..PLAIN
     }
@@ -202,7 +202,7 @@ fn x509_v1_certificate_is_accepted_only_if_valid() {
 
 #[test]
 fn self_signed_ca_certificate_is_accepted_as_leaf_only_if_valid() {
-    CertificateKind {
+    TestCertificateProperties {
         extensions: IS_CA,
         is_self_signed: true,
         ..PLAIN
@@ -212,7 +212,7 @@ fn self_signed_ca_certificate_is_accepted_as_leaf_only_if_valid() {
 
 #[test]
 fn intermediate_ca_certificate_is_accepted_as_leaf_only_if_valid() {
-    CertificateKind {
+    TestCertificateProperties {
         extensions: IS_CA,
         ..PLAIN
     }
@@ -221,7 +221,7 @@ fn intermediate_ca_certificate_is_accepted_as_leaf_only_if_valid() {
 
 #[test]
 fn certificate_with_unrestricted_extended_key_usage_is_accepted_only_if_valid() {
-    CertificateKind {
+    TestCertificateProperties {
         usage: "anyExtendedKeyUsage",
         ..PLAIN
     }
@@ -231,7 +231,7 @@ fn certificate_with_unrestricted_extended_key_usage_is_accepted_only_if_valid() 
 #[test]
 fn certificate_with_p521_key_is_accepted_only_if_valid() {
     for digest in ["sha256", "sha384", "sha512"] {
-        CertificateKind {
+        TestCertificateProperties {
             key: P521,
             digest,
             ..PLAIN
@@ -243,7 +243,7 @@ fn certificate_with_p521_key_is_accepted_only_if_valid() {
 #[test]
 fn certificate_signed_with_ecdsa_sha512_is_accepted_only_if_valid() {
     for key in [P256, P384] {
-        CertificateKind {
+        TestCertificateProperties {
             key,
             digest: "sha512",
             ..PLAIN

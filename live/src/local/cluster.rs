@@ -2,7 +2,7 @@
 
 use super::cleaner::CleanerProcess;
 use super::process::MemberProcess;
-use super::relay::{ActiveLinkFaults, LinkFault, MemberRelay};
+use super::relay::{ActiveLinkFaults, FaultInjectingPeerProxy, LinkFault};
 use super::socket_owner::{SOCKET_TABLE, find_owner};
 use crate::error::LiveError;
 use crate::members::MemberEndpoint;
@@ -108,7 +108,7 @@ impl LocalCluster {
         };
         for ((member, addresses), listener) in (1..).zip(&cluster.addresses).zip(listeners) {
             let (processes, port) = (Arc::downgrade(&cluster.processes), addresses.relay.port());
-            let relay = MemberRelay {
+            let relay = FaultInjectingPeerProxy {
                 member,
                 address: addresses.peer,
                 find_caller: Arc::new(move |source| find_caller(&processes, source, port)),

@@ -50,7 +50,7 @@ pub(super) type CallerLookup = Arc<dyn Fn(u16) -> Option<u64> + Send + Sync>;
 
 /// A TCP proxy that forwards peer connections to one member, and can block or delay their data.
 #[derive(Clone)]
-pub(super) struct MemberRelay {
+pub(super) struct FaultInjectingPeerProxy {
     pub(super) member: u64,
     /// Address at which the member listens for its peers.
     pub(super) address: SocketAddr,
@@ -58,7 +58,7 @@ pub(super) struct MemberRelay {
     pub(super) faults: watch::Receiver<ActiveLinkFaults>,
 }
 
-impl MemberRelay {
+impl FaultInjectingPeerProxy {
     /// Forwards every connection that `listener` accepts. Dropping the future closes all connections.
     pub(super) async fn serve(self, listener: TcpListener) {
         let mut connections = JoinSet::new();
@@ -154,7 +154,7 @@ mod tests {
         let member = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let caller = TcpStream::connect(listener.local_addr().unwrap());
-        let relay = MemberRelay {
+        let relay = FaultInjectingPeerProxy {
             member: 2,
             address: member.local_addr().unwrap(),
             find_caller: Arc::new(|_| Some(1)),

@@ -7,7 +7,7 @@ mod search;
 mod sequence;
 mod setup;
 
-pub(crate) use search::{FailedRun, PlanTester, ShrunkPlan, shrink};
+pub(crate) use search::{FailedRun, ShrinkCandidateRunner, ShrunkPlan, shrink};
 pub(crate) use sequence::{RecordedCall, make_loadable, recorded_calls};
 
 #[cfg(test)]

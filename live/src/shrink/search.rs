@@ -34,7 +34,7 @@ pub(crate) struct FailedRun {
 }
 
 /// Runs candidate plans for the shrinker, and reports whether they reproduce the failure of the original plan.
-pub(crate) trait PlanTester {
+pub(crate) trait ShrinkCandidateRunner {
     /// Runs `plan` once with `seed`. Returns the run if it reproduced the original failure, and `None` otherwise.
     async fn run(&mut self, plan: &Plan, seed: u64) -> Result<Option<FailedRun>, LiveError>;
 
@@ -69,7 +69,7 @@ enum ShrunkPlanAcceptanceRule {
 /// Shrinks `plan`, which failed in `run`, and measures how often the result fails. The search and the measurement may
 /// each take up to `budget`.
 pub(crate) async fn shrink(
-    tester: &mut impl PlanTester,
+    tester: &mut impl ShrinkCandidateRunner,
     plan: &Plan,
     run: FailedRun,
     budget: Duration,
@@ -119,7 +119,7 @@ struct ShrinkSearch<'t, T> {
     budget: Duration,
 }
 
-impl<T: PlanTester> ShrinkSearch<'_, T> {
+impl<T: ShrinkCandidateRunner> ShrinkSearch<'_, T> {
     fn must_stop(&self) -> bool {
         self.start.elapsed() >= self.budget || self.tester.is_interrupted()
     }

@@ -31,7 +31,7 @@ fn bug_calls() -> [Op; 2] {
     ]
 }
 
-impl PlanTester for FakeCluster {
+impl ShrinkCandidateRunner for FakeCluster {
     async fn run(&mut self, plan: &Plan, _seed: u64) -> Result<Option<FailedRun>, LiveError> {
         let steps = plan.clients.iter().flat_map(|client| &client.steps);
         let ops: Vec<&Op> = steps.map(|step| &step.op).collect();

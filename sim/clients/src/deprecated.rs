@@ -84,8 +84,8 @@ pub(crate) mod fuzz {
 }
 
 pub(crate) mod labels {
-    #[deprecated(note = "renamed to `LabelledStepProgressTable`")]
-    pub type Labels = crate::labels::LabelledStepProgressTable;
+    #[deprecated(note = "renamed to `PlanStepProgressByLabel`")]
+    pub type Labels = crate::labels::PlanStepProgressByLabel;
 }
 
 pub(crate) mod token {

@@ -1,6 +1,6 @@
 //! The interface between clients and their environment: the cluster under test and the history recorder.
 
-use crate::labels::LabelledStepProgressTable;
+use crate::labels::PlanStepProgressByLabel;
 use crate::plan::{ExternalJwt, MemberSelector, Plan};
 use crate::rng::Rng;
 use gatehouse::platform::Channel;
@@ -23,7 +23,7 @@ pub trait ClientEnvironment: Send + Sync + 'static {
 
     /// Returns the shared record of which labelled steps of the plan have been sent and which have finished. Steps use
     /// this record to wait for each other.
-    fn labels(&self) -> &LabelledStepProgressTable;
+    fn labels(&self) -> &PlanStepProgressByLabel;
 
     /// Records in the history that `client` sends `op` to `member`, and returns the number assigned to this call.
     ///

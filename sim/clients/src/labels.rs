@@ -21,17 +21,17 @@ enum PlanStepProgress {
 
 /// The progress of every labelled step of a plan. Clones share the same state.
 #[derive(Clone)]
-pub struct LabelledStepProgressTable(Arc<BTreeMap<String, WatchChannelSender<PlanStepProgress>>>);
+pub struct PlanStepProgressByLabel(Arc<BTreeMap<String, WatchChannelSender<PlanStepProgress>>>);
 
-impl LabelledStepProgressTable {
+impl PlanStepProgressByLabel {
     /// Creates the progress tracker for the labelled steps of `plan`. No step has been sent yet.
-    pub fn new(plan: &Plan) -> LabelledStepProgressTable {
+    pub fn new(plan: &Plan) -> PlanStepProgressByLabel {
         let steps = plan
             .setup
             .iter()
             .chain(plan.clients.iter().flat_map(|client| &client.steps));
         let labels = steps.filter_map(|step| step.when.label.clone());
-        LabelledStepProgressTable(Arc::new(
+        PlanStepProgressByLabel(Arc::new(
             labels
                 .map(|label| (label, watched(PlanStepProgress::NotSent).0))
                 .collect(),

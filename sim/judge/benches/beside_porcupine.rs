@@ -25,7 +25,7 @@ const RUNS: u32 = 20;
 const LIMITS_MS: [(&str, f64); 2] = [("etcd-register", 15.0), ("2,000 calls", 80.0)];
 
 /// A group of history files whose results are reported together in one table row.
-struct HistoryFileGroup {
+struct BenchmarkHistoryFileGroup {
     name: String,
     files: Vec<PathBuf>,
 }
@@ -109,7 +109,7 @@ fn milliseconds(time: Duration) -> f64 {
 }
 
 /// Generates histories with 50 clients each, writes them to `directory`, and returns them in groups.
-fn generate_groups(directory: &Path) -> Result<Vec<HistoryFileGroup>, Box<dyn Error>> {
+fn generate_groups(directory: &Path) -> Result<Vec<BenchmarkHistoryFileGroup>, Box<dyn Error>> {
     let mut groups = Vec::new();
     for (what, lost, is_wrong) in [
         ("right", 0, false),
@@ -126,7 +126,7 @@ fn generate_groups(directory: &Path) -> Result<Vec<HistoryFileGroup>, Box<dyn Er
         };
         let file = directory.join(format!("{lost}-{is_wrong}.edn"));
         std::fs::write(&file, history(1, size))?;
-        groups.push(HistoryFileGroup {
+        groups.push(BenchmarkHistoryFileGroup {
             name: format!("2,000 calls of 50 clients, {what}"),
             files: vec![file],
         });
@@ -135,7 +135,7 @@ fn generate_groups(directory: &Path) -> Result<Vec<HistoryFileGroup>, Box<dyn Er
 }
 
 /// Returns one group of history files for each subfolder of `folder`.
-fn read_groups(folder: &Path) -> Result<Vec<HistoryFileGroup>, Box<dyn Error>> {
+fn read_groups(folder: &Path) -> Result<Vec<BenchmarkHistoryFileGroup>, Box<dyn Error>> {
     let list = |folder: &Path| -> Result<Vec<PathBuf>, std::io::Error> {
         let entries = std::fs::read_dir(folder)?;
         let mut paths: Vec<PathBuf> = entries
@@ -149,7 +149,7 @@ fn read_groups(folder: &Path) -> Result<Vec<HistoryFileGroup>, Box<dyn Error>> {
         let files = list(&folder)?;
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
         let name = format!("{name}, {} files", files.len());
-        groups.push(HistoryFileGroup { name, files });
+        groups.push(BenchmarkHistoryFileGroup { name, files });
     }
     Ok(groups)
 }

@@ -7,7 +7,7 @@ use crate::run::recorder::{self, HistoryRecorder};
 use gatehouse::platform::Channel;
 use gatehouse_clients::calls::RecordingClient;
 use gatehouse_clients::environment::ClientEnvironment;
-use gatehouse_clients::labels::LabelledStepProgressTable;
+use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector, Plan};
 use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt, Op};
@@ -25,7 +25,7 @@ pub(crate) struct RunContext {
     pub(crate) recorder: HistoryRecorder,
     /// Tracks which labelled steps have started and finished. A step in a plan can have a `label`, so that other steps
     /// and faults can wait for it.
-    pub(crate) labels: LabelledStepProgressTable,
+    pub(crate) labels: PlanStepProgressByLabel,
 }
 
 impl RunContext {
@@ -107,7 +107,7 @@ impl ClientEnvironment for RunContext {
         self.seed
     }
 
-    fn labels(&self) -> &LabelledStepProgressTable {
+    fn labels(&self) -> &PlanStepProgressByLabel {
         &self.labels
     }
 

@@ -5,7 +5,7 @@
 
 use super::recorder::HistoryRecorder;
 use gatehouse::message_hooks::{MessageDeliveryDecision, MessageDeliveryFn, decide};
-use gatehouse_clients::labels::LabelledStepProgressTable;
+use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::Plan;
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 struct DelayInjectionContext {
     plan: Arc<Plan>,
-    labels: LabelledStepProgressTable,
+    labels: PlanStepProgressByLabel,
     recorder: HistoryRecorder,
 }
 
@@ -25,7 +25,7 @@ thread_local! {
 /// delay, such as the sending of a raft message. A plan selects the points to delay by their numbers.
 pub(super) fn start(
     plan: &Arc<Plan>,
-    labels: &LabelledStepProgressTable,
+    labels: &PlanStepProgressByLabel,
     recorder: &HistoryRecorder,
 ) {
     POINTS.set(Some(DelayInjectionContext {

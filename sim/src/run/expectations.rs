@@ -108,7 +108,7 @@ impl CallOutcomeCounts {
 /// A period in which a client kept retrying a call without getting a definite response. A definite response is a
 /// success or `PermissionDenied`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ClientWaitInterval {
+pub(crate) struct ClientRetryPeriod {
     /// Name of the client.
     pub(crate) client: String,
     /// Number of the call with which the client's wait began.
@@ -121,10 +121,10 @@ pub(crate) struct ClientWaitInterval {
 /// wait starts when the client sends a call, and continues through the retries after any other error.
 ///
 /// Only clients that retry their calls are considered. Time after the faults were healed is not counted.
-pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ClientWaitInterval> {
+pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ClientRetryPeriod> {
     let mut client_by_call = BTreeMap::new();
     let mut waiting: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
-    let mut longest: Option<ClientWaitInterval> = None;
+    let mut longest: Option<ClientRetryPeriod> = None;
     for event in &history.events {
         match &event.what {
             HistoryEventKind::Invoke { call, client, .. }
@@ -142,7 +142,7 @@ pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ClientWaitIn
                 };
                 let duration = Duration::from_micros(event.at_us - since);
                 if longest.as_ref().is_none_or(|gap| duration > gap.duration) {
-                    longest = Some(ClientWaitInterval {
+                    longest = Some(ClientRetryPeriod {
                         client: client.to_owned(),
                         call: first,
                         duration,
@@ -261,7 +261,7 @@ mod tests {
             let gap = longest_gap(&plan(), &history(&calls)).unwrap();
             assert_eq!(
                 gap,
-                ClientWaitInterval {
+                ClientRetryPeriod {
                     client: "c".into(),
                     call,
                     duration: Duration::from_millis(ms)

@@ -28,7 +28,7 @@ use delay_windows::InjectedDelayTracker;
 use expectations::{CallOutcomeCounts, longest_gap};
 use gatehouse::planted::{Bug, plant};
 use gatehouse_clients::client::{self, SetupFailure};
-use gatehouse_clients::labels::LabelledStepProgressTable;
+use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::RevokedAccessStats;
 use gatehouse_judge::marks;
@@ -272,7 +272,7 @@ async fn run_phases(
     recorder.branch_at_start();
     let context = Arc::new(RunContext {
         cluster: SimulatedCluster::boot(&plan, seed, &recorder),
-        labels: LabelledStepProgressTable::new(&plan),
+        labels: PlanStepProgressByLabel::new(&plan),
         plan,
         seed,
         recorder,

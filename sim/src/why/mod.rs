@@ -10,7 +10,7 @@ use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use crate::shrink::can_shrink;
 use gatehouse_clients::plan::{Plan, RunVariation};
 use gatehouse_judge::record::{Event, HistoryEventKind, Op};
-use search::{DecisiveEventSearch, RerunExecutor};
+use search::{FailureCausingEventSearch, RerunExecutor};
 use serde::Serialize;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
@@ -40,7 +40,7 @@ const SAME_FAILURE_US: u64 = 250_000;
 pub struct FailureExplanation {
     /// The event after which the failure is inevitable: almost every rerun that repeats the run up to this event fails
     /// too. `None` if the failure is inevitable from the start of the run.
-    pub decisive: Option<DecisiveEvent>,
+    pub decisive: Option<FailureCausingEvent>,
     /// How often the reruns failed, for each event that was tested, in event order. A rerun repeats the failing run up
     /// to the tested event, and then makes different random choices.
     pub samples: Vec<RerunFailureCount>,
@@ -57,7 +57,7 @@ pub struct FailureExplanation {
 /// this event, whichever random choices it makes afterwards.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
-pub struct DecisiveEvent {
+pub struct FailureCausingEvent {
     /// Position of the event in the run's history. The first event has the number 1.
     pub event: usize,
     /// Virtual time of the event, in microseconds.
@@ -136,7 +136,7 @@ pub fn explain(
         progress,
         divergent: None,
     };
-    let mut search = DecisiveEventSearch::new(&mut runner);
+    let mut search = FailureCausingEventSearch::new(&mut runner);
     let decisive = search.find_decisive_event(detected, events.len());
     let samples = search
         .outcomes
@@ -174,7 +174,7 @@ fn recorded_events(run: &FinishedRun) -> &[Event] {
     &events[..events.len() - events.iter().rev().take_while(is_appended).count()]
 }
 
-fn describe_decisive(run: &FinishedRun, event: usize) -> DecisiveEvent {
+fn describe_decisive(run: &FinishedRun, event: usize) -> FailureCausingEvent {
     let events = &run.history.events;
     let previous = event.checked_sub(2).map(|at| events::describe(events, at));
     let delays = run
@@ -183,7 +183,7 @@ fn describe_decisive(run: &FinishedRun, event: usize) -> DecisiveEvent {
         .iter()
         .filter(|delay| delay.after_events + 1 == event);
     let delays = delays.map(|delay| delay.description.clone());
-    DecisiveEvent {
+    FailureCausingEvent {
         event,
         at_us: events[event - 1].at_us,
         sentence: events::describe(events, event - 1),

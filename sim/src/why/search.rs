@@ -49,7 +49,7 @@ pub(super) trait RerunExecutor {
 }
 
 /// State of the search for the decisive event of a failing run, which is the event that makes the failure inevitable.
-pub(super) struct DecisiveEventSearch<'r, R> {
+pub(super) struct FailureCausingEventSearch<'r, R> {
     runner: &'r mut R,
     /// Results of the reruns (branches) so far. The map key is the number of events that a rerun repeats before it
     /// makes different random choices. The value has one element per rerun, in the order of the branch keys, which is
@@ -57,9 +57,9 @@ pub(super) struct DecisiveEventSearch<'r, R> {
     pub(super) outcomes: BTreeMap<usize, Vec<bool>>,
 }
 
-impl<'r, R: RerunExecutor> DecisiveEventSearch<'r, R> {
-    pub(super) fn new(runner: &'r mut R) -> DecisiveEventSearch<'r, R> {
-        DecisiveEventSearch {
+impl<'r, R: RerunExecutor> FailureCausingEventSearch<'r, R> {
+    pub(super) fn new(runner: &'r mut R) -> FailureCausingEventSearch<'r, R> {
+        FailureCausingEventSearch {
             runner,
             outcomes: BTreeMap::new(),
         }
@@ -160,7 +160,7 @@ mod tests {
     }
 
     fn decisive_event(mut fails: impl Fn(usize, u64) -> bool) -> usize {
-        DecisiveEventSearch::new(&mut fails).find_decisive_event(200, 300)
+        FailureCausingEventSearch::new(&mut fails).find_decisive_event(200, 300)
     }
 
     #[test]

@@ -17,7 +17,7 @@ use crate::audit::ClientAddressAndProtocol;
 use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
 use crate::platform::{ClientAddress, CommonName, deadline};
-use crate::state::AuthRequirement;
+use crate::state::RpcAuthorisationRequirement;
 use call_metrics::{ResponseStream, record_end, record_requests, record_start, record_stream_end};
 use futures_util::future::pending;
 use futures_util::stream::{self, TryStreamExt as _, try_unfold, unfold};
@@ -140,8 +140,8 @@ macro_rules! unary_service {
                 &self,
                 request: Request<$pb::$request>,
             ) -> Result<Response<$pb::$response>, Status> {
-                // Fails to compile unless the `AuthRequirement` table defines who may call this RPC.
-                const _: AuthRequirement = AuthRequirement::of($rpc);
+                // Fails to compile unless the `RpcAuthorisationRequirement` table defines who may call this RPC.
+                const _: RpcAuthorisationRequirement = RpcAuthorisationRequirement::of($rpc);
                 let handling = record_start(&self.0, method!($pb::$server, $rpc), &request);
                 let call = self.0.begin($rpc, call_metadata(&request));
                 let answer = match self.0.admit(&call).await {

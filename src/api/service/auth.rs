@@ -6,7 +6,7 @@ use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
-use crate::audit::{CredentialKind, RequestTargets};
+use crate::audit::{AuditedRequestResources, CredentialKind};
 use crate::credential::login::{PendingLogin, SuccessfulLogin};
 use crate::credential::passwords::PlainPassword;
 use crate::pb::etcdserverpb as pb;
@@ -156,7 +156,7 @@ impl Api {
         message: pb::AuthUserChangePasswordRequest,
     ) -> Result<pb::AuthUserChangePasswordResponse, ApiError> {
         call.audit()
-            .describe(|| RequestTargets::user(&message.name));
+            .describe(|| AuditedRequestResources::user(&message.name));
         let name = UserName(message.name);
         let password = PlainPassword::new(message.password);
         // If the password is empty, the hash sent by the client is used. If that is empty too, the user can no longer
@@ -223,7 +223,7 @@ impl Api {
         message: pb::AuthUserGetRequest,
     ) -> Result<pb::AuthUserGetResponse, ApiError> {
         call.audit()
-            .describe(|| RequestTargets::user(&message.name));
+            .describe(|| AuditedRequestResources::user(&message.name));
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let roles = view.state.user_get(&caller, &UserName(message.name))?;
         let roles = roles.into_iter().map(|role| role.0).collect();
@@ -257,7 +257,7 @@ impl Api {
         message: pb::AuthRoleGetRequest,
     ) -> Result<pb::AuthRoleGetResponse, ApiError> {
         call.audit()
-            .describe(|| RequestTargets::role(&message.role));
+            .describe(|| AuditedRequestResources::role(&message.role));
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let permissions: Vec<Permission> = view.state.role_get(&caller, &RoleName(message.role))?;
         let perm = permissions

@@ -7,7 +7,9 @@ use super::error::{ApiError, RequestError};
 use super::identity::ResolvedCaller;
 use crate::pb::etcdserverpb as pb;
 use crate::platform::{address_in, unix_socket_path};
-use crate::state::{ApplyResponse as Applied, AuthRequirement, MemberAdd, MemberOp, Op, Version};
+use crate::state::{
+    ApplyResponse as Applied, MemberAdd, MemberOp, Op, RpcAuthorisationRequirement, Version,
+};
 use crate::wire::member_record_to_pb;
 
 impl Api {
@@ -31,8 +33,10 @@ impl Api {
             self.report_served(call, &resolved.view);
             resolved
         };
-        view.state
-            .check_requirement(const { AuthRequirement::of("MemberList") }, &caller)?;
+        view.state.check_requirement(
+            const { RpcAuthorisationRequirement::of("MemberList") },
+            &caller,
+        )?;
         let members = view.state.members();
         Ok(pb::MemberListResponse {
             header: Some(self.view_header(&view)),

@@ -4,7 +4,7 @@
 use crate::credential::login::LoginError;
 use crate::credential::passwords::PasswordHashingError;
 use crate::node::NodeError;
-use crate::state::{ApplyError, KvValueReadError, ReadRequestError};
+use crate::state::{ApplyError, KvReadRejectionOrFailure, KvValueReadError};
 use crate::wire::request::MalformedRequest;
 
 /// Reason why a request is malformed. These errors depend only on the request's contents, so every member rejects such
@@ -134,11 +134,11 @@ impl ApiError {
     }
 }
 
-impl From<ReadRequestError> for ApiError {
-    fn from(error: ReadRequestError) -> ApiError {
+impl From<KvReadRejectionOrFailure> for ApiError {
+    fn from(error: KvReadRejectionOrFailure) -> ApiError {
         match error {
-            ReadRequestError::Refused(refused) => ApiError::Refused(refused),
-            ReadRequestError::Value(error) => ApiError::Value(error),
+            KvReadRejectionOrFailure::Refused(refused) => ApiError::Refused(refused),
+            KvReadRejectionOrFailure::Value(error) => ApiError::Value(error),
         }
     }
 }

@@ -7,7 +7,7 @@ use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
-use crate::audit::RequestTargets;
+use crate::audit::AuditedRequestResources;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{ApplyResponse as Applied, Op};
 use crate::window::{self, ServerDelayPoint};
@@ -136,8 +136,8 @@ impl Api {
         read_request: RangeOrReadOnlyTxn<'_>,
     ) -> Result<ResolvedCaller, ApiError> {
         call.audit().describe(|| match read_request {
-            RangeOrReadOnlyTxn::Range(range) => RequestTargets::range(&range.range),
-            RangeOrReadOnlyTxn::Txn(txn) => RequestTargets::txn(txn),
+            RangeOrReadOnlyTxn::Range(range) => AuditedRequestResources::range(&range.range),
+            RangeOrReadOnlyTxn::Txn(txn) => AuditedRequestResources::txn(txn),
         });
         if serializable {
             let resolved = self.resolve(call, self.node.view()).await?;

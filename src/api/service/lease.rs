@@ -5,7 +5,7 @@ use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
-use crate::audit::RequestTargets;
+use crate::audit::AuditedRequestResources;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{ApplyResponse as Applied, LeaseGrant, Op};
 use std::time::Duration;
@@ -68,7 +68,7 @@ impl Api {
         message: pb::LeaseTimeToLiveRequest,
     ) -> Result<pb::LeaseTimeToLiveResponse, ApiError> {
         call.audit()
-            .describe(|| RequestTargets::lease(message.id, message.keys));
+            .describe(|| AuditedRequestResources::lease(message.id, message.keys));
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let lease = view.state.lease(&caller, message.id, message.keys)?;
         let (ttl, granted_ttl, keys) = match lease {
@@ -89,7 +89,7 @@ impl Api {
         call: &CallContext,
         pb::LeaseLeasesRequest {}: pb::LeaseLeasesRequest,
     ) -> Result<pb::LeaseLeasesResponse, ApiError> {
-        call.audit().describe(RequestTargets::all_leases);
+        call.audit().describe(AuditedRequestResources::all_leases);
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let ids = view.state.lease_ids(&caller)?;
         Ok(pb::LeaseLeasesResponse {

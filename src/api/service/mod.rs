@@ -24,7 +24,7 @@ pub(super) mod v2;
 mod validate;
 pub(super) mod watch;
 
-use crate::audit::{AuditLog, RequestTargets};
+use crate::audit::{AuditLog, AuditedRequestResources};
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
 use crate::metrics::{HealthCheckMetrics, RpcMetrics};
@@ -189,7 +189,7 @@ impl Api {
         call: &CallContext,
         op: Op,
     ) -> Result<(pb::ResponseHeader, ApplyResponse), ApiError> {
-        call.audit().describe(|| RequestTargets::of(&op));
+        call.audit().describe(|| AuditedRequestResources::of(&op));
         // Without planted bugs, the two `planted_` steps just return the current view and `resolved.caller`.
         let view = self.planted_read_index_before_write(call, &op).await?;
         let resolved = self.resolve(call, view).await?;

@@ -29,7 +29,7 @@ use super::{NodeStatus, OpenWatches, ReadView};
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::platform::{WatchChannelSender, charge_rows};
-use crate::storage::StoreUsageCounts;
+use crate::storage::StoreSpaceEstimateInputs;
 use crate::window::{self, ServerDelayPoint};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
@@ -495,11 +495,12 @@ impl EventLoop {
     fn publish_status(&self) {
         let raft = &self.raft.raft;
         let (log_entries, log_bytes) = raft.store().entries_and_bytes();
-        let (db_size, db_size_in_use) = self.applier.storage.size_and_use(StoreUsageCounts {
-            versions: self.applier.state.version_count() as u64,
-            log_entries,
-            log_bytes,
-        });
+        let (db_size, db_size_in_use) =
+            self.applier.storage.size_and_use(StoreSpaceEstimateInputs {
+                versions: self.applier.state.version_count() as u64,
+                log_entries,
+                log_bytes,
+            });
         let now = NodeStatus {
             leader: raft.leader_id,
             term: raft.term,

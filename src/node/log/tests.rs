@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::state::{MemberRecord, Version};
-use crate::storage::{CommitDurability, ExpectedStoreIdentity};
+use crate::storage::{CommitDurability, StoreOpenOrCreateOptions};
 use raft::Storage as _;
 use redb::backends::InMemoryBackend;
 
@@ -17,7 +17,7 @@ fn entries(indexes: std::ops::RangeInclusive<u64>, term: u64, size: usize) -> Ve
 }
 
 fn log() -> RaftLogStore {
-    let identity = ExpectedStoreIdentity {
+    let identity = StoreOpenOrCreateOptions {
         version: Version::OLDEST,
         cluster_id: 1,
         member_id: 1,

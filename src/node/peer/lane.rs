@@ -14,34 +14,35 @@ const LANE_METADATA_KEY: &str = "gatehouse-lane";
 
 /// Identifies one of the two connections to a peer: the main connection, or the separate connection for heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PeerConnectionKind {
+pub(super) enum MainOrHeartbeatConnection {
     /// The main connection to a peer. It carries log appends, votes, snapshots and forwarded proposals.
     Main,
     /// The separate heartbeat connection to a peer. It carries heartbeats and ReadIndex messages.
     Heartbeat,
 }
 
-impl PeerConnectionKind {
+impl MainOrHeartbeatConnection {
     /// Returns which of the two connections to a peer carries `message` when both are open: the main connection or the
     /// heartbeat connection.
-    pub(super) fn of_message(message: &Message) -> PeerConnectionKind {
+    pub(super) fn of_message(message: &Message) -> MainOrHeartbeatConnection {
         match message.get_msg_type() {
             MessageType::MsgHeartbeat
             | MessageType::MsgHeartbeatResponse
             | MessageType::MsgReadIndex
-            | MessageType::MsgReadIndexResp => PeerConnectionKind::Heartbeat,
-            _ => PeerConnectionKind::Main,
+            | MessageType::MsgReadIndexResp => MainOrHeartbeatConnection::Heartbeat,
+            _ => MainOrHeartbeatConnection::Main,
         }
     }
 
     /// Reads from the gRPC `metadata` of a stream whether the stream uses the main connection or the heartbeat
     /// connection. Returns `None` if the sender runs an earlier release, which does not send this information.
-    pub(super) fn of_stream(metadata: &MetadataMap) -> Option<PeerConnectionKind> {
-        let is_heartbeat = metadata.get(LANE_METADATA_KEY)? == PeerConnectionKind::Heartbeat.name();
+    pub(super) fn of_stream(metadata: &MetadataMap) -> Option<MainOrHeartbeatConnection> {
+        let is_heartbeat =
+            metadata.get(LANE_METADATA_KEY)? == MainOrHeartbeatConnection::Heartbeat.name();
         Some(if is_heartbeat {
-            PeerConnectionKind::Heartbeat
+            MainOrHeartbeatConnection::Heartbeat
         } else {
-            PeerConnectionKind::Main
+            MainOrHeartbeatConnection::Main
         })
     }
 
@@ -53,8 +54,8 @@ impl PeerConnectionKind {
 
     fn name(self) -> &'static str {
         match self {
-            PeerConnectionKind::Main => "main",
-            PeerConnectionKind::Heartbeat => "heartbeat",
+            MainOrHeartbeatConnection::Main => "main",
+            MainOrHeartbeatConnection::Heartbeat => "heartbeat",
         }
     }
 }

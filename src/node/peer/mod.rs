@@ -30,7 +30,7 @@ use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ClientTls, Clock, address_in, addresses_in, is_unsent};
 use crate::state::{MemberRecord, Version};
-use lane::PeerConnectionKind;
+use lane::MainOrHeartbeatConnection;
 use message_info::summarise_message;
 use raft::eraftpb::{Message, MessageType};
 use repeated_append::{RepeatedMsgAppendFilter, entry_bytes};
@@ -187,7 +187,7 @@ impl PeerTransport {
         }
         let metrics = self.metrics.peers.register(id);
         let link = PeerConnectionState {
-            main: self.spawn_stream(id, &addresses, PeerConnectionKind::Main, &metrics),
+            main: self.spawn_stream(id, &addresses, MainOrHeartbeatConnection::Main, &metrics),
             heartbeats: None,
             tick_bytes: 0,
             appends: RepeatedMsgAppendFilter::default(),
@@ -217,7 +217,12 @@ impl PeerTransport {
             return;
         }
         let (addresses, metrics) = (link.addresses.clone(), Arc::clone(&link.metrics));
-        let outbox = self.spawn_stream(id, &addresses, PeerConnectionKind::Heartbeat, &metrics);
+        let outbox = self.spawn_stream(
+            id,
+            &addresses,
+            MainOrHeartbeatConnection::Heartbeat,
+            &metrics,
+        );
         self.links
             .entry(id)
             .and_modify(|link| link.heartbeats = Some(outbox));
@@ -227,7 +232,7 @@ impl PeerTransport {
         &self,
         id: u64,
         addresses: &[String],
-        lane: PeerConnectionKind,
+        lane: MainOrHeartbeatConnection,
         metrics: &Arc<PeerMetrics>,
     ) -> PeerOutbox {
         let peer_name = format!("{id:x} ({})", addresses.join(", "));
@@ -510,7 +515,7 @@ impl PeerConnectionState {
     /// connection.
     fn send_queue(&self, message: &Message) -> &mpsc::Sender<(Message, TrackedRaftMessageId)> {
         let is_usable = |outbox: &&PeerOutbox| {
-            PeerConnectionKind::of_message(message) == PeerConnectionKind::Heartbeat
+            MainOrHeartbeatConnection::of_message(message) == MainOrHeartbeatConnection::Heartbeat
                 && outbox.version.load(Ordering::Relaxed) != NO_VERSION
         };
         let heartbeats = self.heartbeats.as_ref().filter(is_usable);

@@ -1,7 +1,7 @@
 //! The gRPC service for peers. Members of a cluster trust each other but still validate their input: anything that
 //! cannot be decoded, or is not addressed to this member, is rejected or dropped here.
 
-use super::lane::PeerConnectionKind;
+use super::lane::MainOrHeartbeatConnection;
 use super::timeouts::PeerTimeouts;
 use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::message_hooks::{self, RaftMessageRpcId};
@@ -113,14 +113,14 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::RaftStream>, Status> {
         let member = Arc::clone(&self.member);
         member.check_version(request.metadata())?;
-        let lane = PeerConnectionKind::of_stream(request.metadata());
+        let lane = MainOrHeartbeatConnection::of_stream(request.metadata());
         let mut frames = request.into_inner();
         // Dropping the sender ends the response stream.
         let (response_sender, responses) = mpsc::channel(1);
         tokio::spawn(async move {
             let result = tokio::select! {
                 biased;
-                result = member.receive(&mut frames, lane.unwrap_or(PeerConnectionKind::Main)) => result,
+                result = member.receive(&mut frames, lane.unwrap_or(MainOrHeartbeatConnection::Main)) => result,
                 () = member.send_keepalive_frames(&response_sender), if lane.is_some() => Ok(()),
             };
             if let Err(reason) = result {
@@ -321,7 +321,7 @@ impl PeerServiceInner {
     async fn receive(
         &self,
         frames: &mut Streaming<RaftFrame>,
-        lane: PeerConnectionKind,
+        lane: MainOrHeartbeatConnection,
     ) -> Result<(), Status> {
         let (mut sender, mut stream) = (None, None);
         while let Some(frame) = frames.message().await? {

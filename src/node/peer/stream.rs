@@ -1,7 +1,7 @@
 //! The task that sends raft messages to one peer over one stream, and reopens the stream when it breaks.
 
 use super::connection_log::{PeerConnectionLogger, error_chain};
-use super::lane::PeerConnectionKind;
+use super::lane::MainOrHeartbeatConnection;
 use super::service::SENDER_REMOVED_MESSAGE;
 use super::timeouts::PeerTimeouts;
 use crate::message_hooks::{self, TrackedRaftMessageId};
@@ -52,7 +52,7 @@ pub(super) struct PeerStreamSender {
     pub(super) own_url: String,
     pub(super) peer_id: u64,
     pub(super) peer_name: String,
-    pub(super) lane: PeerConnectionKind,
+    pub(super) lane: MainOrHeartbeatConnection,
     pub(super) timeouts: PeerTimeouts,
     pub(super) channel: Channel,
     pub(super) mailbox: mpsc::Receiver<(Message, TrackedRaftMessageId)>,
@@ -69,7 +69,7 @@ impl PeerStreamSender {
         let mut connection_log = PeerConnectionLogger::default();
         // Heartbeats fall back to the main connection, so only the main connection decides whether the peer is
         // reachable.
-        let is_main = self.lane == PeerConnectionKind::Main;
+        let is_main = self.lane == MainOrHeartbeatConnection::Main;
         loop {
             match self.open().await {
                 Ok((frames, responses)) => {

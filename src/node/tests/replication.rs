@@ -77,9 +77,10 @@ fn v2_api_keys_expire_on_time_despite_a_leader_change() {
         drop(node);
         let remaining_nodes = async |id| {
             let state = cluster.node(id).await.view().state.clone();
-            let listing = state
-                .v2()
-                .read(&v2::Caller::Guest, &v2::V2KeyScope::one(v2::Path::root()));
+            let listing = state.v2().read(
+                &v2::Caller::Guest,
+                &v2::V2KeyOrSubtree::one(v2::Path::root()),
+            );
             listing.unwrap().nodes.len()
         };
         assert_eq!(remaining_nodes(leader).await, 2);

@@ -10,7 +10,7 @@ use crate::state::{
     Caller, Command, MemberRecord, Op, PasswordHash, PersistedStateRecords, Put, State, UserAdd,
     Version, v2,
 };
-use crate::storage::{CommitDurability, ExpectedStoreIdentity, LoadedStore, Storage};
+use crate::storage::{CommitDurability, LoadedStore, Storage, StoreOpenOrCreateOptions};
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, HardState, Message, MessageType};
@@ -23,7 +23,7 @@ const RECEIVER: u64 = 2;
 const KEYS: u64 = 60;
 
 fn open(member_id: u64) -> (Storage, LoadedStore) {
-    let identity = ExpectedStoreIdentity {
+    let identity = StoreOpenOrCreateOptions {
         version: Version::OLDEST,
         cluster_id: 1,
         member_id,

@@ -69,7 +69,7 @@ struct RegisteredWatch {
 }
 
 struct RegisteredWatchStream {
-    signals: Arc<WatchStreamSignals>,
+    signals: Arc<WatchStreamTaskNotifier>,
     /// Ids of the stream's open watches.
     watches: BTreeSet<u64>,
     /// Ids of those watches of this stream that have an update which the stream has not fetched yet.
@@ -82,7 +82,7 @@ struct RegisteredWatchStream {
 /// Signals from the event loop to the task that serves one watch stream. They consist of a wake-up notification and a
 /// flag that says whether the member has missed auth changes.
 #[derive(Default)]
-struct WatchStreamSignals {
+struct WatchStreamTaskNotifier {
     wake: Notify,
     /// Whether this member has skipped auth changes by installing a raft snapshot. The watches could not be checked
     /// against each of those changes. See [`WatchStream::has_missed_auth_changes`].
@@ -148,7 +148,7 @@ impl OpenWatches {
 
     /// Creates a watch stream without watches. Dropping the stream closes all its watches.
     pub fn stream(self: &Arc<Self>) -> WatchStream {
-        let signals = Arc::<WatchStreamSignals>::default();
+        let signals = Arc::<WatchStreamTaskNotifier>::default();
         let mut registry = self.lock();
         let number = registry.allocate_id();
         let stream = RegisteredWatchStream {
@@ -283,7 +283,7 @@ fn mark_ready(streams: &mut BTreeMap<u64, RegisteredWatchStream>, stream: u64, w
 pub struct WatchStream {
     watches: Arc<OpenWatches>,
     id: u64,
-    signals: Arc<WatchStreamSignals>,
+    signals: Arc<WatchStreamTaskNotifier>,
 }
 
 impl WatchStream {

@@ -29,13 +29,13 @@ pub use backend::DiskFile;
 pub use file::REPLACE;
 #[cfg(simulated)]
 pub use injected_errors::DiskOperation;
-pub use register::CommitCounterFileHandle;
+pub use register::DatabaseCommitCounterFileHandle;
 #[cfg(simulated)]
 pub use sim_disk::{DiskCounters, SimDisk};
 pub use slot::{CommitRegisterSlot, REGISTER_BYTES};
 
 use super::random_u64;
-use register::file::CommitCounterFile;
+use register::file::RealDatabaseCommitCounterFile;
 #[cfg(simulated)]
 use sim_file::SimFile;
 use std::fmt;
@@ -201,14 +201,14 @@ impl Disk {
     ///
     /// Open the database first. This file has no lock of its own, and relies on the database's lock to keep other
     /// processes out.
-    pub fn register(&self) -> CommitCounterFileHandle {
-        CommitCounterFileHandle(match &self.0 {
-            RealOrSimulatedDisk::File(path) => register::RealOrSimulatedCommitCounterFile::File(
-                CommitCounterFile::new(path.with_extension(REGISTER_EXTENSION)),
+    pub fn register(&self) -> DatabaseCommitCounterFileHandle {
+        DatabaseCommitCounterFileHandle(match &self.0 {
+            RealOrSimulatedDisk::File(path) => register::DatabaseCommitCounterFileBackend::File(
+                RealDatabaseCommitCounterFile::new(path.with_extension(REGISTER_EXTENSION)),
             ),
             #[cfg(simulated)]
             RealOrSimulatedDisk::Simulated(disk) => {
-                register::RealOrSimulatedCommitCounterFile::Simulated {
+                register::DatabaseCommitCounterFileBackend::Simulated {
                     disk: disk.clone(),
                     epoch: disk.opened_epoch(),
                 }

@@ -15,7 +15,7 @@
 use super::batch::SimWriteBatch;
 use super::content::SimFileContent;
 use super::injected_errors::{DiskOperation, InjectedDiskErrors, io_error};
-use super::sim_register::SimCommitCounterFile;
+use super::sim_register::SimDatabaseCommitCounterFile;
 use super::slot::CommitRegisterSlot;
 use crate::platform::seeded_rng::SeededRng;
 use std::collections::VecDeque;
@@ -105,7 +105,7 @@ pub(super) struct SimDiskState {
     latency_rng: SeededRng,
     crash_rng: SeededRng,
     counters: DiskCounters,
-    register: SimCommitCounterFile,
+    register: SimDatabaseCommitCounterFile,
     /// Maximum number of blocks that all files together may use.
     blocks_max: Option<usize>,
     /// Whether a sync has been issued since the last write. This is true as soon as the sync is issued, even if the
@@ -143,7 +143,7 @@ impl SimDisk {
             latency_rng: SeededRng::new(seeds.next()),
             crash_rng: SeededRng::new(seeds.next()),
             counters: DiskCounters::default(),
-            register: SimCommitCounterFile::new(seeds.next()),
+            register: SimDatabaseCommitCounterFile::new(seeds.next()),
             blocks_max: None,
             sync_issued_after_last_write: true,
             injected_errors: InjectedDiskErrors::default(),

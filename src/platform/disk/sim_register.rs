@@ -8,7 +8,7 @@ use tokio::time::Instant;
 /// of the counter, which are written alternately. It keeps the durable contents separate from the writes that are not
 /// durable yet.
 #[derive(Debug)]
-pub(super) struct SimCommitCounterFile {
+pub(super) struct SimDatabaseCommitCounterFile {
     durable: Option<[CommitRegisterSlot; 2]>,
     next: usize,
     /// The write whose sync is in progress, with the time at which that sync completes.
@@ -17,9 +17,9 @@ pub(super) struct SimCommitCounterFile {
     rng: SeededRng,
 }
 
-impl SimCommitCounterFile {
-    pub(super) fn new(seed: u64) -> SimCommitCounterFile {
-        SimCommitCounterFile {
+impl SimDatabaseCommitCounterFile {
+    pub(super) fn new(seed: u64) -> SimDatabaseCommitCounterFile {
+        SimDatabaseCommitCounterFile {
             durable: None,
             next: 0,
             pending: None,
@@ -130,7 +130,7 @@ mod tests {
     fn crash_during_a_write_damages_at_most_one_slot_of_the_counter_file() {
         let mut outcomes = BTreeSet::new();
         for seed in 0..100 {
-            let mut register = SimCommitCounterFile::new(seed);
+            let mut register = SimDatabaseCommitCounterFile::new(seed);
             register.replace([1; REGISTER_BYTES]);
             register.set([2; REGISTER_BYTES], later());
             register.finish_sync();
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn unsynced_count_of_database_commits_survives_a_process_kill() {
-        let mut register = SimCommitCounterFile::new(1);
+        let mut register = SimDatabaseCommitCounterFile::new(1);
         assert_eq!(register.read(), None);
         register.replace([1; REGISTER_BYTES]);
         register.set([2; REGISTER_BYTES], later());
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn synced_count_of_database_commits_survives_a_power_cut() {
-        let mut register = SimCommitCounterFile::new(1);
+        let mut register = SimDatabaseCommitCounterFile::new(1);
         register.replace([1; REGISTER_BYTES]);
         let synced = later();
         register.set([2; REGISTER_BYTES], synced);

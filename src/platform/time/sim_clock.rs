@@ -15,13 +15,13 @@ struct SimClockState {
     /// Reference point from which the current time of this clock is computed. It is the moment at which the drift rate
     /// was last changed. The field is `None` until the clock is read for the first time, and that first read must
     /// happen inside the simulation.
-    anchor: Option<ClockReferencePoint>,
+    anchor: Option<ClockDriftBaseline>,
     offset_ms: i64,
     drift_ppm: i64,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct ClockReferencePoint {
+struct ClockDriftBaseline {
     /// The simulation's virtual time at the moment when this clock's drift rate was last changed.
     exact: Instant,
     /// Time that had elapsed on this clock, including its drift, at the moment when the drift rate was last changed.
@@ -50,7 +50,7 @@ impl SimClock {
         if let Some(anchor) = state.anchor {
             let now = Instant::now();
             let elapsed = elapsed_at(anchor, state.drift_ppm, now);
-            state.anchor = Some(ClockReferencePoint {
+            state.anchor = Some(ClockDriftBaseline {
                 exact: now,
                 elapsed,
                 ..anchor
@@ -76,7 +76,7 @@ impl SimClock {
     pub(super) fn elapsed(&self) -> Duration {
         let mut state = self.state();
         let now = Instant::now();
-        let anchor = *state.anchor.get_or_insert_with(|| ClockReferencePoint {
+        let anchor = *state.anchor.get_or_insert_with(|| ClockDriftBaseline {
             exact: now,
             elapsed: Duration::ZERO,
             began: SystemTime::now(),
@@ -107,7 +107,7 @@ impl SimClock {
     }
 }
 
-fn elapsed_at(anchor: ClockReferencePoint, drift_ppm: i64, now: Instant) -> Duration {
+fn elapsed_at(anchor: ClockDriftBaseline, drift_ppm: i64, now: Instant) -> Duration {
     let exact = now.saturating_duration_since(anchor.exact);
     let nanos = i128::try_from(exact.as_nanos()).unwrap_or(i128::MAX / (2 * PPM));
     let local = nanos.saturating_mul(PPM + i128::from(drift_ppm)) / PPM;

@@ -3,7 +3,7 @@
 
 use super::super::command::{Range, SortOrder, SortTarget};
 use super::super::outcome::{ApplyError, KeyValue, RangeResult};
-use super::super::values::{KvValueReadError, KvValueSource, ReadRequestError};
+use super::super::values::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
 use super::index::{KvIndex, ReadRevision};
 use super::version::LiveKeyMetadata;
 use bytes::Bytes;
@@ -14,12 +14,12 @@ use std::ops::ControlFlow;
 ///
 /// # Errors
 /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
-/// [`ReadRequestError::Value`] if the store fails.
+/// [`KvReadRejectionOrFailure::Value`] if the store fails.
 pub(in crate::state) fn read_range(
     kv: &KvIndex,
     range: &Range,
     values: &dyn KvValueSource,
-) -> Result<RangeResult, ReadRequestError> {
+) -> Result<RangeResult, KvReadRejectionOrFailure> {
     match read_at(range) {
         ReadRevision::Revision(revision) if revision > kv.revision => {
             Err(ApplyError::FutureRevision.into())
@@ -223,7 +223,7 @@ mod tests {
         })
     }
 
-    fn keys_at(state: &State, revision: i64) -> Result<RangeResult, ReadRequestError> {
+    fn keys_at(state: &State, revision: i64) -> Result<RangeResult, KvReadRejectionOrFailure> {
         let range = KeyAndRangeEnd {
             key: "a".into(),
             range_end: Bytes::new(),
@@ -242,21 +242,25 @@ mod tests {
         let state = compacted();
         assert_eq!(
             keys_at(&state, 2),
-            Err(ReadRequestError::Refused(ApplyError::Compacted))
+            Err(KvReadRejectionOrFailure::Refused(ApplyError::Compacted))
         );
         assert_eq!(keys_at(&state, 3).unwrap().kvs[0].mod_revision, 2);
         assert_eq!(keys_at(&state, 4).unwrap().kvs[0].mod_revision, 4);
         assert_eq!(
             keys_at(&state, 5),
-            Err(ReadRequestError::Refused(ApplyError::FutureRevision))
+            Err(KvReadRejectionOrFailure::Refused(
+                ApplyError::FutureRevision
+            ))
         );
         assert_eq!(
             state.kv_hash(2, &FailingStore),
-            Err(ReadRequestError::Refused(ApplyError::Compacted))
+            Err(KvReadRejectionOrFailure::Refused(ApplyError::Compacted))
         );
         assert_eq!(
             state.kv_hash(5, &FailingStore),
-            Err(ReadRequestError::Refused(ApplyError::FutureRevision))
+            Err(KvReadRejectionOrFailure::Refused(
+                ApplyError::FutureRevision
+            ))
         );
     }
 
@@ -275,10 +279,10 @@ mod tests {
             ..Range::default()
         };
         let read = state.range(&Caller::ANONYMOUS, &range, &FailingStore);
-        assert_eq!(read, Err(ReadRequestError::Value(broken(4))));
+        assert_eq!(read, Err(KvReadRejectionOrFailure::Value(broken(4))));
         assert_eq!(
             state.kv_hash(3, &FailingStore),
-            Err(ReadRequestError::Value(broken(2)))
+            Err(KvReadRejectionOrFailure::Value(broken(2)))
         );
         let put = Put {
             key: "a".into(),

@@ -6,7 +6,7 @@
 use super::super::command::{DeleteRange, Put, Range, Txn, TxnOp};
 use super::super::effects::ApplyEffects;
 use super::super::outcome::{ApplyError, DeleteResult, KeyValue, TxnOpResponse, TxnResponse};
-use super::super::values::{KvValueReadError, KvValueSource, ReadRequestError};
+use super::super::values::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
 use super::compare::all_hold;
 use super::index::KvIndex;
 use super::range_read::{check_revision, read_range};
@@ -18,13 +18,13 @@ use bytes::Bytes;
 ///
 /// # Errors
 /// Returns [`ApplyError::LeaseNotFound`] or [`ApplyError::KeyNotFound`], checked in this order, and
-/// [`ReadRequestError::Value`] if the store fails.
+/// [`KvReadRejectionOrFailure::Value`] if the store fails.
 pub(in crate::state) fn put(
     kv: &mut KvIndex,
     put: Put,
     values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
-) -> Result<Option<KeyValue>, ReadRequestError> {
+) -> Result<Option<KeyValue>, KvReadRejectionOrFailure> {
     check_lease(kv, &put)?;
     check_present(kv, &put)?;
     let mut writer = KvWriter::new(kv, values, effects);
@@ -74,15 +74,15 @@ pub(in crate::state) fn delete_range(
 /// # Errors
 /// Fails if an operation of the chosen branch is invalid. Puts are checked first and can fail with
 /// [`ApplyError::KeyNotFound`] or [`ApplyError::LeaseNotFound`]. Reads are checked next and can fail with
-/// [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`]. Returns [`ReadRequestError::Value`] if the store fails.
+/// [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`]. Returns [`KvReadRejectionOrFailure::Value`] if the store fails.
 pub(in crate::state) fn write_txn(
     kv: &mut KvIndex,
     txn: Txn,
     values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
-) -> Result<TxnResponse, ReadRequestError> {
+) -> Result<TxnResponse, KvReadRejectionOrFailure> {
     let txn = planted_ignore_compaction(txn, kv);
-    let plan = TxnPlan::new(kv, txn, values)?;
+    let plan = ChosenTxnBranch::new(kv, txn, values)?;
     plan.check_puts(kv)?;
     plan.check_ranges(kv)?;
     let mut writer = KvWriter::new(kv, values, effects);
@@ -110,7 +110,7 @@ fn planted_ignore_compaction(mut txn: Txn, kv: &KvIndex) -> Txn {
 ///
 /// # Errors
 /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
-/// [`ReadRequestError::Value`] if the store fails.
+/// [`KvReadRejectionOrFailure::Value`] if the store fails.
 ///
 /// # Panics
 /// Panics if the transaction writes or is nested. Such transactions must go through the log, or their writes would be
@@ -119,7 +119,7 @@ pub(in crate::state) fn read_txn(
     kv: &KvIndex,
     txn: &Txn,
     values: &dyn KvValueSource,
-) -> Result<TxnResponse, ReadRequestError> {
+) -> Result<TxnResponse, KvReadRejectionOrFailure> {
     assert!(
         txn.reads_only(),
         "read_txn requires a read-only transaction"
@@ -139,7 +139,7 @@ pub(in crate::state) fn read_txn(
     let responses = branch
         .iter()
         .map(read)
-        .collect::<Result<_, ReadRequestError>>()?;
+        .collect::<Result<_, KvReadRejectionOrFailure>>()?;
     Ok(TxnResponse {
         succeeded,
         responses,
@@ -177,35 +177,35 @@ fn expect_range(op: &TxnOp) -> &Range {
 }
 
 /// The operations that a transaction will run, after its comparisons have been evaluated.
-struct TxnPlan {
+struct ChosenTxnBranch {
     succeeded: bool,
-    steps: Vec<PlannedTxnOp>,
+    steps: Vec<ChosenTxnBranchOp>,
 }
 
-enum PlannedTxnOp {
+enum ChosenTxnBranchOp {
     Range(Range),
     Put(Put),
     DeleteRange(DeleteRange),
-    Txn(TxnPlan),
+    Txn(ChosenTxnBranch),
 }
 
-impl TxnPlan {
+impl ChosenTxnBranch {
     fn new(
         kv: &KvIndex,
         txn: Txn,
         values: &dyn KvValueSource,
-    ) -> Result<TxnPlan, KvValueReadError> {
+    ) -> Result<ChosenTxnBranch, KvValueReadError> {
         let succeeded = all_hold(kv, &txn, values)?;
         let ops = if succeeded { txn.success } else { txn.failure };
         let step = |op| {
             Ok(match op {
-                TxnOp::Range(range) => PlannedTxnOp::Range(range),
-                TxnOp::Put(put) => PlannedTxnOp::Put(put),
-                TxnOp::DeleteRange(delete) => PlannedTxnOp::DeleteRange(delete),
-                TxnOp::Txn(txn) => PlannedTxnOp::Txn(TxnPlan::new(kv, txn, values)?),
+                TxnOp::Range(range) => ChosenTxnBranchOp::Range(range),
+                TxnOp::Put(put) => ChosenTxnBranchOp::Put(put),
+                TxnOp::DeleteRange(delete) => ChosenTxnBranchOp::DeleteRange(delete),
+                TxnOp::Txn(txn) => ChosenTxnBranchOp::Txn(ChosenTxnBranch::new(kv, txn, values)?),
             })
         };
-        Ok(TxnPlan {
+        Ok(ChosenTxnBranch {
             succeeded,
             steps: ops
                 .into_iter()
@@ -217,12 +217,12 @@ impl TxnPlan {
     fn check_puts(&self, kv: &KvIndex) -> Result<(), ApplyError> {
         for step in &self.steps {
             match step {
-                PlannedTxnOp::Put(put) => {
+                ChosenTxnBranchOp::Put(put) => {
                     check_present(kv, put)?;
                     check_lease(kv, put)?;
                 }
-                PlannedTxnOp::Txn(plan) => plan.check_puts(kv)?,
-                PlannedTxnOp::Range(_) | PlannedTxnOp::DeleteRange(_) => {}
+                ChosenTxnBranchOp::Txn(plan) => plan.check_puts(kv)?,
+                ChosenTxnBranchOp::Range(_) | ChosenTxnBranchOp::DeleteRange(_) => {}
             }
         }
         Ok(())
@@ -231,9 +231,9 @@ impl TxnPlan {
     fn check_ranges(&self, kv: &KvIndex) -> Result<(), ApplyError> {
         for step in &self.steps {
             match step {
-                PlannedTxnOp::Range(range) => check_revision(kv, range)?,
-                PlannedTxnOp::Txn(plan) => plan.check_ranges(kv)?,
-                PlannedTxnOp::Put(_) | PlannedTxnOp::DeleteRange(_) => {}
+                ChosenTxnBranchOp::Range(range) => check_revision(kv, range)?,
+                ChosenTxnBranchOp::Txn(plan) => plan.check_ranges(kv)?,
+                ChosenTxnBranchOp::Put(_) | ChosenTxnBranchOp::DeleteRange(_) => {}
             }
         }
         Ok(())
@@ -242,12 +242,12 @@ impl TxnPlan {
     fn run(self, writer: &mut KvWriter<'_>) -> Result<TxnResponse, KvValueReadError> {
         let run = |step| {
             Ok(match step {
-                PlannedTxnOp::Range(range) => TxnOpResponse::Range(writer.range(&range)?),
-                PlannedTxnOp::Put(put) => TxnOpResponse::Put(writer.put(put)?),
-                PlannedTxnOp::DeleteRange(delete) => {
+                ChosenTxnBranchOp::Range(range) => TxnOpResponse::Range(writer.range(&range)?),
+                ChosenTxnBranchOp::Put(put) => TxnOpResponse::Put(writer.put(put)?),
+                ChosenTxnBranchOp::DeleteRange(delete) => {
                     TxnOpResponse::DeleteRange(writer.delete_range(&delete)?)
                 }
-                PlannedTxnOp::Txn(plan) => TxnOpResponse::Txn(plan.run(writer)?),
+                ChosenTxnBranchOp::Txn(plan) => TxnOpResponse::Txn(plan.run(writer)?),
             })
         };
         let responses = self

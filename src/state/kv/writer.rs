@@ -19,12 +19,12 @@ use std::ops::ControlFlow;
 pub(super) struct KvWriter<'a> {
     kv: &'a mut KvIndex,
     effects: &'a mut ApplyEffects,
-    values: StoredAndPendingValues<'a>,
+    values: KvValueSourceDuringApply<'a>,
 }
 
 /// The values that are readable while a log entry is being applied. These are the values in the store, plus the values
 /// that the entry itself has written so far.
-struct StoredAndPendingValues<'a> {
+struct KvValueSourceDuringApply<'a> {
     stored: &'a dyn KvValueSource,
     /// Main revision that the current log entry creates.
     main: i64,
@@ -32,7 +32,7 @@ struct StoredAndPendingValues<'a> {
     written: Vec<Bytes>,
 }
 
-impl KvValueSource for StoredAndPendingValues<'_> {
+impl KvValueSource for KvValueSourceDuringApply<'_> {
     fn value(&self, at: KvRevision) -> Result<Bytes, KvValueReadError> {
         if at.main != self.main {
             return self.stored.value(at);
@@ -57,7 +57,7 @@ impl<'a> KvWriter<'a> {
         KvWriter {
             kv,
             effects,
-            values: StoredAndPendingValues {
+            values: KvValueSourceDuringApply {
                 stored,
                 main,
                 written: Vec::new(),

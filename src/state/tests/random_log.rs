@@ -556,7 +556,7 @@ proptest! {
         prop_assert_eq!(applied.result, Ok(ApplyResponse::Done));
         prop_assert_eq!(applied.revision, meta.kv_revision);
         for (revision, before) in all.zip(before) {
-            let compacted = Err(ReadRequestError::Refused(ApplyError::Compacted));
+            let compacted = Err(KvReadRejectionOrFailure::Refused(ApplyError::Compacted));
             prop_assert_eq!(read(&member, revision), if revision < at { compacted } else { before });
         }
         // Each key has at most one version at or below the compacted revision, and that version is not a tombstone.

@@ -4,7 +4,7 @@ use super::V2State;
 use super::auth::{GUEST, V2AuthStore};
 use super::command::{Caller, KeyWrite, V2WriteMethod};
 use super::error::V2Rejection;
-use super::path::V2KeyScope;
+use super::path::V2KeyOrSubtree;
 use super::record::Role;
 use crate::state::name::{ROOT, RoleName, UserName};
 
@@ -30,18 +30,18 @@ pub(super) enum V2AccessLevel {
 }
 
 impl V2KeyAccess<'_> {
-    pub(super) fn read_level(&self, scope: &V2KeyScope) -> V2AccessLevel {
+    pub(super) fn read_level(&self, scope: &V2KeyOrSubtree) -> V2AccessLevel {
         self.highest_level(|role| &role.read, scope)
     }
 
-    pub(super) fn write_level(&self, scope: &V2KeyScope) -> V2AccessLevel {
+    pub(super) fn write_level(&self, scope: &V2KeyOrSubtree) -> V2AccessLevel {
         self.highest_level(|role| &role.write, scope)
     }
 
     fn highest_level(
         &self,
         list: fn(&Role) -> &Option<Vec<String>>,
-        scope: &V2KeyScope,
+        scope: &V2KeyOrSubtree,
     ) -> V2AccessLevel {
         let V2KeyAccess::Limited(roles) = self else {
             return V2AccessLevel::Anything;
@@ -57,7 +57,7 @@ impl V2KeyAccess<'_> {
 
 /// Returns the level of access that one key pattern of a role gives to the keys in `scope`. A `*` at the end of the
 /// pattern matches any text. A recursive request is allowed only by a pattern that ends with `*`.
-fn pattern_level(pattern: &str, scope: &V2KeyScope) -> V2AccessLevel {
+fn pattern_level(pattern: &str, scope: &V2KeyOrSubtree) -> V2AccessLevel {
     let path = scope.path.as_bytes();
     let (prefix, has_star) = match pattern.strip_suffix('*') {
         Some(prefix) => (prefix.as_bytes(), true),
@@ -167,7 +167,7 @@ impl V2State {
     /// Whether a caller who holds `caller_roles` may read the v2 keys in `scope`. This is the check for
     /// `--v2-auth=receiver`, where the caller's role names were looked up earlier. The key patterns of the roles come
     /// from this state.
-    pub fn lets_read(&self, caller_roles: &V2CallerRoleNames, scope: &V2KeyScope) -> bool {
+    pub fn lets_read(&self, caller_roles: &V2CallerRoleNames, scope: &V2KeyOrSubtree) -> bool {
         self.may_read(&self.access_of(caller_roles), scope)
     }
 
@@ -186,7 +186,7 @@ impl V2State {
         V2KeyAccess::Limited(roles.collect())
     }
 
-    pub(super) fn may_read(&self, access: &V2KeyAccess<'_>, scope: &V2KeyScope) -> bool {
+    pub(super) fn may_read(&self, access: &V2KeyAccess<'_>, scope: &V2KeyOrSubtree) -> bool {
         match access.read_level(scope) {
             V2AccessLevel::Nothing => false,
             V2AccessLevel::Directory => !self.tree.has_value(&scope.path),
@@ -233,7 +233,7 @@ mod tests {
             ("/f*o", "/foo", Nothing, Nothing),
         ] {
             let found = [false, true]
-                .map(|all| pattern_level(pattern, &V2KeyScope::new(name, all).unwrap()));
+                .map(|all| pattern_level(pattern, &V2KeyOrSubtree::new(name, all).unwrap()));
             assert_eq!(found, [alone, recursive], "{pattern} for {name}");
         }
     }

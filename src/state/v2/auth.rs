@@ -23,7 +23,7 @@ pub(super) struct V2AuthStore {
 /// A planned change to the users, roles or auth status of etcd's v2 API. The change has been validated, but not applied
 /// yet. The plan holds the writes that carry out the change, and the response for the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AuthChangePlan {
+pub struct V2AuthWritesAndResponse {
     /// Writes that carry out the planned auth change. Each one stores or deletes a v2 user or role, or enables or
     /// disables v2 auth.
     pub writes: Vec<V2AuthStoreWrite>,
@@ -58,11 +58,13 @@ impl V2AuthStore {
     ///
     /// # Errors
     /// Returns an [`AuthError`] if the change is not valid in this state.
-    pub(super) fn plan(&self, change: &AuthChange) -> Result<AuthChangePlan, AuthError> {
+    pub(super) fn plan(&self, change: &AuthChange) -> Result<V2AuthWritesAndResponse, AuthError> {
         match change {
             AuthChange::Enable => self.enable(),
             AuthChange::Disable if !self.enabled => Err(AuthError::AlreadyDisabled),
-            AuthChange::Disable => Ok(AuthChangePlan::done(V2AuthStoreWrite::Enabled(false))),
+            AuthChange::Disable => Ok(V2AuthWritesAndResponse::done(V2AuthStoreWrite::Enabled(
+                false,
+            ))),
             AuthChange::PutUser(change) => self.put_user(change),
             AuthChange::DeleteUser(name) if self.enabled && name.as_str() == ROOT => {
                 Err(AuthError::RootIsNeeded)
@@ -70,10 +72,9 @@ impl V2AuthStore {
             AuthChange::DeleteUser(name) if !self.users.contains_key(name) => {
                 Err(AuthError::NoUserToDelete(name.clone()))
             }
-            AuthChange::DeleteUser(name) => Ok(AuthChangePlan::done(V2AuthStoreWrite::User(
-                name.clone(),
-                UserOrRoleChange::Delete,
-            ))),
+            AuthChange::DeleteUser(name) => Ok(V2AuthWritesAndResponse::done(
+                V2AuthStoreWrite::User(name.clone(), UserOrRoleChange::Delete),
+            )),
             AuthChange::PutRole(change) => self.put_role(change),
             AuthChange::DeleteRole(name) if name.as_str() == ROOT => {
                 Err(AuthError::RootRole(name.clone()))
@@ -81,10 +82,9 @@ impl V2AuthStore {
             AuthChange::DeleteRole(name) if !self.roles.contains_key(name) => {
                 Err(AuthError::NoRoleToDelete(name.clone()))
             }
-            AuthChange::DeleteRole(name) => Ok(AuthChangePlan::done(V2AuthStoreWrite::Role(
-                name.clone(),
-                UserOrRoleChange::Delete,
-            ))),
+            AuthChange::DeleteRole(name) => Ok(V2AuthWritesAndResponse::done(
+                V2AuthStoreWrite::Role(name.clone(), UserOrRoleChange::Delete),
+            )),
         }
     }
 
@@ -100,14 +100,14 @@ impl V2AuthStore {
         roles
     }
 
-    fn enable(&self) -> Result<AuthChangePlan, AuthError> {
+    fn enable(&self) -> Result<V2AuthWritesAndResponse, AuthError> {
         if self.enabled {
             return Err(AuthError::AlreadyEnabled);
         }
         if !self.users.contains_key(&UserName::from(ROOT)) {
             return Err(AuthError::NoRootUser);
         }
-        let mut plan = AuthChangePlan::done(V2AuthStoreWrite::Enabled(true));
+        let mut plan = V2AuthWritesAndResponse::done(V2AuthStoreWrite::Enabled(true));
         let guest = RoleName::from(GUEST);
         if !self.roles.contains_key(&guest) {
             plan.writes.insert(
@@ -118,7 +118,7 @@ impl V2AuthStore {
         Ok(plan)
     }
 
-    fn put_user(&self, change: &UserChange) -> Result<AuthChangePlan, AuthError> {
+    fn put_user(&self, change: &UserChange) -> Result<V2AuthWritesAndResponse, AuthError> {
         let name = &change.name;
         let changes = !change.grant.is_empty() || !change.revoke.is_empty();
         let has_roles = change.roles.iter().any(|roles| !roles.is_empty());
@@ -141,7 +141,7 @@ impl V2AuthStore {
                 // etcd reports a user as newly created only if the request named no roles.
                 let answer = AuthChangeResponse::User(name.clone(), roles.clone(), !has_roles);
                 let write = UserOrRoleChange::Create(NewV2UserRecord { password, roles });
-                Ok(AuthChangePlan {
+                Ok(V2AuthWritesAndResponse {
                     writes: vec![V2AuthStoreWrite::User(name.clone(), write)],
                     answer,
                 })
@@ -149,7 +149,11 @@ impl V2AuthStore {
         }
     }
 
-    fn change_user(&self, change: &UserChange, user: &User) -> Result<AuthChangePlan, AuthError> {
+    fn change_user(
+        &self,
+        change: &UserChange,
+        user: &User,
+    ) -> Result<V2AuthWritesAndResponse, AuthError> {
         let name = &change.name;
         let before = match name.as_str() {
             ROOT => Some(self.roles_of(name)),
@@ -176,13 +180,13 @@ impl V2AuthStore {
             password,
             roles: roles.clone(),
         });
-        Ok(AuthChangePlan {
+        Ok(V2AuthWritesAndResponse {
             writes: vec![V2AuthStoreWrite::User(name.clone(), write)],
             answer: AuthChangeResponse::User(name.clone(), roles, false),
         })
     }
 
-    fn put_role(&self, change: &RoleChange) -> Result<AuthChangePlan, AuthError> {
+    fn put_role(&self, change: &RoleChange) -> Result<V2AuthWritesAndResponse, AuthError> {
         let name = &change.name;
         if name.as_str() == ROOT {
             return Err(AuthError::RootRole(name.clone()));
@@ -208,7 +212,7 @@ impl V2AuthStore {
             true => UserOrRoleChange::Create(role.clone()),
             false => UserOrRoleChange::Update(role.clone()),
         };
-        Ok(AuthChangePlan {
+        Ok(V2AuthWritesAndResponse {
             writes: vec![V2AuthStoreWrite::Role(name.clone(), write)],
             answer: AuthChangeResponse::Role(name.clone(), role, is_new),
         })
@@ -245,9 +249,9 @@ fn apply_role_change(
     }
 }
 
-impl AuthChangePlan {
-    fn done(write: V2AuthStoreWrite) -> AuthChangePlan {
-        AuthChangePlan {
+impl V2AuthWritesAndResponse {
+    fn done(write: V2AuthStoreWrite) -> V2AuthWritesAndResponse {
+        V2AuthWritesAndResponse {
             writes: vec![write],
             answer: AuthChangeResponse::Done,
         }

@@ -1,6 +1,6 @@
 //! Commands of the v2 API and their callers.
 
-use super::path::{Path, V2KeyScope};
+use super::path::{Path, V2KeyOrSubtree};
 use super::record::{Role, V2EventAction};
 use crate::state::name::{RoleName, UserName};
 use crate::state::password::PasswordHash;
@@ -77,7 +77,7 @@ pub struct KeyWrite {
     pub method: V2WriteMethod,
     /// Path of the key or directory.
     pub path: Path,
-    /// Whether the requested path has a trailing slash ([`V2KeyScope::slash`]).
+    /// Whether the requested path has a trailing slash ([`V2KeyOrSubtree::slash`]).
     pub slash: bool,
     /// The new value.
     pub value: Bytes,
@@ -111,8 +111,8 @@ impl KeyWrite {
     }
 
     /// Returns the keys that the write affects.
-    pub fn scope(&self) -> V2KeyScope {
-        V2KeyScope {
+    pub fn scope(&self) -> V2KeyOrSubtree {
+        V2KeyOrSubtree {
             path: self.path.clone(),
             slash: self.slash,
             recursive: self.recursive,

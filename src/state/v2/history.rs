@@ -1,7 +1,7 @@
 //! Recent v2 events, kept for watchers that start at an earlier index. Events are added and evicted only while log
 //! entries are applied, so all members have the same history.
 
-use super::path::V2KeyScope;
+use super::path::V2KeyOrSubtree;
 use super::record::{V2KeyEvent, V2Row, V2StateMeta};
 use imbl::OrdMap;
 use std::collections::BTreeMap;
@@ -61,7 +61,7 @@ impl V2EventHistory {
     /// paired with its own v2 index.
     pub(super) fn events_for<'a>(
         &'a self,
-        scope: &V2KeyScope,
+        scope: &V2KeyOrSubtree,
         index: u64,
     ) -> impl Iterator<Item = (u64, &'a V2KeyEvent)> {
         let events = self.events.range(index..);
@@ -74,8 +74,8 @@ impl V2EventHistory {
 /// - changes of the watched path itself;
 /// - the removal of any directory above that path;
 /// - if the watch is recursive, changes below that path, except to hidden nodes (names that start with `_`).
-fn matches_watch(event: &V2KeyEvent, scope: &V2KeyScope) -> bool {
-    let V2KeyScope {
+fn matches_watch(event: &V2KeyEvent, scope: &V2KeyOrSubtree) -> bool {
+    let V2KeyOrSubtree {
         path, recursive, ..
     } = scope;
     let removes_ancestor =

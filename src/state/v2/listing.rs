@@ -4,7 +4,7 @@ use super::V2State;
 use super::access::{V2AccessLevel, V2KeyAccess};
 use super::command::Caller;
 use super::error::{KeyErrorKind, V2Rejection};
-use super::path::{Path, V2KeyScope};
+use super::path::{Path, V2KeyOrSubtree};
 use super::record::{V2KeyEvent, V2TreeNode};
 
 /// Result of a v2 read: a key, or a directory with its descendants to the requested depth.
@@ -29,7 +29,7 @@ impl V2State {
     pub fn read(
         &self,
         caller: &Caller,
-        scope: &V2KeyScope,
+        scope: &V2KeyOrSubtree,
     ) -> Result<V2KeyOrDirectoryListing, V2Rejection> {
         let access = self.auth.access(caller)?;
         if !self.may_read(&access, scope) {
@@ -58,9 +58,9 @@ impl V2State {
         access: &V2KeyAccess<'_>,
     ) -> Vec<V2KeyOrDirectoryListing> {
         let is_visible = |(path, node): &(&Path, &V2TreeNode)| {
-            let scope = V2KeyScope {
+            let scope = V2KeyOrSubtree {
                 slash: node.is_directory(),
-                ..V2KeyScope::one((*path).clone())
+                ..V2KeyOrSubtree::one((*path).clone())
             };
             !path.is_hidden() && access.read_level(&scope) != V2AccessLevel::Nothing
         };
@@ -82,7 +82,7 @@ impl V2State {
     /// # Errors
     /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, and [`V2Rejection::Again`] if the caller's
     /// password must be verified again.
-    pub fn check_watch(&self, caller: &Caller, scope: &V2KeyScope) -> Result<(), V2Rejection> {
+    pub fn check_watch(&self, caller: &Caller, scope: &V2KeyOrSubtree) -> Result<(), V2Rejection> {
         let level = self.auth.access(caller)?.read_level(scope);
         let can_read = level != V2AccessLevel::Nothing;
         can_read.then_some(()).ok_or(V2Rejection::Denied)
@@ -97,7 +97,7 @@ impl V2State {
     pub fn next_event(
         &self,
         caller: &Caller,
-        scope: &V2KeyScope,
+        scope: &V2KeyOrSubtree,
         index: u64,
     ) -> Result<Option<(u64, &V2KeyEvent)>, V2Rejection> {
         self.check_watch(caller, scope)?;

@@ -23,11 +23,11 @@ mod write;
 mod tests;
 
 pub use access::V2CallerRoleNames;
-pub use auth::{AuthChangePlan, AuthChangeResponse};
+pub use auth::{AuthChangeResponse, V2AuthWritesAndResponse};
 pub use command::*;
 pub use error::*;
 pub use listing::V2KeyOrDirectoryListing;
-pub use path::{Path, V2KeyScope};
+pub use path::{Path, V2KeyOrSubtree};
 pub use record::*;
 
 use auth::V2AuthStore;
@@ -112,7 +112,7 @@ impl V2State {
             }
             Op::Change(change) => {
                 self.auth.check_admin(&caller)?;
-                let AuthChangePlan { writes, answer } = self.auth.plan(&change)?;
+                let V2AuthWritesAndResponse { writes, answer } = self.auth.plan(&change)?;
                 self.apply_auth_writes(writes, rows)?;
                 V2Response::Changed(answer)
             }
@@ -138,7 +138,7 @@ impl V2State {
         if !self.may_write(&access, write) {
             return Err(V2Rejection::Denied);
         }
-        let scope = V2KeyScope {
+        let scope = V2KeyOrSubtree {
             recursive: false,
             ..write.scope()
         };

@@ -1,5 +1,5 @@
 //! Canonical paths of v2 keys and directories. Each has exactly one path, so permissions are checked on the same name
-//! under which it is stored. A trailing slash is not part of the path; [`V2KeyScope`] records it.
+//! under which it is stored. A trailing slash is not part of the path; [`V2KeyOrSubtree`] records it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub struct Path(Arc<[u8]>);
 
 /// The keys that a v2 request addresses: one path, and optionally everything below it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct V2KeyScope {
+pub struct V2KeyOrSubtree {
     /// Path of the key or directory.
     pub path: Path,
     /// Whether the path in the request ended with a slash. A path such as `/a/` can address a directory `/a`, but never
@@ -129,11 +129,11 @@ impl fmt::Display for Path {
     }
 }
 
-impl V2KeyScope {
+impl V2KeyOrSubtree {
     /// Creates a scope from the path of a request. Returns `None` if [`Path::new`] rejects the path.
-    pub fn new(name: impl AsRef<[u8]>, recursive: bool) -> Option<V2KeyScope> {
+    pub fn new(name: impl AsRef<[u8]>, recursive: bool) -> Option<V2KeyOrSubtree> {
         let name = name.as_ref();
-        Some(V2KeyScope {
+        Some(V2KeyOrSubtree {
             path: Path::new(name)?,
             slash: name.ends_with(b"/"),
             recursive,
@@ -141,8 +141,8 @@ impl V2KeyScope {
     }
 
     /// Creates a non-recursive scope for one key or directory.
-    pub fn one(path: Path) -> V2KeyScope {
-        V2KeyScope {
+    pub fn one(path: Path) -> V2KeyOrSubtree {
+        V2KeyOrSubtree {
             path,
             slash: false,
             recursive: false,

@@ -1,7 +1,7 @@
 //! Writes of v2 users, roles and the auth flag, and the admin queries that read them.
 
 use super::V2State;
-use super::auth::{AuthChangePlan, root_role};
+use super::auth::{V2AuthWritesAndResponse, root_role};
 use super::command::{AuthChange, Caller, NewV2UserRecord, UserOrRoleChange, V2AuthStoreWrite};
 use super::error::{AuthError, V2Rejection};
 use super::record::{Role, User, V2Row};
@@ -103,7 +103,7 @@ impl V2State {
     ///
     /// # Errors
     /// Returns [`V2Rejection::Auth`] if the change is not valid in this state.
-    pub fn plan(&self, change: &AuthChange) -> Result<AuthChangePlan, V2Rejection> {
+    pub fn plan(&self, change: &AuthChange) -> Result<V2AuthWritesAndResponse, V2Rejection> {
         Ok(self.auth.plan(change)?)
     }
 

@@ -85,7 +85,7 @@ impl V2Fixture {
         recursive: bool,
         index: u64,
     ) -> Result<Option<(u64, &V2KeyEvent)>, V2Rejection> {
-        let scope = V2KeyScope::new(keys, recursive).unwrap();
+        let scope = V2KeyOrSubtree::new(keys, recursive).unwrap();
         self.state.next_event(caller, &scope, index)
     }
 
@@ -339,7 +339,7 @@ fn v2_directory_listing_omits_children_without_read_permission() {
         .unwrap();
     fixture.change(AuthChange::Enable).unwrap();
     let read = |caller: &Caller, recursive| {
-        let scope = V2KeyScope::new("/d", recursive).unwrap();
+        let scope = V2KeyOrSubtree::new("/d", recursive).unwrap();
         let shown = fixture.state.read(caller, &scope)?;
         let names = shown.nodes.iter().map(|node| node.path.to_string());
         Ok::<_, V2Rejection>(names.collect::<Vec<_>>())
@@ -373,7 +373,7 @@ fn permission_on_directory_contents_does_not_cover_a_key_named_like_the_director
         ..KeyWrite::new(method, path("/d"))
     };
     let read = |fixture: &V2Fixture, keys: &str, recursive| {
-        let scope = V2KeyScope::new(keys, recursive).unwrap();
+        let scope = V2KeyOrSubtree::new(keys, recursive).unwrap();
         fixture.state.read(&alice, &scope).map(drop)
     };
     for recursive in [false, true] {

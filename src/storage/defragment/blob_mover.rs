@@ -3,7 +3,7 @@
 use crate::storage::blobs::{BlobDefragmenter, split};
 use crate::storage::panic_guard::PanicGuard;
 use crate::storage::row_checksum::{
-    ChecksummedTable, PrintableTableKey, append_checksum, verify_checksum,
+    ChecksummedTable, PrintableRedbKey, append_checksum, verify_checksum,
 };
 use crate::storage::tables::{KV, LOG};
 use crate::storage::{CommitDurability, Storage, StorageError, TransactionTables};
@@ -26,14 +26,14 @@ const BYTES_PER_SYNC: u64 = if cfg!(simulated) { 1 << 10 } else { 4 << 20 };
 /// the key versions, and moves their large values into gaps nearer the start of the file.
 pub(crate) struct BlobMover {
     defragmenter: BlobDefragmenter,
-    log: RemainingRowScanRange<u64>,
-    versions: RemainingRowScanRange<(i64, i64)>,
+    log: UnscannedTableKeyRange<u64>,
+    versions: UnscannedTableKeyRange<(i64, i64)>,
     /// Size in bytes of the values that were moved since this pass last asked for a sync of the store.
     unsynced_bytes: u64,
 }
 
 /// Result of one step of a [`BlobMover`].
-pub(crate) struct BlobMoveStep {
+pub(crate) struct BlobMoverStepResult {
     /// Number of rows that the step examined.
     pub(crate) rows: usize,
     /// Whether the caller should now sync the store.
@@ -42,7 +42,7 @@ pub(crate) struct BlobMoveStep {
 
 /// Range of keys in one table that a [`BlobMover`] has yet to examine. The end of the range is fixed when the scan
 /// starts. Rows that are added later lie beyond it, so the scan finishes even under constant writes.
-struct RemainingRowScanRange<K> {
+struct UnscannedTableKeyRange<K> {
     start: Bound<K>,
     /// Last key of the range, or `None` if no rows are left.
     last: Option<K>,
@@ -51,7 +51,7 @@ struct RemainingRowScanRange<K> {
 /// Key type of a table whose rows can refer to large values in the blob file. These tables are the raft log and the
 /// table of key versions.
 trait BlobReferencingTableKey:
-    PrintableTableKey + for<'a> redb::Value<SelfType<'a> = Self> + Copy
+    PrintableRedbKey + for<'a> redb::Value<SelfType<'a> = Self> + Copy
 {
 }
 
@@ -78,8 +78,8 @@ impl Storage {
             let store = file.database.begin_read()?;
             Ok(Some(BlobMover {
                 defragmenter,
-                log: RemainingRowScanRange::all(&store, LOG)?,
-                versions: RemainingRowScanRange::all(&store, KV)?,
+                log: UnscannedTableKeyRange::all(&store, LOG)?,
+                versions: UnscannedTableKeyRange::all(&store, KV)?,
                 unsynced_bytes: 0,
             }))
         })
@@ -122,7 +122,7 @@ impl BlobMover {
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if a row or a value is damaged, and [`StorageError::Failed`] on a disk error.
-    pub(crate) fn step(&mut self, storage: &Storage) -> Result<BlobMoveStep, StorageError> {
+    pub(crate) fn step(&mut self, storage: &Storage) -> Result<BlobMoverStepResult, StorageError> {
         // Scan the log first. A key's value is stored as a slice of its log entry, so it moves when that entry moves.
         let (rows, bytes) = match self.log.last {
             Some(_) => self.log.move_next(storage, LOG, &mut self.defragmenter)?,
@@ -135,16 +135,16 @@ impl BlobMover {
         if is_sync_due {
             self.unsynced_bytes = 0;
         }
-        Ok(BlobMoveStep { rows, is_sync_due })
+        Ok(BlobMoverStepResult { rows, is_sync_due })
     }
 }
 
-impl<K: BlobReferencingTableKey> RemainingRowScanRange<K> {
+impl<K: BlobReferencingTableKey> UnscannedTableKeyRange<K> {
     fn all(store: &ReadTransaction, table: ChecksummedTable<K>) -> Result<Self, StorageError> {
         let rows = store.open_table(table)?;
         let last = rows.last()?.map(|(key, _)| key.value());
         let start = Bound::Unbounded;
-        Ok(RemainingRowScanRange { start, last })
+        Ok(UnscannedTableKeyRange { start, last })
     }
 
     /// Examines the next batch of rows of `table`, and moves their large values from the end of the blob file into

@@ -3,7 +3,7 @@
 use crate::storage::StorageError;
 use crate::storage::bulk_insert::put_in_order;
 use crate::storage::panic_guard::PanicGuard;
-use crate::storage::row_checksum::{ChecksummedTable, PrintableTableKey, verify_checksum};
+use crate::storage::row_checksum::{ChecksummedTable, PrintableRedbKey, verify_checksum};
 use crate::storage::tables::{KV, LEASES, LOG, MEMBERS, META, ROLES, TOKENS, USERS, V2};
 use redb::{
     ReadOnlyTable, ReadTransaction, ReadableTableMetadata as _, TableError, WriteTransaction,
@@ -39,7 +39,7 @@ impl StoreCopyBatch {
     }
 
     /// Opens `table` in the store, or returns `None` if the store has no such table yet.
-    fn source<K: PrintableTableKey>(
+    fn source<K: PrintableRedbKey>(
         &self,
         table: ChecksummedTable<K>,
     ) -> Result<Option<ReadOnlyTable<K, &'static [u8]>>, StorageError> {
@@ -84,7 +84,7 @@ pub(super) trait CopyableTable {
     fn check_row_count(&self, step: &StoreCopyBatch) -> Result<(), StorageError>;
 }
 
-impl<K: PrintableTableKey> CopyableTable for ChecksummedTable<K> {
+impl<K: PrintableRedbKey> CopyableTable for ChecksummedTable<K> {
     fn table_name(&self) -> &str {
         redb::TableHandle::name(self)
     }

@@ -7,7 +7,7 @@
 //! overwrite it. Until that record is durable, only the marker shows that the journal belongs to the store.
 
 use super::record::{COMMIT_TAG, HEADER_BYTES, record_at, seed};
-use crate::storage::load::StoreCommitProgress;
+use crate::storage::load::DatabaseCommitAndSyncPosition;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Magic bytes at the start of a `JournalSyncMarker` in the journal file. They cannot be mistaken for the start of a
@@ -91,7 +91,7 @@ pub(super) fn find(bytes: &[u8]) -> Vec<JournalSyncMarker> {
 ///   power cut.
 pub(super) fn is_newer_than_store(
     marks: &[JournalSyncMarker],
-    store: StoreCommitProgress,
+    store: DatabaseCommitAndSyncPosition,
     bytes: &[u8],
 ) -> bool {
     let mut later = marks
@@ -107,7 +107,7 @@ pub(super) fn is_newer_than_store(
 pub(super) fn describe_mismatch(
     bytes: &[u8],
     marks: &[JournalSyncMarker],
-    store: StoreCommitProgress,
+    store: DatabaseCommitAndSyncPosition,
 ) -> &'static str {
     let own = marks.iter().filter(|mark| mark.store_id == store.store_id);
     let marked = own.map(|mark| mark.generation).max();

@@ -19,7 +19,7 @@ mod write_buffer;
 pub(super) use write_buffer::WriteBuffer;
 
 use super::StorageError;
-use super::load::StoreCommitProgress;
+use super::load::DatabaseCommitAndSyncPosition;
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
 use mark::MARK_BYTES;
@@ -100,7 +100,7 @@ impl Journal {
     /// journal does not match the store, and [`StorageError::Failed`] on a disk error.
     pub(super) fn open(
         file: Box<dyn StorageBackend>,
-        position: StoreCommitProgress,
+        position: DatabaseCommitAndSyncPosition,
     ) -> Result<(Journal, Vec<pb::JournalRecord>), StorageError> {
         let len = file.len().map_err(redb::Error::Io)?;
         if len > BYTES_MAX {

@@ -1,7 +1,7 @@
 //! Bulk insertion of sorted rows at the end of a table, as for key versions and log entries. With single inserts, redb
 //! splits each full page and leaves both halves half empty. Inserting through a cursor fills each page.
 
-use super::row_checksum::PrintableTableKey;
+use super::row_checksum::PrintableRedbKey;
 use crate::storage::StorageError;
 use redb::{CursorError, Table};
 use std::ops::Bound;
@@ -10,7 +10,7 @@ use std::ops::Bound;
 ///
 /// Sorted rows are faster: they are appended through a redb cursor, which fills each page completely. From the first
 /// key that is not the greatest in the table, the remaining rows are inserted one by one.
-pub(in crate::storage) fn put_in_order<'k, K: PrintableTableKey, R: AsRef<[u8]>>(
+pub(in crate::storage) fn put_in_order<'k, K: PrintableRedbKey, R: AsRef<[u8]>>(
     table: &mut Table<'_, K, &'static [u8]>,
     rows: impl IntoIterator<Item = (K::SelfType<'k>, R)>,
     mut replaced: impl FnMut(&K::SelfType<'k>, &[u8]),

@@ -21,36 +21,36 @@ pub(in crate::storage) const CHECKSUM_BYTES: usize = 8;
 pub(in crate::storage) type ChecksummedTable<K> = TableDefinition<'static, K, &'static [u8]>;
 
 /// A table key that can be shown in an error message.
-pub(in crate::storage) trait PrintableTableKey: redb::Key + 'static {
+pub(in crate::storage) trait PrintableRedbKey: redb::Key + 'static {
     /// Formats the key for an error message.
     fn name(key: &Self::SelfType<'_>) -> String;
 }
 
-impl PrintableTableKey for &'static str {
+impl PrintableRedbKey for &'static str {
     fn name(key: &&str) -> String {
         format!("`{key}`")
     }
 }
 
-impl PrintableTableKey for u64 {
+impl PrintableRedbKey for u64 {
     fn name(key: &u64) -> String {
         key.to_string()
     }
 }
 
-impl PrintableTableKey for i64 {
+impl PrintableRedbKey for i64 {
     fn name(key: &i64) -> String {
         key.to_string()
     }
 }
 
-impl PrintableTableKey for (i64, i64) {
+impl PrintableRedbKey for (i64, i64) {
     fn name((main, sub): &(i64, i64)) -> String {
         format!("{main}.{sub}")
     }
 }
 
-impl PrintableTableKey for &'static [u8] {
+impl PrintableRedbKey for &'static [u8] {
     fn name(key: &&[u8]) -> String {
         key.iter().fold(String::new(), |mut name, byte| {
             let _ = write!(name, "{byte:02x}");
@@ -60,7 +60,7 @@ impl PrintableTableKey for &'static [u8] {
 }
 
 /// Returns `row` with its checksum appended. The checksum also covers `key` and the name of `table`.
-pub(in crate::storage) fn append_checksum<K: PrintableTableKey>(
+pub(in crate::storage) fn append_checksum<K: PrintableRedbKey>(
     table: ChecksummedTable<K>,
     key: &K::SelfType<'_>,
     mut row: Vec<u8>,
@@ -75,7 +75,7 @@ pub(in crate::storage) fn append_checksum<K: PrintableTableKey>(
 ///
 /// # Errors
 /// Returns [`StorageError::Corrupt`] if the checksum does not match. The error names the table and the key.
-pub(in crate::storage) fn verify_checksum<'r, K: PrintableTableKey>(
+pub(in crate::storage) fn verify_checksum<'r, K: PrintableRedbKey>(
     table: ChecksummedTable<K>,
     key: &K::SelfType<'_>,
     stored: &'r [u8],
@@ -91,7 +91,7 @@ pub(in crate::storage) fn verify_checksum<'r, K: PrintableTableKey>(
     }
 }
 
-fn checksum<K: PrintableTableKey>(
+fn checksum<K: PrintableRedbKey>(
     table: ChecksummedTable<K>,
     key: &K::SelfType<'_>,
     row: &[u8],
@@ -110,7 +110,7 @@ fn checksum<K: PrintableTableKey>(
 /// # Errors
 /// Returns [`StorageError::Corrupt`] if a checksum does not match, or if the copy has a different number of rows than
 /// the original. The rows are counted because a damaged page could otherwise make rows disappear unnoticed.
-pub(in crate::storage) fn copy<K: PrintableTableKey>(
+pub(in crate::storage) fn copy<K: PrintableRedbKey>(
     from: &ReadTransaction,
     to: &WriteTransaction,
     table: ChecksummedTable<K>,

@@ -14,7 +14,7 @@ pub(super) use staging::{copy_staged, has_staged_tables};
 use super::blobs::{BlobReader, split};
 use super::load::{self, MetaTable};
 use super::panic_guard::StoreHealth;
-use super::row_checksum::{ChecksummedTable, PrintableTableKey, append_checksum, verify_checksum};
+use super::row_checksum::{ChecksummedTable, PrintableRedbKey, append_checksum, verify_checksum};
 use super::tables::{KV, LEASES, MEMBERS, META, ROLES, STATE_KEY, TOKENS, USERS, V2};
 use super::version::inline_row;
 use super::{Storage, StorageError, StoreFile, record};
@@ -94,7 +94,7 @@ impl SnapshotCursor {
 }
 
 /// A table key that can be encoded as bytes for a snapshot.
-pub(super) trait SnapshotRowKey: PrintableTableKey {
+pub(super) trait SnapshotRowKey: PrintableRedbKey {
     fn pack(key: &Self::SelfType<'_>) -> Bytes;
     /// Decodes a table key that `pack` has encoded. Returns `None` if `bytes` is not a valid encoding.
     fn unpack(bytes: &[u8]) -> Option<Self::SelfType<'_>>;

@@ -11,7 +11,7 @@ use crate::storage::load::{blobs_in, load_image};
 use crate::storage::panic_guard::PanicGuard;
 use crate::storage::record::conf_state;
 use crate::storage::row_checksum::{
-    CHECKSUM_BYTES, ChecksummedTable, PrintableTableKey, append_checksum, copy, verify_checksum,
+    CHECKSUM_BYTES, ChecksummedTable, PrintableRedbKey, append_checksum, copy, verify_checksum,
 };
 use crate::storage::tables::{
     KV, KV_STAGED, LEASES, LOG, MEMBERS, META, ROLES, STATE_KEY, TOKENS, USERS, V2,
@@ -179,7 +179,7 @@ impl TransactionTables<'_> {
     }
 
     /// Releases every blob that a row of `table` refers to. Call this before deleting the table.
-    fn release_table_blobs<K: PrintableTableKey>(
+    fn release_table_blobs<K: PrintableRedbKey>(
         &self,
         table: ChecksummedTable<K>,
         checksum_table: ChecksummedTable<K>,
@@ -269,7 +269,7 @@ impl TransactionTables<'_> {
         })
     }
 
-    fn replace<K: PrintableTableKey>(
+    fn replace<K: PrintableRedbKey>(
         &self,
         table: ChecksummedTable<K>,
         staged: ChecksummedTable<K>,

@@ -10,7 +10,7 @@ mod power_cuts;
 
 use super::tables::FORMAT;
 use super::tables::FORMAT_KEY;
-use super::{CommitDurability, ExpectedStoreIdentity, LoadedStore, Storage, StorageError};
+use super::{CommitDurability, LoadedStore, Storage, StorageError, StoreOpenOrCreateOptions};
 use crate::platform::Disk;
 use crate::state::{
     Authenticate, Caller, Command, KeyAndRangeEnd, KvRecord, KvRevision, KvValueSource as _,
@@ -24,7 +24,7 @@ use std::io::{Seek as _, SeekFrom, Write as _};
 use std::path::PathBuf;
 use tempfile::TempDir;
 
-const IDENTITY: ExpectedStoreIdentity<'_> = ExpectedStoreIdentity {
+const IDENTITY: StoreOpenOrCreateOptions<'_> = StoreOpenOrCreateOptions {
     version: Version::OLDEST,
     cluster_id: 7,
     member_id: 1,
@@ -52,7 +52,7 @@ impl TempStore {
 
     fn open_as(
         &self,
-        identity: ExpectedStoreIdentity<'_>,
+        identity: StoreOpenOrCreateOptions<'_>,
     ) -> Result<(Storage, LoadedStore), StorageError> {
         let disk = Disk::file(self.file());
         let opened = Storage::open(
@@ -114,7 +114,7 @@ fn new_store_is_empty_except_for_the_initial_cluster_members() {
 fn store_of_another_cluster_is_rejected() {
     let dir = TempStore::new();
     dir.open();
-    let rejected = dir.open_as(ExpectedStoreIdentity {
+    let rejected = dir.open_as(StoreOpenOrCreateOptions {
         cluster_id: 8,
         ..IDENTITY
     });
@@ -131,7 +131,7 @@ fn store_of_another_cluster_is_rejected() {
 fn store_of_another_member_is_rejected() {
     let dir = TempStore::new();
     dir.open();
-    let rejected = dir.open_as(ExpectedStoreIdentity {
+    let rejected = dir.open_as(StoreOpenOrCreateOptions {
         member_id: 2,
         ..IDENTITY
     });
@@ -153,7 +153,7 @@ fn store_recognises_a_reconfigured_member_by_name_or_peer_url() {
     };
     let dir = TempStore::new();
     let first = [(1, member("m1", "http://a:2380"))];
-    let opened = dir.open_as(ExpectedStoreIdentity {
+    let opened = dir.open_as(StoreOpenOrCreateOptions {
         members: &first,
         ..IDENTITY
     });
@@ -165,7 +165,7 @@ fn store_recognises_a_reconfigured_member_by_name_or_peer_url() {
         ("m2", "http://b:2380", false),
     ] {
         let now = [(5, member(name, url)), (6, member("new", "http://c:2380"))];
-        let opened = dir.open_as(ExpectedStoreIdentity {
+        let opened = dir.open_as(StoreOpenOrCreateOptions {
             cluster_id: 8,
             member_id: 5,
             members: &now,
@@ -186,7 +186,7 @@ fn unsupported_store_format_is_reported_before_a_wrong_cluster_id() {
         .unwrap();
     transaction.commit().unwrap();
     drop(storage);
-    let rejected = dir.open_as(ExpectedStoreIdentity {
+    let rejected = dir.open_as(StoreOpenOrCreateOptions {
         cluster_id: 8,
         ..IDENTITY
     });

@@ -9,14 +9,14 @@ use super::changed_rows::{ChangedRowKeyCollector, RowChangeTracker};
 use super::entry::entry_row;
 use super::journal::{Journal, WriteBuffer};
 use super::panic_guard::{PanicGuard, StoreHealth};
-use super::row_checksum::{ChecksummedTable, PrintableTableKey, append_checksum, verify_checksum};
+use super::row_checksum::{ChecksummedTable, PrintableRedbKey, append_checksum, verify_checksum};
 use super::tables::{
     BLOBS_KEY, CLUSTER_KEY, COMMIT_KEY, FIRST_INDEX_KEY, FORMAT, FORMAT_KEY, GENERATION_KEY,
     HARD_STATE_KEY, JOURNALED_KEY, KV, LEASES, LOG, MEMBER_KEY, MEMBERS, META, ROLES, STATE_KEY,
     STORE_ID_KEY, TOKENS, USERS, V2, VERSION_KEY,
 };
 use super::version::{encode_version, size_of_version};
-use super::{ExpectedStoreIdentity, StorageError, record};
+use super::{StorageError, StoreOpenOrCreateOptions, record};
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
 use crate::state::{StateMeta, StoreWrite, Version};
@@ -249,7 +249,7 @@ impl<'t> TransactionTables<'t> {
     /// Initialises a new store with its cluster id and member id, the cluster's initial members, and empty tables.
     pub(super) fn create(
         &mut self,
-        identity: &ExpectedStoreIdentity<'_>,
+        identity: &StoreOpenOrCreateOptions<'_>,
     ) -> Result<(), StorageError> {
         self.put_format()?;
         self.put_number(CLUSTER_KEY, identity.cluster_id)?;
@@ -442,7 +442,7 @@ impl<'t> TransactionTables<'t> {
         })
     }
 
-    fn put_row<K: PrintableTableKey>(
+    fn put_row<K: PrintableRedbKey>(
         &self,
         table: ChecksummedTable<K>,
         key: &K::SelfType<'_>,
@@ -504,7 +504,7 @@ pub(super) fn release_version(
 
 /// Returns the open table that is cached in `table`. If `table` is `None`, first opens the table `definition` in
 /// `transaction` and caches it.
-pub(super) fn get_or_open<'a, 't, K: PrintableTableKey>(
+pub(super) fn get_or_open<'a, 't, K: PrintableRedbKey>(
     table: &'a mut Option<PanicGuardedTable<'t, K>>,
     definition: ChecksummedTable<K>,
     transaction: &'t WriteTransaction,

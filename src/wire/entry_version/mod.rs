@@ -16,7 +16,7 @@ use table::FIELD_VERSIONS;
 /// Describes one protobuf field or enum value that can occur in a log entry. It holds the cluster version that
 /// introduced the field or value. For a field that is itself a message or enum, it also holds the name of that type.
 #[derive(Clone, Copy)]
-struct ProtobufFieldVersion {
+struct ProtobufFieldMinClusterVersion {
     since: Version,
     /// Name of the field's protobuf message or enum type, if the field's contents must be checked too. A nested field
     /// or an enum value may need a newer cluster version than this field does.
@@ -65,12 +65,13 @@ fn required_by_message(message: &str, mut rest: &[u8]) -> Version {
 ///
 /// Returns `None` if the table `FIELD_VERSIONS` does not list the number. Such a number needs no particular cluster
 /// version: it can only have been copied from a client's request, and every server version accepts it unchanged.
-fn lookup_field(type_name: &str, number: u64) -> Option<ProtobufFieldVersion> {
-    static FIELDS: LazyLock<BTreeMap<(&str, u64), ProtobufFieldVersion>> = LazyLock::new(|| {
-        let rows = FIELD_VERSIONS.iter();
-        rows.flat_map(|(since, type_name, spec)| parse_row(*since, type_name, spec))
-            .collect()
-    });
+fn lookup_field(type_name: &str, number: u64) -> Option<ProtobufFieldMinClusterVersion> {
+    static FIELDS: LazyLock<BTreeMap<(&str, u64), ProtobufFieldMinClusterVersion>> =
+        LazyLock::new(|| {
+            let rows = FIELD_VERSIONS.iter();
+            rows.flat_map(|(since, type_name, spec)| parse_row(*since, type_name, spec))
+                .collect()
+        });
     FIELDS.get(&(type_name, number)).copied()
 }
 
@@ -83,7 +84,7 @@ fn parse_row(
     since: Version,
     type_name: &'static str,
     spec: &'static str,
-) -> impl Iterator<Item = ((&'static str, u64), ProtobufFieldVersion)> {
+) -> impl Iterator<Item = ((&'static str, u64), ProtobufFieldMinClusterVersion)> {
     spec.split(' ').filter_map(move |spec| {
         let (_, definition) = spec.split_once('=')?;
         let (number, nested_type) = match definition.split_once(':') {
@@ -92,7 +93,7 @@ fn parse_row(
         };
         Some((
             (type_name, number.parse().ok()?),
-            ProtobufFieldVersion { since, nested_type },
+            ProtobufFieldMinClusterVersion { since, nested_type },
         ))
     })
 }

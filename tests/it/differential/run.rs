@@ -2,7 +2,7 @@
 //! difference.
 
 use super::request::{NormalisedResponse, Request};
-use super::step::{CallerCredential, ComparedServerClient, DifferentialStep};
+use super::step::{CallerCredential, DifferentialStep, DifferentialTestClient};
 use crate::differences::{ActionToResynchroniseServers, DifferingResponses, EtcdDifferenceTest};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::harness::GatehouseCluster;
@@ -14,8 +14,8 @@ pub(super) struct DifferentialTestRun {
     _etcd: EtcdCluster,
     _cluster: GatehouseCluster,
     version: EtcdVersion,
-    etcd: ComparedServerClient,
-    ours: ComparedServerClient,
+    etcd: DifferentialTestClient,
+    ours: DifferentialTestClient,
     auth_on: bool,
     /// Number of times that each documented difference between etcd and Gatehouse occurred. The map key is the name of
     /// the difference in `docs/differences.md`.
@@ -47,8 +47,8 @@ impl DifferentialTestRun {
         });
         DifferentialTestRun {
             version,
-            etcd: ComparedServerClient::new(&etcd.address()),
-            ours: ComparedServerClient::new(&cluster.members[0].address()),
+            etcd: DifferentialTestClient::new(&etcd.address()),
+            ours: DifferentialTestClient::new(&cluster.members[0].address()),
             _etcd: etcd,
             _cluster: cluster,
             auth_on: false,

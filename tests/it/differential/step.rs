@@ -28,7 +28,7 @@ pub(crate) struct DifferentialStep {
 
 /// Client for one of the two servers in the differential test, either etcd or Gatehouse. It remembers the auth tokens
 /// that its server has issued.
-pub(crate) struct ComparedServerClient {
+pub(crate) struct DifferentialTestClient {
     anonymous: GrpcTestClient,
     /// Maps each user name to the tokens of that user's last two logins, the newer token first.
     tokens: BTreeMap<String, (String, String)>,
@@ -38,9 +38,9 @@ pub(crate) struct ComparedServerClient {
 /// Invalid token that is sent for a user who has not logged in.
 const INVALID_TOKEN: &str = "none";
 
-impl ComparedServerClient {
-    pub(super) fn new(address: &str) -> ComparedServerClient {
-        ComparedServerClient {
+impl DifferentialTestClient {
+    pub(super) fn new(address: &str) -> DifferentialTestClient {
+        DifferentialTestClient {
             anonymous: GrpcTestClient::anonymous(address),
             tokens: BTreeMap::new(),
             root_password: String::new(),

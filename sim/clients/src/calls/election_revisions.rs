@@ -13,9 +13,9 @@ const NEVER_ELECTED: i64 = 1;
 /// election name and lease ID. The client needs the revision later, because Proclaim and Resign requests must include
 /// it.
 #[derive(Default)]
-pub(super) struct LeaderKeyRevisions(BTreeMap<(Text, i64), i64>);
+pub(super) struct ElectionLeaderKeyCreateRevisions(BTreeMap<(Text, i64), i64>);
 
-impl LeaderKeyRevisions {
+impl ElectionLeaderKeyCreateRevisions {
     /// If `op` is a Proclaim or Resign call, fills in the create revision of the leader key from the client's earlier
     /// Campaign. A plan cannot contain that revision, because it is not known in advance. Any other operation is
     /// returned unchanged.

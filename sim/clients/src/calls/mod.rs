@@ -21,7 +21,7 @@ mod request;
 mod v2;
 mod watch;
 
-use election_revisions::LeaderKeyRevisions;
+use election_revisions::ElectionLeaderKeyCreateRevisions;
 pub use outcome::code_name;
 
 use crate::environment::ClientEnvironment;
@@ -87,7 +87,7 @@ pub struct RecordingClient {
     /// The CN of the client's certificate.
     certificate: Option<String>,
     channels: BTreeMap<u64, Channel>,
-    election_revisions: LeaderKeyRevisions,
+    election_revisions: ElectionLeaderKeyCreateRevisions,
     /// Highest number of calls that this client has had in flight at once.
     ///
     /// The history records each concurrent call under its own client name (`a`, `a#2` and so on). This is therefore
@@ -116,7 +116,7 @@ impl RecordingClient {
             environment: Arc::clone(environment),
             certificate: certificate.map(ToOwned::to_owned),
             channels: BTreeMap::new(),
-            election_revisions: LeaderKeyRevisions::default(),
+            election_revisions: ElectionLeaderKeyCreateRevisions::default(),
             max_concurrent_calls: 1,
         }
     }

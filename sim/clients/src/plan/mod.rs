@@ -27,7 +27,7 @@ pub use jwt::{ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX}
 pub use read::{PlanReadError, read};
 pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS};
 pub use suggestions::{bug_names, no_such_bug};
-pub use variation::{DelayExplorationSettings, RngBranchPoint, RunVariation};
+pub use variation::{DelayExplorationSettings, RngReseedPoint, RunVariation};
 pub use write::text;
 
 use gatehouse::config::{SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES};

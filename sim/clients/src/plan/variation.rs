@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
 
-/// Maximum value of [`RngBranchPoint::key`], the number that selects a new random sequence in the middle of a run. The
+/// Maximum value of [`RngReseedPoint::key`], the number that selects a new random sequence in the middle of a run. The
 /// simulator reaches that sequence by discarding `key` random numbers, so a larger key would be slow.
 const BRANCH_KEY_MAX: u64 = 1_000_000;
 
@@ -16,7 +16,7 @@ const BRANCH_KEY_MAX: u64 = 1_000_000;
 /// the run is identical to the original run of its seed. After it, the two runs can differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct RngBranchPoint {
+pub struct RngReseedPoint {
     /// Number of history events after which the random numbers change. These events are the same as in the original
     /// run.
     pub event: usize,
@@ -34,7 +34,7 @@ pub struct RngBranchPoint {
 #[non_exhaustive]
 pub struct RunVariation {
     /// The points at which the run switches to different random numbers, earliest first.
-    pub branches: Vec<RngBranchPoint>,
+    pub branches: Vec<RngReseedPoint>,
     /// The numbers of the delay points at which the simulator injects a delay, in ascending order.
     ///
     /// A delay point is one opportunity for a delay: a raft message is sent, or a member reaches a named place in the
@@ -57,14 +57,14 @@ impl RunVariation {
     pub fn branched(&self, event: usize, key: u64) -> RunVariation {
         let mut variation = self.clone();
         variation.branches.retain(|branch| branch.event < event);
-        variation.branches.push(RngBranchPoint { event, key });
+        variation.branches.push(RngReseedPoint { event, key });
         variation
     }
 }
 
 impl Display for RunVariation {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        for RngBranchPoint { event, key } in &self.branches {
+        for RngReseedPoint { event, key } in &self.branches {
             write!(f, "/{event}:{key}")?;
         }
         self.delays
@@ -105,12 +105,12 @@ impl FromStr for RunVariation {
     }
 }
 
-fn parse_branch(text: &str) -> Result<RngBranchPoint, String> {
+fn parse_branch(text: &str) -> Result<RngReseedPoint, String> {
     let branch = text.split_once(':').and_then(|(event, key)| {
         let (event, key) = (event.parse().ok()?, key.parse().ok()?);
         (1..=BRANCH_KEY_MAX)
             .contains(&key)
-            .then_some(RngBranchPoint { event, key })
+            .then_some(RngReseedPoint { event, key })
     });
     branch.ok_or_else(|| {
         format!(

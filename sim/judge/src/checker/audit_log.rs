@@ -50,7 +50,7 @@ struct AuditRecord {
 }
 
 /// One increase of a member's applied index. The member either applied one log entry or installed a snapshot.
-struct AppliedIndexAdvance {
+struct AppliedEntryOrInstalledSnapshot {
     indices: RangeInclusive<u64>,
     /// True if the applied index increased because the member installed a snapshot. False if the member applied one log
     /// entry.
@@ -65,7 +65,7 @@ struct MemberAuditEvents<'h> {
     /// The member's applied index, or `None` if the member has not started yet.
     applied: Option<u64>,
     /// The increases of the member's applied index, oldest first. An increase that a crash undid is not listed.
-    advances: Vec<AppliedIndexAdvance>,
+    advances: Vec<AppliedEntryOrInstalledSnapshot>,
     has_had_disk_fault: bool,
     /// Ranges of log indices whose audit records are allowed to be missing. The member had suffered a disk fault, and
     /// reported that it made these entries durable without being able to sync their audit records.
@@ -80,7 +80,7 @@ impl MemberAuditEvents<'_> {
     fn advance(&mut self, index: u64, is_snapshot: bool, at_us: u64) {
         if let Some(before) = self.applied.replace(index).filter(|before| *before < index) {
             let first = if is_snapshot { before + 1 } else { index };
-            self.advances.push(AppliedIndexAdvance {
+            self.advances.push(AppliedEntryOrInstalledSnapshot {
                 indices: first..=index,
                 is_snapshot,
                 at_us,
@@ -297,8 +297,9 @@ fn missing_record(
             .filter(move |record| record.event == event)
     };
     let recorded: BTreeSet<u64> = of_event("change").map(|record| record.index).collect();
-    let is_due =
-        |advance: &&AppliedIndexAdvance| advance.at_us.saturating_add(WRITE_DELAY_US) <= read_us;
+    let is_due = |advance: &&AppliedEntryOrInstalledSnapshot| {
+        advance.at_us.saturating_add(WRITE_DELAY_US) <= read_us
+    };
     member.advances.iter().filter(is_due).find_map(|advance| {
         let (first, last) = (*advance.indices.start(), *advance.indices.end());
         let is_marked = |gap: &AuditRecord| (gap.first_index, gap.last_index) == (first, last);

@@ -4,7 +4,7 @@
 //! as each decision matches the member's clock at some time during the call. A JWT from a login must have the
 //! configured TTL on the clock of the member that signed it.
 
-use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
+use super::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{RaftLogReplayState, TokenUse};
 use crate::record::{IssuedJwt, Op};
@@ -112,7 +112,7 @@ fn check_issued_ttl(
 }
 
 fn violation_at(
-    detected_at: EventPosition,
+    detected_at: HistoryEventNumberAndTime,
     property: &'static str,
     sentence: String,
     calls: Vec<u64>,

@@ -7,7 +7,7 @@
 //! If the key files change in the documented order, these rules give two guarantees. No member rejects a valid token.
 //! Once all members have reloaded their files, no member accepts a JWT that was signed with a removed key.
 
-use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
+use super::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::TokenUse;
 use crate::record::{Op, Outcome};
@@ -51,8 +51,8 @@ pub(super) fn check<'u>(
 fn is_untrusted(
     evidence: &IndexedHistory<'_>,
     (member, key): (u64, u64),
-    from: EventPosition,
-    until: EventPosition,
+    from: HistoryEventNumberAndTime,
+    until: HistoryEventNumberAndTime,
 ) -> bool {
     let loads = evidence.jwt_keys.during(member, from.event..=until.event);
     !loads.is_empty() && loads.iter().all(|load| !load.trusted.contains(&key))

@@ -6,7 +6,9 @@
 //! time to a stable cluster (P21).
 
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
-use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory, describe};
+use super::evidence::{
+    AgreedLogEntry, ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe,
+};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::RaftLogReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
@@ -46,7 +48,7 @@ pub(super) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings)
     }
     // Check the remaining leases only after a complete replay. An entry that was not replayed may have removed them.
     if pass.stop_index > log.end {
-        let end = EventPosition {
+        let end = HistoryEventNumberAndTime {
             event: history.events.len(),
             at_us: history.events.last().map_or(0, |event| event.at_us),
         };
@@ -85,7 +87,7 @@ struct TrackedLease<'r, 'h> {
     is_ttl_confirmed: bool,
     /// Log index of the lease's last renewal. If the lease was never renewed, this is the log index of its grant.
     renewed_index: u64,
-    renewed: EventPosition,
+    renewed: HistoryEventNumberAndTime,
 }
 
 impl TrackedLease<'_, '_> {
@@ -229,7 +231,11 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
 
     /// Reports a violation if `lease` should have expired before the history event `until`. The caller guarantees that
     /// the lease still existed at this event.
-    fn check_not_overdue(&mut self, lease: &TrackedLease<'_, '_>, until: EventPosition) {
+    fn check_not_overdue(
+        &mut self,
+        lease: &TrackedLease<'_, '_>,
+        until: HistoryEventNumberAndTime,
+    ) {
         let (_, most_us) = lease.lifetime_bounds(self.rules);
         let length_us = most_us.saturating_add(SLACK_US);
         let due_us = self
@@ -246,7 +252,12 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         }
     }
 
-    fn report(&mut self, lease: &TrackedLease<'_, '_>, detected_at: EventPosition, problem: &str) {
+    fn report(
+        &mut self,
+        lease: &TrackedLease<'_, '_>,
+        detected_at: HistoryEventNumberAndTime,
+        problem: &str,
+    ) {
         let granted = describe::call(lease.granted);
         self.violations.push(PropertyViolation {
             event: detected_at.event,

@@ -5,7 +5,9 @@
 //! cluster is unstable, for example during a fault.
 
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
-use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory, describe};
+use super::evidence::{
+    AgreedLogEntry, ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe,
+};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{RaftLogReplayState, TokenUse};
 use crate::model::IssuedToken;
@@ -155,7 +157,7 @@ impl TokenTimeline {
             "{} used the token from login call {login}, but no refresh was in the log by {}; a token must be \
              refreshed within a quarter of its TTL after each use",
             describe::call(call),
-            describe::time(EventPosition {
+            describe::time(HistoryEventNumberAndTime {
                 at_us: due_us,
                 ..end
             })
@@ -203,7 +205,7 @@ impl TokenTimeline {
 }
 
 fn violation_at(
-    detected_at: EventPosition,
+    detected_at: HistoryEventNumberAndTime,
     property: &'static str,
     sentence: String,
     call: &ClientCall<'_>,

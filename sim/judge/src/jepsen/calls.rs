@@ -35,7 +35,7 @@ pub(super) fn build_history<M: Model>(
     events: &[JepsenEvent<'_>],
     decoder: &impl JepsenEventDecoder<M>,
 ) -> Result<History<M>, JepsenParseError> {
-    let mut lines = LineCounter::of(text, events);
+    let mut lines = OffsetToLineNumberConverter::of(text, events);
     let mut history = History::counted_in(if lines.is_some() { "line" } else { "event" });
     let mut in_progress: BTreeMap<&str, (&JepsenEvent<'_>, PendingCallHandle)> = BTreeMap::new();
     let mut last_index = None;
@@ -84,20 +84,20 @@ pub(super) fn build_history<M: Model>(
 
 /// Converts byte offsets in a file to line numbers. Verdicts show line numbers, because they are easier to look up than
 /// event numbers.
-struct LineCounter<'t> {
+struct OffsetToLineNumberConverter<'t> {
     text: &'t str,
     /// Byte offset that was most recently converted to a line number. The field `line` holds that line number.
     at: usize,
     line: u64,
 }
 
-impl<'t> LineCounter<'t> {
+impl<'t> OffsetToLineNumberConverter<'t> {
     /// Creates a line counter for `text`. Returns `None` if two events start on the same line, because line numbers
     /// would then not identify events.
-    fn of(text: &'t str, events: &[JepsenEvent<'_>]) -> Option<LineCounter<'t>> {
+    fn of(text: &'t str, events: &[JepsenEvent<'_>]) -> Option<OffsetToLineNumberConverter<'t>> {
         let share_a_line = |pair: &[JepsenEvent<'_>]| !text[pair[0].at..pair[1].at].contains('\n');
         let (at, line) = (0, 1);
-        let lines = LineCounter { text, at, line };
+        let lines = OffsetToLineNumberConverter { text, at, line };
         (!events.windows(2).any(share_a_line)).then_some(lines)
     }
 

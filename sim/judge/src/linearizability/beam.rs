@@ -3,7 +3,7 @@
 //!
 //! The depth-first search does badly if calls time out. It can hide a wrong choice by using up a timed-out write, and
 //! it notices the mistake only much later, when another response needs that write. The beam search instead goes through
-//! the responses in real-time order and keeps several [`CandidateOrder`]s, preferring those that have used the fewest
+//! the responses in real-time order and keeps several [`PartialLinearization`]s, preferring those that have used the fewest
 //! calls with an unknown outcome.
 //!
 //! Every candidate order is a valid order of the calls so far, so reaching the last response proves that the partition
@@ -11,7 +11,9 @@
 //! narrow. Otherwise the search returns to a checkpoint and tries again with a wider beam.
 
 use super::budget::Budget;
-use super::candidate_order::{CandidateOrder, CandidateOrderSet, InProgressCallBitSet, keep_best};
+use super::candidate_order::{
+    InProgressCallBitSet, PartialLinearization, PartialLinearizationSet, keep_best,
+};
 use super::model::Model;
 use super::partition::HistoryPartition;
 use super::search::HistoryPartitionSearchResult;
@@ -48,7 +50,7 @@ pub(super) struct BeamSearch<'p, 'h, M: Model> {
 struct BeamSearchState<S> {
     /// Index of the next event to process.
     event: usize,
-    candidates: Vec<CandidateOrder<S>>,
+    candidates: Vec<PartialLinearization<S>>,
     /// Whether the beam still holds every candidate order that could lead to a linearization. It becomes false when a
     /// candidate is dropped to limit the beam's width.
     is_exhaustive: bool,
@@ -73,7 +75,7 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         let groups = part.identical_optional_calls();
         let beam = BeamSearchState {
             event: 0,
-            candidates: vec![CandidateOrder::initial(model.begin(), groups.len())],
+            candidates: vec![PartialLinearization::initial(model.begin(), groups.len())],
             is_exhaustive: true,
             calls: Vec::new(),
             reads: InProgressCallBitSet::default(),
@@ -179,8 +181,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         let slot = occupied
             .find(|slot| self.beam.calls[*slot] == call)
             .expect("a call occupies a slot until its response");
-        let mut finished = CandidateOrderSet::new(self.beam.updates);
-        let mut visited = CandidateOrderSet::new(self.beam.updates);
+        let mut finished = PartialLinearizationSet::new(self.beam.updates);
+        let mut visited = PartialLinearizationSet::new(self.beam.updates);
         let mut is_exhaustive = self.beam.is_exhaustive;
         let mut layer = self.beam.candidates.clone();
         let mut is_first_layer = true;
@@ -231,9 +233,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// among those in progress.
     fn finish_without_placing(
         &mut self,
-        from: &CandidateOrder<M::State>,
+        from: &PartialLinearization<M::State>,
         slot: usize,
-        finished: &mut CandidateOrderSet<M::State>,
+        finished: &mut PartialLinearizationSet<M::State>,
     ) {
         if !from.required.contains(slot) {
             let mut unchanged = from.clone();
@@ -247,9 +249,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// being processed, identified by the slot `returning`, is not appended.
     fn extend(
         &mut self,
-        from: &CandidateOrder<M::State>,
+        from: &PartialLinearization<M::State>,
         returning: usize,
-        layer: &mut Vec<CandidateOrder<M::State>>,
+        layer: &mut Vec<PartialLinearization<M::State>>,
     ) {
         // A blind write is valid in every state. If all required calls are blind writes, appending another call first
         // cannot help.
@@ -273,9 +275,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// previous call, and no read has seen that effect.
     fn place_answered(
         &mut self,
-        from: &CandidateOrder<M::State>,
+        from: &PartialLinearization<M::State>,
         slot: usize,
-    ) -> Option<CandidateOrder<M::State>> {
+    ) -> Option<PartialLinearization<M::State>> {
         let call = self.beam.calls[slot];
         let state = self.state_after(from, call)?;
         let mut after = self.successor(from, call, state);
@@ -293,9 +295,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// response.
     fn place_optional(
         &mut self,
-        from: &CandidateOrder<M::State>,
+        from: &PartialLinearization<M::State>,
         group: usize,
-    ) -> Option<CandidateOrder<M::State>> {
+    ) -> Option<PartialLinearization<M::State>> {
         let unused = self.groups[group].get(from.used_in_group(group)).copied();
         let Some(call) = unused.filter(|call| self.part.calls[*call].sent <= self.beam.event)
         else {
@@ -318,7 +320,11 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
 
     /// Returns the object's state after `call` is appended to the candidate order `from`. Returns `None` if the call is
     /// invalid there, or if it would overwrite the effect of the previous call before any read has seen that effect.
-    fn state_after(&mut self, from: &CandidateOrder<M::State>, call: usize) -> Option<M::State> {
+    fn state_after(
+        &mut self,
+        from: &PartialLinearization<M::State>,
+        call: usize,
+    ) -> Option<M::State> {
         if from.is_last_call_unobserved && self.part.calls[call].is_write {
             return None;
         }
@@ -332,10 +338,10 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// being appended twice.
     fn successor(
         &mut self,
-        from: &CandidateOrder<M::State>,
+        from: &PartialLinearization<M::State>,
         call: usize,
         state: M::State,
-    ) -> CandidateOrder<M::State> {
+    ) -> PartialLinearization<M::State> {
         let entry = &self.part.calls[call];
         let mut after = from.with_state(state);
         after.is_last_call_unobserved = entry.is_write || entry.answer.is_none();

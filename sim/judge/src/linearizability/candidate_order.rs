@@ -19,7 +19,7 @@ const WRITE_COST: usize = 3;
 /// compare-and-set.
 const CONDITIONAL_COST: usize = 2;
 
-/// Number of elements of `CandidateOrder::used` that are charged to the search budget as one search step or one stored
+/// Number of elements of `PartialLinearization::used` that are charged to the search budget as one search step or one stored
 /// state. Large candidate orders thus use up more of the budget than small ones.
 const COUNTERS_PER_UNIT: usize = 32;
 
@@ -31,7 +31,7 @@ const COMPARISONS_PER_STEP: usize = 4;
 /// linearization. Only what matters for extending the order is stored: the object's state, and the calls that must or
 /// may still be appended.
 #[derive(Clone)]
-pub(super) struct CandidateOrder<S> {
+pub(super) struct PartialLinearization<S> {
     pub(super) state: S,
     state_hash: u128,
     /// Calls in progress that must be appended to the order before they return.
@@ -53,11 +53,11 @@ pub(super) struct CandidateOrder<S> {
     cost: usize,
 }
 
-impl<S: Hash> CandidateOrder<S> {
+impl<S: Hash> PartialLinearization<S> {
     /// Creates an empty candidate order, in which the object has the state `state`. Identical calls with an unknown
     /// outcome form a group, and `groups` is the number of these groups.
     pub(super) fn initial(state: S, groups: usize) -> Self {
-        CandidateOrder {
+        PartialLinearization {
             state_hash: hash(&state),
             state,
             required: InProgressCallBitSet::default(),
@@ -70,7 +70,7 @@ impl<S: Hash> CandidateOrder<S> {
 
     /// Returns a copy of this candidate order in which the object has the state `state`.
     pub(super) fn with_state(&self, state: S) -> Self {
-        CandidateOrder {
+        PartialLinearization {
             state_hash: hash(&state),
             state,
             used: Rc::clone(&self.used),
@@ -79,7 +79,7 @@ impl<S: Hash> CandidateOrder<S> {
     }
 }
 
-impl<S> CandidateOrder<S> {
+impl<S> PartialLinearization<S> {
     /// Returns how many calls of `group`, a group of identical calls with an unknown outcome, are in the order.
     pub(super) fn used_in_group(&self, group: usize) -> usize {
         self.used[group]
@@ -125,7 +125,7 @@ fn hash(state: &impl Hash) -> u128 {
 
 /// A set of candidate orders for the beam search, without redundant ones. An order A is redundant if the set has an
 /// order B that allows every continuation that A allows.
-pub(super) struct CandidateOrderSet<S> {
+pub(super) struct PartialLinearizationSet<S> {
     /// The calls in progress that both read and change the state, such as a compare-and-set. One candidate order can
     /// make another redundant only if both still have to append the same calls from this set.
     updates: InProgressCallBitSet,
@@ -134,14 +134,14 @@ pub(super) struct CandidateOrderSet<S> {
     ///
     /// - the hash of the object's state after the order;
     /// - the read-modify-write calls (see `updates`) that must still be appended to the order.
-    buckets: BTreeMap<(u128, InProgressCallBitSet), Vec<CandidateOrder<S>>>,
+    buckets: BTreeMap<(u128, InProgressCallBitSet), Vec<PartialLinearization<S>>>,
     size: usize,
 }
 
-impl<S> CandidateOrderSet<S> {
+impl<S> PartialLinearizationSet<S> {
     /// Creates an empty set. `updates` holds the calls in progress that are neither read-only nor blind writes.
     pub(super) fn new(updates: InProgressCallBitSet) -> Self {
-        CandidateOrderSet {
+        PartialLinearizationSet {
             updates,
             buckets: BTreeMap::new(),
             size: 0,
@@ -150,7 +150,7 @@ impl<S> CandidateOrderSet<S> {
 
     /// Adds the candidate order `new`, unless an order in the set makes it redundant. Returns whether `new` was added.
     /// Increases the search's step counter `steps` by the cost of the comparisons.
-    pub(super) fn insert(&mut self, new: CandidateOrder<S>, steps: &mut u64) -> bool {
+    pub(super) fn insert(&mut self, new: PartialLinearization<S>, steps: &mut u64) -> bool {
         let key = (new.state_hash, new.required & self.updates);
         let bucket = self.buckets.entry(key).or_default();
         *steps += (1 + bucket.len() * new.size() / COMPARISONS_PER_STEP) as u64;
@@ -168,7 +168,7 @@ impl<S> CandidateOrderSet<S> {
         self.size
     }
 
-    pub(super) fn into_vec(self) -> Vec<CandidateOrder<S>> {
+    pub(super) fn into_vec(self) -> Vec<PartialLinearization<S>> {
         self.buckets.into_values().flatten().collect()
     }
 }
@@ -176,7 +176,7 @@ impl<S> CandidateOrderSet<S> {
 /// Keeps only the `width` most promising candidate orders in `candidates`. Returns `true` if none had to be
 /// dropped. `writes` holds the calls in progress that are blind writes.
 pub(super) fn keep_best<S>(
-    candidates: &mut Vec<CandidateOrder<S>>,
+    candidates: &mut Vec<PartialLinearization<S>>,
     width: usize,
     writes: InProgressCallBitSet,
 ) -> bool {
@@ -184,7 +184,7 @@ pub(super) fn keep_best<S>(
         return true;
     }
     // A required call that depends on the state may yet need a call with an unknown outcome to become valid.
-    let penalty = |one: &CandidateOrder<S>| one.cost + (one.required - writes).len();
+    let penalty = |one: &PartialLinearization<S>| one.cost + (one.required - writes).len();
     candidates.sort_by_key(|one| (penalty(one), std::cmp::Reverse(one.available.len())));
     // Many candidate orders can differ only in which calls of unknown outcome they include. They must not crowd out all
     // other orders, so each further one of them gets an extra penalty.

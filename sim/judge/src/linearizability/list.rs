@@ -9,17 +9,17 @@ const NONE: usize = usize::MAX;
 /// A doubly linked list of distinct `usize` indices. All indices are below a bound that is fixed when the list is
 /// created. Removing an element takes constant time, and so does undoing the removal.
 #[derive(Debug)]
-pub(crate) struct IndexLinkedList {
+pub(crate) struct UndoableLinkedList {
     after: Vec<usize>,
     before: Vec<usize>,
     member: Vec<bool>,
     first: usize,
 }
 
-impl IndexLinkedList {
+impl UndoableLinkedList {
     /// Creates a list of `ids`, which must be distinct and below `bound`.
-    pub(crate) fn of(ids: &[usize], bound: usize) -> IndexLinkedList {
-        let mut list = IndexLinkedList {
+    pub(crate) fn of(ids: &[usize], bound: usize) -> UndoableLinkedList {
+        let mut list = UndoableLinkedList {
             after: vec![NONE; bound],
             before: vec![NONE; bound],
             member: vec![false; bound],
@@ -84,15 +84,15 @@ fn to_option(id: usize) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::IndexLinkedList;
+    use super::UndoableLinkedList;
 
-    fn numbers(list: &IndexLinkedList) -> Vec<usize> {
+    fn numbers(list: &UndoableLinkedList) -> Vec<usize> {
         std::iter::successors(list.first(), |id| list.after(*id)).collect()
     }
 
     #[test]
     fn removed_elements_can_be_restored_in_reverse_order() {
-        let mut list = IndexLinkedList::of(&[4, 2, 7, 0], 9);
+        let mut list = UndoableLinkedList::of(&[4, 2, 7, 0], 9);
         for (taken, left) in [(4, [2, 7, 0].as_slice()), (7, &[2, 0]), (0, &[2]), (2, &[])] {
             list.remove(taken);
             assert_eq!(numbers(&list), left);

@@ -26,7 +26,7 @@ mod tests;
 pub use crate::deprecated::linearizability_aliases::*;
 pub use budget::Budget;
 pub use history::{History, PendingCallHandle};
-pub(crate) use list::IndexLinkedList;
+pub(crate) use list::UndoableLinkedList;
 pub use model::Model;
 pub(crate) use undecided::NO_RESPONSES;
 

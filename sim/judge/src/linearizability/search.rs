@@ -15,7 +15,7 @@
 //! The search uses an explicit stack of frames, so that long histories cannot overflow the call stack.
 
 use super::budget::Budget;
-use super::list::IndexLinkedList;
+use super::list::UndoableLinkedList;
 use super::model::Model;
 use super::partition::{CallInHistoryPartition, CallStartOrEndEvent, HistoryPartition};
 use crate::random::Rng;
@@ -61,7 +61,7 @@ struct BacktrackFrame<S> {
     state: S,
     /// Number of calls that were in the linearization when the search created this stack frame.
     length: usize,
-    cursor: NextCandidateCallCursor,
+    cursor: LinearizationCandidateCallCursor,
     /// Whether the search reached this stack frame from the previous frame by appending exactly one call, and that call
     /// has an unknown outcome.
     follows_optional: bool,
@@ -70,7 +70,7 @@ struct BacktrackFrame<S> {
 /// Cursor over the calls that the search can try next from one stack frame. It stores where to continue when the search
 /// backtracks to that frame.
 #[derive(Clone, Copy)]
-enum NextCandidateCallCursor {
+enum LinearizationCandidateCallCursor {
     /// The search continues with the calls that have a known outcome. The value is the index of the next event to look
     /// at, in the partition's list of events.
     KnownOutcome(usize),
@@ -87,7 +87,7 @@ pub(super) struct HistoryPartitionSearch<'p, 'h, M: Model> {
     part: &'p HistoryPartition<'h, M>,
     /// The events that the search still has to process. These are the invocations and responses of the calls that are
     /// not yet in the linearization. Only calls with a known outcome have such events.
-    waiting: IndexLinkedList,
+    waiting: UndoableLinkedList,
     /// The linearization that the search has built so far. Each element is an index into the partition's list of calls.
     order: Vec<usize>,
     /// A random number for each call, which serves to hash a set of calls (Zobrist hashing).
@@ -122,7 +122,7 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
         HistoryPartitionSearch {
             model,
             part,
-            waiting: IndexLinkedList::of(&moments, moments.len()),
+            waiting: UndoableLinkedList::of(&moments, moments.len()),
             order: Vec::with_capacity(part.calls.len()),
             call_hashes: (0..part.calls.len()).map(hash).collect(),
             placed_hash: 0,
@@ -168,7 +168,7 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
                 frames.push(BacktrackFrame {
                     state,
                     length: self.order.len(),
-                    cursor: NextCandidateCallCursor::KnownOutcome(first),
+                    cursor: LinearizationCandidateCallCursor::KnownOutcome(first),
                     follows_optional: is_idle,
                 });
             }
@@ -210,12 +210,12 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
     ) -> Option<(usize, M::State)> {
         loop {
             let call = match frame.cursor {
-                NextCandidateCallCursor::KnownOutcome(at) => {
+                LinearizationCandidateCallCursor::KnownOutcome(at) => {
                     let event = self.part.events[at];
                     let after = self.waiting.after(at).filter(|_| !event.is_end);
                     frame.cursor = after.map_or(
-                        NextCandidateCallCursor::UnknownOutcome(0, at),
-                        NextCandidateCallCursor::KnownOutcome,
+                        LinearizationCandidateCallCursor::UnknownOutcome(0, at),
+                        LinearizationCandidateCallCursor::KnownOutcome,
                     );
                     let is_write = self.part.calls[event.call].is_write;
                     if event.is_end || (is_write && before.is_some()) {
@@ -223,7 +223,7 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
                     }
                     event.call
                 }
-                NextCandidateCallCursor::UnknownOutcome(index, deadline) => {
+                LinearizationCandidateCallCursor::UnknownOutcome(index, deadline) => {
                     // A write directly after an optional call that no read has observed makes that call unnecessary.
                     let optional = match before {
                         Some(_) => &self.part.dependent,
@@ -233,7 +233,8 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
                     if self.part.calls[call].sent > deadline {
                         return None;
                     }
-                    frame.cursor = NextCandidateCallCursor::UnknownOutcome(index + 1, deadline);
+                    frame.cursor =
+                        LinearizationCandidateCallCursor::UnknownOutcome(index + 1, deadline);
                     if !self.is_eligible(call) {
                         self.steps += 1;
                         continue;

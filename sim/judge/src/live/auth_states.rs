@@ -4,7 +4,7 @@
 //! states. The computed sets contain every state that a correct cluster can have had, and may contain others. A
 //! response that fits none of them is therefore certainly wrong.
 
-use super::calls::{Call, HistoryIndexRange, NEVER};
+use super::calls::{Call, HistoryEventInterval, NEVER};
 use crate::model::AuthAccounts;
 use crate::record::{Grant, GrantKind, Op};
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,14 +81,14 @@ impl AuthStateTimeline {
     }
 
     /// Returns whether the possible states are known for the whole of `interval`.
-    pub(super) fn cover(&self, interval: HistoryIndexRange) -> bool {
+    pub(super) fn cover(&self, interval: HistoryEventInterval) -> bool {
         interval.to <= self.known_until
     }
 
     /// Returns every state that was possible at some moment of `interval`, oldest first.
     pub(super) fn during(
         &self,
-        interval: HistoryIndexRange,
+        interval: HistoryEventInterval,
     ) -> impl Iterator<Item = &AuthAccounts> {
         let first = self.periods.range(..=interval.from).next_back();
         let first = first.map_or(0, |(index, _)| *index);

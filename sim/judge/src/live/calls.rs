@@ -12,7 +12,7 @@ pub(super) const NEVER: usize = usize::MAX;
 /// An interval between two events of a history. `from` and `to` are positions in the history's list of events, not raft
 /// log indices. The interval excludes both of these events.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct HistoryIndexRange {
+pub(super) struct HistoryEventInterval {
     pub(super) from: usize,
     pub(super) to: usize,
 }
@@ -102,9 +102,9 @@ impl<'h> Call<'h> {
 
     /// Returns the interval of the history in which the call was authorised or denied, and in which it took effect. If
     /// the outcome is unknown, the interval never ends, because the call can take effect after its client has given up.
-    pub(super) fn interval(&self) -> HistoryIndexRange {
+    pub(super) fn interval(&self) -> HistoryEventInterval {
         let is_definite = self.reply().is_some() || self.is_refused() || self.error().is_some();
-        HistoryIndexRange {
+        HistoryEventInterval {
             from: self.sent,
             to: if is_definite { self.ended } else { NEVER },
         }

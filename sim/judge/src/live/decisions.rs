@@ -4,7 +4,7 @@
 //!
 //! Because the calls are checked independently, one wrong decision does not hide another.
 
-use super::calls::{Call, HistoryIndexRange};
+use super::calls::{Call, HistoryEventInterval};
 use super::causes::{self, ViolationCause};
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
@@ -42,7 +42,7 @@ pub(super) fn check(
 ) -> AuthorisationCheckResults {
     let mut decisions = AuthorisationCheckResults::default();
     for call in indexed.calls.values() {
-        let check = AuthDecisionCheck::new(indexed, call);
+        let check = CallAuthorisationChecker::new(indexed, call);
         if indexed.additive_grants.contains(&call.number) {
             findings.tolerate(ToleratedServerBehaviour::RepeatedGrantAdds);
         }
@@ -69,22 +69,22 @@ enum DenialReason {
 }
 
 /// Checks whether the server was right to allow or to deny one call.
-struct AuthDecisionCheck<'e, 'h> {
+struct CallAuthorisationChecker<'e, 'h> {
     indexed: &'e IndexedHistory<'h>,
     call: &'e Call<'h>,
     category: CallAuthorisationCategory,
     /// The interval of the history from which a lagging member's auth state may date. If the member that handles the
     /// call lags, it may use any auth state that the cluster had during this interval.
-    lagging: HistoryIndexRange,
+    lagging: HistoryEventInterval,
     /// The interval of the history against which the call is authorised. Under both etcd's and Gatehouse's rules, the
     /// server may use any auth state that the cluster had during this interval.
     ///
     /// Normally the interval is the duration of the call. If a member answers the call from its local, possibly stale
     /// state, the interval starts earlier and equals the field `lagging`.
-    interval: HistoryIndexRange,
+    interval: HistoryEventInterval,
 }
 
-impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
+impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
     fn new(indexed: &'e IndexedHistory<'h>, call: &'e Call<'h>) -> Self {
         let lagging = indexed.lagging_interval(call);
         let interval = if call.op.is_local() {
@@ -92,7 +92,7 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
         } else {
             call.interval()
         };
-        AuthDecisionCheck {
+        CallAuthorisationChecker {
             indexed,
             call,
             category: CallAuthorisationCategory::of(call.op),
@@ -357,7 +357,7 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
     /// permissions that the call needs.
     fn certain_denial(
         &self,
-        interval: HistoryIndexRange,
+        interval: HistoryEventInterval,
     ) -> Option<(DenialReason, &'e AuthAccounts, Vec<RequiredPermission<'h>>)> {
         let needed = requirements::of(
             self.call.op,
@@ -386,13 +386,13 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
         denials.max().map(|denial| self.cause_of(denial, &needed))
     }
 
-    fn may_deny(&self, interval: HistoryIndexRange) -> bool {
+    fn may_deny(&self, interval: HistoryEventInterval) -> bool {
         let needed = requirements::of(self.call.op, &self.indexed.possibly_leased(self.call));
         self.states(interval)
             .any(|state| self.denial_in(state, &needed).is_some())
     }
 
-    fn may_be_off(&self, interval: HistoryIndexRange) -> bool {
+    fn may_be_off(&self, interval: HistoryEventInterval) -> bool {
         self.states(interval).any(|state| !state.is_enabled())
     }
 
@@ -459,7 +459,7 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
 
     fn states(
         &self,
-        interval: HistoryIndexRange,
+        interval: HistoryEventInterval,
     ) -> impl Iterator<Item = &'e AuthAccounts> + use<'e, 'h> {
         self.indexed.states.during(interval)
     }

@@ -1,10 +1,10 @@
 //! The facts that the checks derive from a history: its calls, writes, auth states, tokens and restarts.
 
 use super::auth_states::{AuthStateTimeline, repeated_grants};
-use super::calls::{self, Call, HistoryIndexRange, NEVER};
+use super::calls::{self, Call, HistoryEventInterval, NEVER};
 use super::requirements::{CallAuthorisationCategory, LeasedKey};
 use super::rules::ToleratedServerBehaviour;
-use super::writes::PossibleWrites;
+use super::writes::DefiniteAndIndeterminateWrites;
 use crate::model::{AuthAccounts, KeyRange};
 use crate::record::{History, HistoryEventKind, Op, RuleSet};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ pub(super) struct IndexedHistory<'h> {
     pub(super) history: &'h History,
     pub(super) calls: BTreeMap<u64, Call<'h>>,
     pub(super) states: AuthStateTimeline,
-    pub(super) writes: PossibleWrites<'h>,
+    pub(super) writes: DefiniteAndIndeterminateWrites<'h>,
     /// Numbers of the GrantPermission calls that may have left the role's earlier permission for the same key range in
     /// place. Only etcd's rules allow this; see [`ToleratedServerBehaviour::RepeatedGrantAdds`].
     pub(super) additive_grants: BTreeSet<u64>,
@@ -23,7 +23,7 @@ pub(super) struct IndexedHistory<'h> {
     tokens: BTreeMap<u64, SimpleToken<'h>>,
     /// The periods during which a member was down. Each tuple holds the member's number, and the interval from the
     /// event that killed the member to the event that restarted it.
-    outages: Vec<(u64, HistoryIndexRange)>,
+    outages: Vec<(u64, HistoryEventInterval)>,
 }
 
 /// One of etcd's simple auth tokens (as opposed to a JWT), with the login that issued it.
@@ -79,7 +79,7 @@ impl<'h> IndexedHistory<'h> {
         }
         IndexedHistory {
             history,
-            writes: PossibleWrites::of(&calls),
+            writes: DefiniteAndIndeterminateWrites::of(&calls),
             calls,
             states,
             additive_grants,
@@ -102,7 +102,7 @@ impl<'h> IndexedHistory<'h> {
     pub(super) fn may_have_invalid_token(&self, call: &Call<'_>) -> bool {
         self.token(call).is_some_and(|token| {
             let lifetime_us = self.history.header.tokens.ttl_ms.saturating_mul(1_000);
-            let since_login = HistoryIndexRange {
+            let since_login = HistoryEventInterval {
                 from: token.login.ended,
                 ..call.interval()
             };
@@ -119,7 +119,12 @@ impl<'h> IndexedHistory<'h> {
 
     /// Returns whether the caller of `call` has read permission for `key` in at least one of the auth states that were
     /// possible during `interval`.
-    pub(super) fn may_read(&self, call: &Call<'_>, key: &str, interval: HistoryIndexRange) -> bool {
+    pub(super) fn may_read(
+        &self,
+        call: &Call<'_>,
+        key: &str,
+        interval: HistoryEventInterval,
+    ) -> bool {
         let (token, key) = (self.token(call), KeyRange::new(key, ""));
         self.states.during(interval).any(|state| {
             !state.is_enabled()
@@ -144,7 +149,7 @@ impl<'h> IndexedHistory<'h> {
     ///
     /// The interval starts at the send time of the last linearizable call that the member answered before `call`. The
     /// member had to catch up with the cluster to answer that call. The interval ends when `call` ends.
-    pub(super) fn lagging_interval(&self, call: &Call<'_>) -> HistoryIndexRange {
+    pub(super) fn lagging_interval(&self, call: &Call<'_>) -> HistoryEventInterval {
         let is_linearizable = |op: &Op| {
             let category = CallAuthorisationCategory::of(op);
             matches!(op, Op::Login { .. })
@@ -159,7 +164,7 @@ impl<'h> IndexedHistory<'h> {
                 && other.reply().is_some()
                 && is_linearizable(other.op)
         });
-        HistoryIndexRange {
+        HistoryEventInterval {
             from: earlier.map(|other| other.sent).max().unwrap_or(0),
             ..call.interval()
         }
@@ -170,11 +175,11 @@ impl<'h> IndexedHistory<'h> {
     pub(super) fn certainly_leased(
         &self,
         call: &Call<'_>,
-        interval: HistoryIndexRange,
+        interval: HistoryEventInterval,
     ) -> Vec<LeasedKey> {
         let mut leased = Vec::new();
         for (put, key, _, lease) in self.writes.leased_puts() {
-            let since_put = HistoryIndexRange {
+            let since_put = HistoryEventInterval {
                 from: put.call.sent,
                 ..interval
             };
@@ -207,8 +212,8 @@ impl<'h> IndexedHistory<'h> {
 
 /// Returns the periods during which a member was down, each with the member's number. They are read from fault events
 /// such as `kill n2` and `restart n2`.
-fn outages(history: &History) -> Vec<(u64, HistoryIndexRange)> {
-    let mut outages: Vec<(u64, HistoryIndexRange)> = Vec::new();
+fn outages(history: &History) -> Vec<(u64, HistoryEventInterval)> {
+    let mut outages: Vec<(u64, HistoryEventInterval)> = Vec::new();
     for (index, event) in history.events.iter().enumerate() {
         let HistoryEventKind::Fault { what } = &event.what else {
             continue;
@@ -217,7 +222,7 @@ fn outages(history: &History) -> Vec<(u64, HistoryIndexRange)> {
         if let Some(member) = member_after("kill n") {
             outages.push((
                 member,
-                HistoryIndexRange {
+                HistoryEventInterval {
                     from: index,
                     to: NEVER,
                 },

@@ -1,11 +1,11 @@
 //! Checks the keys of leases, and the holders of locks and elections, whose keys are attached to leases.
 
-use super::calls::{Call, HistoryIndexRange};
+use super::calls::{Call, HistoryEventInterval};
 use super::causes;
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::requirements;
-use super::writes::{KeyOrLeaseMutation, PossibleWrite};
+use super::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutation};
 use crate::record::{Op, Reply, ReturnedKeyValue, place_key};
 use crate::text::Text;
 use crate::words;
@@ -80,7 +80,7 @@ pub(super) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollecto
     }
 }
 
-fn has_lease(write: &PossibleWrite<'_>, wanted: i64) -> bool {
+fn has_lease(write: &DefiniteOrIndeterminateWrite<'_>, wanted: i64) -> bool {
     matches!(write.effect, KeyOrLeaseMutation::Put { lease, .. } if lease == wanted)
 }
 
@@ -169,7 +169,7 @@ fn check_sole_holder(
         let (Op::Lock { name, lease } | Op::Campaign { name, lease, .. }) = holder.op else {
             return None;
         };
-        let interval = HistoryIndexRange {
+        let interval = HistoryEventInterval {
             from: holder.sent,
             to: call.ended,
         };

@@ -12,7 +12,7 @@ use super::indexed_history::IndexedHistory;
 use super::requirements::CallAuthorisationCategory;
 use super::writes::KeyOrLeaseMutation;
 use crate::record::{Compare, CompareTargetValue, Event, History, HistoryEventKind, Op, Outcome};
-use crate::search::{self, LinearizationSearchAssumptions};
+use crate::search::{self, CallFactsFromOtherCheckers};
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::BTreeSet;
@@ -26,9 +26,9 @@ pub(super) fn check(
     decisions: &AuthorisationCheckResults,
     findings: &mut FindingCollector,
 ) {
-    let mut assumptions = LinearizationSearchAssumptions {
+    let mut assumptions = CallFactsFromOtherCheckers {
         authorised: decisions.settled.clone(),
-        ..LinearizationSearchAssumptions::default()
+        ..CallFactsFromOtherCheckers::default()
     };
     let mut events = Vec::new();
     for call in indexed.calls.values() {
@@ -194,7 +194,7 @@ fn stand_ins(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Vec<Op> {
 /// call raced with an auth change or lost its response.
 fn blame_suspect(
     history: &History,
-    assumptions: &LinearizationSearchAssumptions,
+    assumptions: &CallFactsFromOtherCheckers,
     decisions: &AuthorisationCheckResults,
 ) -> Option<ViolationCause> {
     let mut lenient = assumptions.clone();

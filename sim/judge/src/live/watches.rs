@@ -2,12 +2,12 @@
 //! be readable by the watch's user. Events that are missing at the end are no violation, because the client may have
 //! closed the watch before they arrived.
 
-use super::calls::{Call, HistoryIndexRange};
+use super::calls::{Call, HistoryEventInterval};
 use super::causes;
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::rules::ToleratedServerBehaviour;
-use super::writes::{KeyOrLeaseMutation, PossibleWrite};
+use super::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutation};
 use crate::model::KeyRange;
 use crate::record::{Op, ReceivedWatchEvent};
 use crate::words;
@@ -67,7 +67,7 @@ impl<'e, 'h> Watch<'e, 'h> {
     }
 
     /// Returns the writes that can have caused `event`.
-    fn sources(&self, event: &ReceivedWatchEvent) -> Vec<&'e PossibleWrite<'h>> {
+    fn sources(&self, event: &ReceivedWatchEvent) -> Vec<&'e DefiniteOrIndeterminateWrite<'h>> {
         let mut sources = self
             .indexed
             .writes
@@ -152,12 +152,12 @@ impl<'e, 'h> Watch<'e, 'h> {
             .filter(|event| event.revision > self.created_at)
         {
             let sources = self.sources(event);
-            let may_read_during = |write: &&PossibleWrite<'h>| {
-                let HistoryIndexRange { from, to } = write.interval();
+            let may_read_during = |write: &&DefiniteOrIndeterminateWrite<'h>| {
+                let HistoryEventInterval { from, to } = write.interval();
                 indexed.may_read(
                     call,
                     &event.key,
-                    HistoryIndexRange {
+                    HistoryEventInterval {
                         from,
                         to: to.min(call.ended),
                     },

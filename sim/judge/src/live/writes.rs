@@ -2,14 +2,14 @@
 //!
 //! This module assumes that no lease expires during the history.
 
-use super::calls::{Call, HistoryIndexRange, NEVER};
+use super::calls::{Call, HistoryEventInterval, NEVER};
 use crate::model::KeyRange;
 use crate::record::{Op, Reply, place_key};
 use crate::text::Text;
 use std::collections::BTreeMap;
 
 /// One write that a call made or may have made: a put, a delete or the revocation of a lease.
-pub(super) struct PossibleWrite<'h> {
+pub(super) struct DefiniteOrIndeterminateWrite<'h> {
     pub(super) call: Call<'h>,
     pub(super) effect: KeyOrLeaseMutation,
     /// The revision that the write created. It is `None` unless the response proves that the write happened.
@@ -24,10 +24,10 @@ pub(super) enum KeyOrLeaseMutation {
 }
 
 /// All writes of a history.
-pub(super) struct PossibleWrites<'h>(Vec<PossibleWrite<'h>>);
+pub(super) struct DefiniteAndIndeterminateWrites<'h>(Vec<DefiniteOrIndeterminateWrite<'h>>);
 
-impl<'h> PossibleWrites<'h> {
-    pub(super) fn of(calls: &BTreeMap<u64, Call<'h>>) -> PossibleWrites<'h> {
+impl<'h> DefiniteAndIndeterminateWrites<'h> {
+    pub(super) fn of(calls: &BTreeMap<u64, Call<'h>>) -> DefiniteAndIndeterminateWrites<'h> {
         let mut writes = Vec::new();
         for call in calls.values() {
             let mut effects = queue_effects(call);
@@ -38,23 +38,27 @@ impl<'h> PossibleWrites<'h> {
                 .reply()
                 .filter(|_| call.op.is_data())
                 .map(|reply| reply.revision);
-            writes.extend(effects.into_iter().map(|effect| PossibleWrite {
-                call: *call,
-                effect,
-                revision,
-            }));
+            writes.extend(
+                effects
+                    .into_iter()
+                    .map(|effect| DefiniteOrIndeterminateWrite {
+                        call: *call,
+                        effect,
+                        revision,
+                    }),
+            );
         }
-        PossibleWrites(writes)
+        DefiniteAndIndeterminateWrites(writes)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &PossibleWrite<'h>> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &DefiniteOrIndeterminateWrite<'h>> {
         self.0.iter()
     }
 
     /// Returns the puts that attach a key to a lease, each with its key, value and lease.
     pub(super) fn leased_puts(
         &self,
-    ) -> impl Iterator<Item = (&PossibleWrite<'h>, &Text, &Text, i64)> {
+    ) -> impl Iterator<Item = (&DefiniteOrIndeterminateWrite<'h>, &Text, &Text, i64)> {
         self.iter().filter_map(|write| match &write.effect {
             KeyOrLeaseMutation::Put { key, value, lease } if *lease != 0 => {
                 Some((write, key, value, *lease))
@@ -64,8 +68,12 @@ impl<'h> PossibleWrites<'h> {
     }
 
     /// Returns the writes that can have set `key` to `value`, or deleted `key` if `value` is `None`.
-    pub(super) fn sources(&self, key: &str, value: Option<&Text>) -> Vec<&PossibleWrite<'h>> {
-        let is_source = |write: &&PossibleWrite<'h>| match (&write.effect, value) {
+    pub(super) fn sources(
+        &self,
+        key: &str,
+        value: Option<&Text>,
+    ) -> Vec<&DefiniteOrIndeterminateWrite<'h>> {
+        let is_source = |write: &&DefiniteOrIndeterminateWrite<'h>| match (&write.effect, value) {
             (
                 KeyOrLeaseMutation::Put {
                     key: written,
@@ -96,7 +104,7 @@ impl<'h> PossibleWrites<'h> {
         &self,
         key: &str,
         lease: i64,
-        interval: HistoryIndexRange,
+        interval: HistoryEventInterval,
         except: u64,
     ) -> bool {
         let mut others = self.iter().filter(|write| write.call.number != except);
@@ -119,13 +127,13 @@ impl<'h> PossibleWrites<'h> {
     }
 }
 
-impl PossibleWrite<'_> {
+impl DefiniteOrIndeterminateWrite<'_> {
     /// Returns the interval of the history in which the write may have happened.
     ///
     /// If the call succeeded, the interval ends with its response. Otherwise the interval never ends, because the write
     /// may come later. For example, a member deletes the key of a failed Lock call after the call has returned.
-    pub(super) fn interval(&self) -> HistoryIndexRange {
-        HistoryIndexRange {
+    pub(super) fn interval(&self) -> HistoryEventInterval {
+        HistoryEventInterval {
             from: self.call.sent,
             to: self.call.reply().map_or(NEVER, |_| self.call.ended),
         }

@@ -13,7 +13,7 @@ pub(super) const NEVER: usize = usize::MAX;
 
 /// Outcome of a call, classified by what it tells the linearization search.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum CallResult<'h> {
+pub(super) enum CallOutcomeForLinearization<'h> {
     /// The call succeeded with this response.
     Done(&'h Reply),
     /// The call was rejected and had no effect. The model can check whether this error was the correct response.
@@ -45,7 +45,7 @@ pub(super) struct ObservedCall<'h> {
     /// The field `ended_us` holds the time of that event in microseconds.
     pub(super) ended: usize,
     pub(super) ended_us: u64,
-    pub(super) result: CallResult<'h>,
+    pub(super) result: CallOutcomeForLinearization<'h>,
     /// Whether the call's token may have expired or been evicted by the time that the call returned. This is estimated
     /// from the configured token lifetime and the limit on tokens per user.
     pub(super) token_may_have_expired: bool,
@@ -117,7 +117,7 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
                     sent_us: at.at_us,
                     ended: NEVER,
                     ended_us: u64::MAX,
-                    result: CallResult::Unknown,
+                    result: CallOutcomeForLinearization::Unknown,
                     token_may_have_expired: false,
                     token_is_used: false,
                     is_read_in_search: false,
@@ -156,7 +156,7 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
 
 /// Facts about calls that the search takes as given, because another check has established them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LinearizationSearchAssumptions {
+pub(crate) struct CallFactsFromOtherCheckers {
     /// Numbers of the calls whose tokens and permissions the search does not check.
     pub(crate) authorised: BTreeSet<u64>,
     /// Maps the call number of a write with an unknown outcome to the highest key-value revision that the write can
@@ -164,7 +164,7 @@ pub(crate) struct LinearizationSearchAssumptions {
     pub(crate) revision_max: BTreeMap<u64, i64>,
 }
 
-impl LinearizationSearchAssumptions {
+impl CallFactsFromOtherCheckers {
     pub(super) fn apply_to(&self, calls: &mut [ObservedCall<'_>]) {
         for call in calls {
             call.is_assumed_authorised = self.authorised.contains(&call.number);
@@ -232,7 +232,7 @@ pub(super) fn with_answers_of<'h>(
     for (id, call) in copy.iter_mut().enumerate() {
         if !set.contains(&id) {
             (call.ended, call.ended_us) = (NEVER, u64::MAX);
-            call.result = CallResult::Unknown;
+            call.result = CallOutcomeForLinearization::Unknown;
         }
     }
     // A rejected login whose response is dropped may have issued a token, which may have expired or evicted other
@@ -256,15 +256,15 @@ fn resolve_tokens<'h>(calls: &mut [ObservedCall<'h>], users: &BTreeMap<u64, &'h 
 fn classify_outcome<'h>(
     call: &ObservedCall<'_>,
     outcome: &'h Outcome,
-) -> Result<CallResult<'h>, UnsupportedCall> {
+) -> Result<CallOutcomeForLinearization<'h>, UnsupportedCall> {
     Ok(match outcome {
-        Outcome::Ok(reply) => CallResult::Done(reply),
-        Outcome::Unknown { .. } => CallResult::Unknown,
+        Outcome::Ok(reply) => CallOutcomeForLinearization::Done(reply),
+        Outcome::Unknown { .. } => CallOutcomeForLinearization::Unknown,
         Outcome::Refused { code, message } if is_inconclusive(call.op, code, message) => {
-            CallResult::NoEffect
+            CallOutcomeForLinearization::NoEffect
         }
         Outcome::Refused { message, .. } => match Refusal::from_message(message) {
-            Some(refusal) => CallResult::Refused(refusal),
+            Some(refusal) => CallOutcomeForLinearization::Refused(refusal),
             None => {
                 let sentence = format!(
                     "call {} ({} {}) was refused with `{}`, an error that the checker's model does not know",
@@ -295,7 +295,10 @@ fn mark_expirable_tokens(calls: &mut [ObservedCall<'_>], rules: SimpleTokenSetti
     let mut logins: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for call in calls.iter() {
         if let Op::Login { user, .. } = call.op
-            && matches!(call.result, CallResult::Done(_) | CallResult::Unknown)
+            && matches!(
+                call.result,
+                CallOutcomeForLinearization::Done(_) | CallOutcomeForLinearization::Unknown
+            )
         {
             issued_us.insert(call.number, call.sent_us);
             logins.entry(user).or_default().push(call.sent);
@@ -324,7 +327,10 @@ impl ObservedCall<'_> {
     /// that depends on the state. It is false for an unknown outcome, and for an error that says nothing about the
     /// state.
     pub(super) fn is_answered(&self) -> bool {
-        matches!(self.result, CallResult::Done(_) | CallResult::Refused(_))
+        matches!(
+            self.result,
+            CallOutcomeForLinearization::Done(_) | CallOutcomeForLinearization::Refused(_)
+        )
     }
 
     /// Returns the earliest point at which the call can take effect, as the index of a history event. Normally this is

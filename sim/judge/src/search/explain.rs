@@ -1,14 +1,16 @@
 //! Explains why a history is not linearizable. The explanation has a small set of conflicting calls, the longest valid
 //! order of them, and the reason why the next call cannot follow. [`minimise`](super::minimise) selects the calls.
 
-use super::calls::{CallResult, NEVER, ObservedCall};
+use super::calls::{CallOutcomeForLinearization, NEVER, ObservedCall};
 use super::minimise::{
     self, CounterexampleMinimiser, MinimisedCounterexample, NonLinearizabilityEvidence,
 };
 use super::order::{DepthFirstSearchResult, LinearizationSearch};
-use super::problem::{CallOrderConstraints, LinearizationSearchInput, ResponseContradiction};
+use super::problem::{
+    CallOrderConstraints, ContradictionBetweenResponses, LinearizationSearchInput,
+};
 use super::solve::NonLinearizabilityProof;
-use super::state::{CallExecutionResult, LinearizationSearchScope, SearchState};
+use super::state::{CallExecutionResult, CallsToLinearize, SearchState};
 use crate::linearizability::Budget;
 use crate::model::Refusal;
 use crate::record::{Op, SimpleTokenSettings};
@@ -119,20 +121,20 @@ type ViolationDiagnosis = (&'static str, String, Vec<String>);
 
 fn diagnose_contradiction(
     calls: &[ObservedCall<'_>],
-    contradiction: &ResponseContradiction,
+    contradiction: &ContradictionBetweenResponses,
 ) -> ViolationDiagnosis {
     let what = match contradiction {
-        ResponseContradiction::SameRevision { first, second } => format!(
+        ContradictionBetweenResponses::SameRevision { first, second } => format!(
             "{} and {} cannot both have created the same key-value revision",
             describe_call(&calls[*first]),
             describe_call(&calls[*second])
         ),
-        ResponseContradiction::Backwards { first, second } => format!(
+        ContradictionBetweenResponses::Backwards { first, second } => format!(
             "{} returned before {} was sent, but their revisions show that they took effect in the opposite order",
             describe_call(&calls[*second]),
             describe_call(&calls[*first])
         ),
-        ResponseContradiction::UnwrittenPair {
+        ContradictionBetweenResponses::UnwrittenPair {
             reader,
             key,
             revision,
@@ -199,17 +201,19 @@ fn longest_prefix(
     shown: &BTreeSet<usize>,
 ) -> Option<LongestPartialLinearization> {
     let constraints = CallOrderConstraints::new(calls, |_| true).ok()?;
-    let whole = LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Whole);
+    let whole = LinearizationSearchInput::new(&constraints, CallsToLinearize::Whole);
     let best = match LinearizationSearch::new(&whole, &[], PREFIX_BUDGET).run() {
         DepthFirstSearchResult::Order(_) => return None,
         DepthFirstSearchResult::NoOrder(best) | DepthFirstSearchResult::OverBudget(best) => best,
     };
     let mut state = SearchState::default();
     for id in &best {
-        let step = if whole.is_required(*id) && !matches!(calls[*id].result, CallResult::Unknown) {
-            state.step(&calls[*id], LinearizationSearchScope::Whole)
+        let step = if whole.is_required(*id)
+            && !matches!(calls[*id].result, CallOutcomeForLinearization::Unknown)
+        {
+            state.step(&calls[*id], CallsToLinearize::Whole)
         } else {
-            state.step_unknown(&calls[*id], LinearizationSearchScope::Whole)
+            state.step_unknown(&calls[*id], CallsToLinearize::Whole)
         };
         if let CallExecutionResult::Changed(next) = step {
             state = next;
@@ -249,7 +253,7 @@ fn classify_violation(
     state: &SearchState,
 ) -> (&'static str, String) {
     let response = describe_result(next);
-    let expected = state.expected_decision(next, LinearizationSearchScope::Whole);
+    let expected = state.expected_decision(next, CallsToLinearize::Whole);
     let name = describe_call(next);
     let expected_text = match &expected {
         Ok(()) => "allowed".to_owned(),
@@ -259,28 +263,28 @@ fn classify_violation(
         kept.iter().any(|id| {
             let call = &calls[*id];
             call.ended < next.sent
-                && matches!(call.result, CallResult::Done(_))
+                && matches!(call.result, CallOutcomeForLinearization::Done(_))
                 && predicate(call.op)
         })
     };
     let property = match (next.op, next.result, expected) {
         (Op::Login { .. }, ..) => "P5",
-        (_, CallResult::Done(_), Err(Refusal::InvalidToken)) => "P6",
-        (_, CallResult::Done(_), Err(Refusal::PermissionDenied | Refusal::UserEmpty))
-            if ended_before(may_remove_access) =>
-        {
-            "P2"
-        }
-        (_, CallResult::Refused(Refusal::PermissionDenied), Ok(()))
+        (_, CallOutcomeForLinearization::Done(_), Err(Refusal::InvalidToken)) => "P6",
+        (
+            _,
+            CallOutcomeForLinearization::Done(_),
+            Err(Refusal::PermissionDenied | Refusal::UserEmpty),
+        ) if ended_before(may_remove_access) => "P2",
+        (_, CallOutcomeForLinearization::Refused(Refusal::PermissionDenied), Ok(()))
             if ended_before(may_grant_access) =>
         {
             "P3"
         }
-        (_, CallResult::Refused(Refusal::InvalidToken), _) => "P7",
+        (_, CallOutcomeForLinearization::Refused(Refusal::InvalidToken), _) => "P7",
         _ => "LIN",
     };
     let what = match (next.result, expected) {
-        (CallResult::Done(_), Ok(())) => {
+        (CallOutcomeForLinearization::Done(_), Ok(())) => {
             format!(
                 "{name} returned {response}, which is wrong at every possible position in the order of calls"
             )
@@ -389,11 +393,13 @@ fn describe_call_with_result(observed: &ObservedCall<'_>) -> String {
 
 fn describe_result(call: &ObservedCall<'_>) -> String {
     match call.result {
-        CallResult::Done(reply) => match words::reply(reply).as_str() {
+        CallOutcomeForLinearization::Done(reply) => match words::reply(reply).as_str() {
             "nothing" => "`ok`".to_owned(),
             reply => format!("`ok` ({reply})"),
         },
-        CallResult::Refused(refusal) => format!("`{}`", refusal.text()),
-        CallResult::Unknown | CallResult::NoEffect => "nothing".to_owned(),
+        CallOutcomeForLinearization::Refused(refusal) => format!("`{}`", refusal.text()),
+        CallOutcomeForLinearization::Unknown | CallOutcomeForLinearization::NoEffect => {
+            "nothing".to_owned()
+        }
     }
 }

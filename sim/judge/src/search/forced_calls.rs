@@ -8,7 +8,7 @@
 use super::order::{DepthFirstSearchResult, LinearizationSearch};
 use super::problem::{CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput};
 use super::slice::CallsOnOneUserOrRole;
-use super::state::LinearizationSearchScope;
+use super::state::CallsToLinearize;
 use crate::linearizability::Budget;
 
 /// Step limit for one trial search. Each trial tests whether a linearization exists without one particular auth change
@@ -28,17 +28,15 @@ impl InferredCallOutcomes {
         slices: &[CallsOnOneUserOrRole<'h>],
     ) -> InferredCallOutcomes {
         let mut forced = InferredCallOutcomes::default();
-        let whole = LinearizationSearchInput::new(constraints, LinearizationSearchScope::Whole);
+        let whole = LinearizationSearchInput::new(constraints, CallsToLinearize::Whole);
         for id in &whole.optional {
             let op = whole.call(*id).op;
             if whole.previous_identical[*id].is_some() {
                 continue; // The call is tried only after its identical predecessor.
             }
             for slice in slices.iter().filter(|slice| slice.is_affected_by(op)) {
-                let part = LinearizationSearchInput::new(
-                    constraints,
-                    LinearizationSearchScope::Slice(slice),
-                );
+                let part =
+                    LinearizationSearchInput::new(constraints, CallsToLinearize::Slice(slice));
                 if let Some(by) = forced.needed_by(part, *id) {
                     let known = forced.by.entry(*id).or_insert(by);
                     *known = by.min(*known);

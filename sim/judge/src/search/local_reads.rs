@@ -6,7 +6,7 @@
 
 use super::calls::ObservedCall;
 use super::solve::{LinearizationResult, solve};
-use super::state::{CallExecutionResult, LinearizationSearchScope, SearchState};
+use super::state::{CallExecutionResult, CallsToLinearize, SearchState};
 use crate::linearizability::Budget;
 use std::collections::BTreeMap;
 
@@ -62,7 +62,7 @@ fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> 
     let mut states = vec![SearchState::default()];
     for id in order {
         let last = states.last()?;
-        let next = match last.step(&calls[*id], LinearizationSearchScope::Whole) {
+        let next = match last.step(&calls[*id], CallsToLinearize::Whole) {
             CallExecutionResult::Changed(next) => next,
             CallExecutionResult::Unchanged | CallExecutionResult::Invalid => last.clone(),
         };
@@ -100,7 +100,7 @@ fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> 
         let upto = reached.partition_point(|sent| *sent < call.ended);
         let fits = |position: &usize| {
             !matches!(
-                states[*position].step(call, LinearizationSearchScope::Whole),
+                states[*position].step(call, CallsToLinearize::Whole),
                 CallExecutionResult::Invalid
             )
         };

@@ -8,12 +8,14 @@
 //! Calls are removed for as long as the rest provably has no order. Finally, each remaining call is removed on its own.
 //! If every such removal allows an order, the set is minimal, although a different, smaller set may exist.
 
-use super::calls::{CallResult, ObservedCall, with_answers_of};
+use super::calls::{CallOutcomeForLinearization, ObservedCall, with_answers_of};
 use super::order::{DepthFirstSearchResult, LinearizationSearch};
-use super::problem::{CallOrderConstraints, LinearizationSearchInput, ResponseContradiction};
+use super::problem::{
+    CallOrderConstraints, ContradictionBetweenResponses, LinearizationSearchInput,
+};
 use super::slice::CallsOnOneUserOrRole;
 use super::solve::{LinearizationResult, NonLinearizabilityProof, solve};
-use super::state::LinearizationSearchScope;
+use super::state::CallsToLinearize;
 use crate::linearizability::Budget;
 use crate::record::{Op, SimpleTokenSettings};
 use std::collections::BTreeSet;
@@ -30,7 +32,7 @@ const TRIAL_STEPS_MAX: u64 = 300_000;
 #[derive(Clone, Debug)]
 pub(super) enum NonLinearizabilityEvidence {
     /// The responses contradict each other directly, so no search was needed.
-    Contradiction(ResponseContradiction),
+    Contradiction(ContradictionBetweenResponses),
     /// A single search tried every possible order of the calls, and none was valid.
     Search {
         /// Indices of the calls in the longest valid partial order that the search reached.
@@ -63,7 +65,7 @@ pub(super) struct MinimisedCounterexample {
 pub(super) struct CounterexampleMinimiser<'c, 's, 'h> {
     calls: &'c [ObservedCall<'h>],
     rules: SimpleTokenSettings,
-    scope: LinearizationSearchScope<'s, 'h>,
+    scope: CallsToLinearize<'s, 'h>,
     budget: Budget,
     /// Number of search steps that the minimiser may still spend, in total, on its remaining trial searches.
     steps_left: u64,
@@ -95,8 +97,7 @@ pub(super) fn find_slice_without_order<'h>(
         ..budget
     };
     let has_no_order = |slice: &CallsOnOneUserOrRole<'h>| {
-        let part =
-            LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Slice(slice));
+        let part = LinearizationSearchInput::new(&constraints, CallsToLinearize::Slice(slice));
         matches!(
             LinearizationSearch::new(&part, &[], trial_budget).run(),
             DepthFirstSearchResult::NoOrder(_)
@@ -118,17 +119,16 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     ) -> CounterexampleMinimiser<'c, 's, 'h> {
         let (scope, refutation) = match proof {
             NonLinearizabilityProof::Contradiction(found) => (
-                LinearizationSearchScope::Whole,
+                CallsToLinearize::Whole,
                 NonLinearizabilityEvidence::Contradiction(found.clone()),
             ),
             NonLinearizabilityProof::Slice(slice) => (
-                LinearizationSearchScope::Slice(slice),
+                CallsToLinearize::Slice(slice),
                 NonLinearizabilityEvidence::Proved,
             ),
-            NonLinearizabilityProof::Whole => (
-                LinearizationSearchScope::Whole,
-                NonLinearizabilityEvidence::Proved,
-            ),
+            NonLinearizabilityProof::Whole => {
+                (CallsToLinearize::Whole, NonLinearizabilityEvidence::Proved)
+            }
         };
         CounterexampleMinimiser {
             calls,
@@ -178,7 +178,7 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     fn answered(&self) -> BTreeSet<usize> {
         let is_informative = |id: &usize| {
             let call = &self.calls[*id];
-            !call.is_local() && !matches!(call.result, CallResult::Unknown)
+            !call.is_local() && !matches!(call.result, CallOutcomeForLinearization::Unknown)
         };
         (0..self.calls.len()).filter(is_informative).collect()
     }
@@ -189,29 +189,25 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         let answered = self.answered();
         let is_suspect = |id: &usize| match (&self.refutation, self.scope) {
             (
-                NonLinearizabilityEvidence::Contradiction(ResponseContradiction::UnwrittenPair {
-                    reader,
-                    key,
-                    ..
-                }),
+                NonLinearizabilityEvidence::Contradiction(
+                    ContradictionBetweenResponses::UnwrittenPair { reader, key, .. },
+                ),
                 _,
             ) => id == reader || may_put(self.calls[*id].op, key),
             (
-                NonLinearizabilityEvidence::Contradiction(ResponseContradiction::SameRevision {
-                    first,
-                    second,
-                }),
+                NonLinearizabilityEvidence::Contradiction(
+                    ContradictionBetweenResponses::SameRevision { first, second },
+                ),
                 _,
             )
             | (
-                NonLinearizabilityEvidence::Contradiction(ResponseContradiction::Backwards {
-                    first,
-                    second,
-                }),
+                NonLinearizabilityEvidence::Contradiction(
+                    ContradictionBetweenResponses::Backwards { first, second },
+                ),
                 _,
             ) => id == first || id == second,
-            (_, LinearizationSearchScope::Slice(slice)) => slice.includes(&self.calls[*id], false),
-            (_, LinearizationSearchScope::Whole) => true,
+            (_, CallsToLinearize::Slice(slice)) => slice.includes(&self.calls[*id], false),
+            (_, CallsToLinearize::Whole) => true,
         };
         answered.into_iter().filter(is_suspect).collect()
     }
@@ -251,11 +247,11 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         for id in set.clone() {
             let mut smaller = set.clone();
             smaller.remove(&id);
-            match self.trial(&smaller, LinearizationSearchScope::Whole) {
+            match self.trial(&smaller, CallsToLinearize::Whole) {
                 MinimisationTrialResult::Order => {}
                 MinimisationTrialResult::NoOrder(refutation) => {
                     (set, self.scope, self.refutation) =
-                        (smaller, LinearizationSearchScope::Whole, refutation);
+                        (smaller, CallsToLinearize::Whole, refutation);
                 }
                 MinimisationTrialResult::OverBudget => is_minimal &= self.has_order(&smaller),
             }
@@ -273,12 +269,12 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     fn login_of(&self, id: usize) -> Option<usize> {
         let call = &self.calls[id];
         let knows = match self.scope {
-            LinearizationSearchScope::Whole => true,
-            LinearizationSearchScope::Slice(slice) => slice.tracks_caller(call),
+            CallsToLinearize::Whole => true,
+            CallsToLinearize::Slice(slice) => slice.tracks_caller(call),
         };
         let login = call.token.filter(|_| knows)?;
         let is_issuer = |call: &ObservedCall<'_>| {
-            call.number == login && matches!(call.result, CallResult::Done(_))
+            call.number == login && matches!(call.result, CallOutcomeForLinearization::Done(_))
         };
         self.calls.iter().position(is_issuer)
     }
@@ -345,7 +341,7 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     fn trial(
         &mut self,
         set: &BTreeSet<usize>,
-        scope: LinearizationSearchScope<'s, 'h>,
+        scope: CallsToLinearize<'s, 'h>,
     ) -> MinimisationTrialResult {
         // Charge for building the problem as well.
         self.steps_left = self.steps_left.saturating_sub(self.calls.len() as u64);

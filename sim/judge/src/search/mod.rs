@@ -33,7 +33,7 @@ mod tests;
 
 pub mod workload;
 
-pub(crate) use calls::LinearizationSearchAssumptions;
+pub(crate) use calls::CallFactsFromOtherCheckers;
 pub use explain::NonLinearizabilityExplanation;
 pub(crate) use verdicts::{
     check_client_only, check_order, cross_check, finds_order_quickly, is_client_only,
@@ -85,14 +85,14 @@ pub enum SearchOutcome {
 /// Searches for a linearization of `history`, which is an order of its calls that explains all responses. The caller
 /// must already have checked that the history is well formed.
 pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
-    find_order_assuming(history, &LinearizationSearchAssumptions::default(), budget)
+    find_order_assuming(history, &CallFactsFromOtherCheckers::default(), budget)
 }
 
 /// Searches for a linearization like [`find_order`], but relies on the facts about calls in `assumptions` without
 /// checking them.
 fn find_order_assuming(
     history: &History,
-    assumptions: &LinearizationSearchAssumptions,
+    assumptions: &CallFactsFromOtherCheckers,
     budget: Budget,
 ) -> SearchOutcome {
     let mut calls = match calls::read(history) {

@@ -6,9 +6,9 @@
 //! narrows the time interval in which each call can take effect, and often proves without a search that no order
 //! exists.
 
-use super::calls::{CallResult, NEVER, ObservedCall};
-use super::facts::{CallExecutionRevision, InferredKeyFacts, KeyValuePairWithUnknownWriter};
-use super::state::LinearizationSearchScope;
+use super::calls::{CallOutcomeForLinearization, NEVER, ObservedCall};
+use super::facts::{InferredKeyFacts, KeyValuePairWithUnknownWriter, KvRevisionBeforeCall};
+use super::state::CallsToLinearize;
 use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +30,7 @@ pub(super) struct CallOrderConstraints<'c, 'h> {
     ended: Vec<usize>,
     /// For each call, the key-value revision at which the call executed, and whether the call created the next
     /// revision. The element is `None` if this is not known.
-    positions: Vec<Option<CallExecutionRevision>>,
+    positions: Vec<Option<KvRevisionBeforeCall>>,
     facts: InferredKeyFacts<'h>,
     /// For each call, whether the call certainly took effect even though its client got no response. The responses to
     /// other calls can prove this.
@@ -45,7 +45,7 @@ pub(super) struct CallOrderConstraints<'c, 'h> {
 #[derive(Debug)]
 pub(super) struct LinearizationSearchInput<'g, 'c, 'h> {
     pub(super) constraints: &'g CallOrderConstraints<'c, 'h>,
-    pub(super) scope: LinearizationSearchScope<'g, 'h>,
+    pub(super) scope: CallsToLinearize<'g, 'h>,
     /// Indices of the calls that the linearization must include. They are sorted by the earliest time at which each
     /// call can take effect.
     pub(super) required: Vec<usize>,
@@ -74,7 +74,7 @@ pub(super) struct InferredCallOutcomes {
 /// A contradiction between responses that proves that the history is not linearizable. It is found by comparing the
 /// responses directly, without a search.
 #[derive(Clone, Debug)]
-pub(super) enum ResponseContradiction {
+pub(super) enum ContradictionBetweenResponses {
     /// The responses of two different calls both claim to have created the same key-value revision.
     SameRevision { first: usize, second: usize },
     /// The revisions in the responses show that the call `first` took effect before the call `second`. That is
@@ -99,7 +99,7 @@ impl<'c, 'h> CallOrderConstraints<'c, 'h> {
     pub(super) fn new(
         calls: &'c [ObservedCall<'h>],
         is_kept: impl Fn(usize) -> bool,
-    ) -> Result<CallOrderConstraints<'c, 'h>, ResponseContradiction> {
+    ) -> Result<CallOrderConstraints<'c, 'h>, ContradictionBetweenResponses> {
         let mut constraints = CallOrderConstraints {
             calls,
             required: Vec::new(),
@@ -114,12 +114,16 @@ impl<'c, 'h> CallOrderConstraints<'c, 'h> {
         for (id, call) in calls.iter().enumerate() {
             match call.result {
                 _ if call.is_local() => {}
-                CallResult::Done(reply) if is_kept(id) => {
+                CallOutcomeForLinearization::Done(reply) if is_kept(id) => {
                     constraints.positions[id] = position_from_reply(call.op, reply);
                     constraints.required.push(id);
                 }
-                CallResult::Refused(_) if is_kept(id) => constraints.required.push(id),
-                CallResult::Done(_) | CallResult::Unknown if can_matter(call) => {
+                CallOutcomeForLinearization::Refused(_) if is_kept(id) => {
+                    constraints.required.push(id)
+                }
+                CallOutcomeForLinearization::Done(_) | CallOutcomeForLinearization::Unknown
+                    if can_matter(call) =>
+                {
                     constraints.ended[id] = NEVER;
                     constraints.optional.push(id);
                 }
@@ -148,15 +152,15 @@ impl<'c, 'h> CallOrderConstraints<'c, 'h> {
     /// unknown.
     ///
     /// A write counts as observed if a read returned a key-value pair that no other call can have written.
-    fn require_observed_writes(&mut self) -> Result<(), ResponseContradiction> {
+    fn require_observed_writes(&mut self) -> Result<(), ContradictionBetweenResponses> {
         let pinned = self.facts.infer_writers(self.calls, &self.optional);
-        let pinned = pinned.map_err(|orphan| ResponseContradiction::UnwrittenPair {
+        let pinned = pinned.map_err(|orphan| ContradictionBetweenResponses::UnwrittenPair {
             reader: self.reader_of(&orphan),
             key: orphan.key,
             revision: orphan.revision,
         })?;
         for (id, revision) in &pinned {
-            self.positions[*id] = Some(CallExecutionRevision {
+            self.positions[*id] = Some(KvRevisionBeforeCall {
                 revision: revision.saturating_sub(1),
                 writes: true,
             });
@@ -172,7 +176,7 @@ impl<'c, 'h> CallOrderConstraints<'c, 'h> {
     /// although no call can have written it.
     fn reader_of(&self, orphan: &KeyValuePairWithUnknownWriter) -> usize {
         let shows = |id: &&usize| match self.calls[**id].result {
-            CallResult::Done(reply) => reply
+            CallOutcomeForLinearization::Done(reply) => reply
                 .kvs
                 .iter()
                 .any(|pair| pair.key == orphan.key && pair.mod_revision == orphan.revision),
@@ -210,7 +214,7 @@ impl<'c, 'h> CallOrderConstraints<'c, 'h> {
     ///
     /// Calls take effect in the order of their key-value revisions. So a call cannot take effect before a call with a
     /// lower revision was sent, nor after a call with a higher revision returned.
-    fn narrow(&mut self) -> Result<(), ResponseContradiction> {
+    fn narrow(&mut self) -> Result<(), ContradictionBetweenResponses> {
         let mut ranked: Vec<(i64, bool, usize)> = Vec::new();
         for (id, at) in self.positions.iter().enumerate() {
             if let Some(at) = at {
@@ -225,7 +229,7 @@ impl<'c, 'h> CallOrderConstraints<'c, 'h> {
         for group in &groups {
             if let [(_, true, first), (_, true, second), ..] = group {
                 let (first, second) = (*first, *second);
-                return Err(ResponseContradiction::SameRevision { first, second });
+                return Err(ContradictionBetweenResponses::SameRevision { first, second });
             }
         }
         let mut latest: Option<usize> = None;
@@ -235,7 +239,7 @@ impl<'c, 'h> CallOrderConstraints<'c, 'h> {
                     let sent = self.calls[latest].earliest();
                     if self.ended[*id] < sent {
                         let (first, second) = (latest, *id);
-                        return Err(ResponseContradiction::Backwards { first, second });
+                        return Err(ContradictionBetweenResponses::Backwards { first, second });
                     }
                     self.sent[*id] = self.sent[*id].max(sent);
                 }
@@ -262,11 +266,11 @@ impl<'g, 'c, 'h> LinearizationSearchInput<'g, 'c, 'h> {
     /// Builds the search input from the calls that `scope` covers: all calls, or those of one user or role.
     pub(super) fn new(
         constraints: &'g CallOrderConstraints<'c, 'h>,
-        scope: LinearizationSearchScope<'g, 'h>,
+        scope: CallsToLinearize<'g, 'h>,
     ) -> LinearizationSearchInput<'g, 'c, 'h> {
         let is_within = |id: &&usize| match scope {
-            LinearizationSearchScope::Whole => true,
-            LinearizationSearchScope::Slice(slice) => {
+            CallsToLinearize::Whole => true,
+            CallsToLinearize::Slice(slice) => {
                 slice.includes(&constraints.calls[**id], constraints.certain[**id])
             }
         };
@@ -361,7 +365,7 @@ impl<'g, 'c, 'h> LinearizationSearchInput<'g, 'c, 'h> {
 
     /// Returns the key-value revision at which the call `id` executed, and whether the call created the next revision.
     /// Returns `None` if this is not known.
-    pub(super) fn position(&self, id: usize) -> Option<CallExecutionRevision> {
+    pub(super) fn position(&self, id: usize) -> Option<KvRevisionBeforeCall> {
         self.constraints.positions[id]
     }
 
@@ -400,14 +404,14 @@ fn can_matter(call: &ObservedCall<'_>) -> bool {
 
 /// Works out from the response `reply` at which key-value revision the call executed, and whether the call created the
 /// next revision. Returns `None` if the response does not show this.
-fn position_from_reply(op: &Op, reply: &Reply) -> Option<CallExecutionRevision> {
+fn position_from_reply(op: &Op, reply: &Reply) -> Option<KvRevisionBeforeCall> {
     // A login reads the state at two points, and the model does not define which of them its response header reflects.
     if matches!(op, Op::Login { .. }) || (!op.is_data() && reply.revision == 0) {
         return None;
     }
     let writes = changed(op, reply);
     let revision = reply.revision.saturating_sub(i64::from(writes));
-    Some(CallExecutionRevision { revision, writes })
+    Some(KvRevisionBeforeCall { revision, writes })
 }
 
 /// Returns whether the key-value operation `op` changed any key, judging by its response `reply`.

@@ -3,7 +3,7 @@
 //! A slice can be searched on its own, because the omitted calls could only add constraints. If a slice has no valid
 //! order, the whole history has none.
 
-use super::calls::{CallResult, ObservedCall};
+use super::calls::{CallOutcomeForLinearization, ObservedCall};
 use crate::model::{KeyRange, Refusal};
 use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
@@ -153,21 +153,27 @@ impl<'h> CallsOnOneUserOrRole<'h> {
     /// for `happened` if the call is known to have taken effect although its client got no response.
     pub(super) fn includes(&self, call: &ObservedCall<'_>, happened: bool) -> bool {
         match call.result {
-            CallResult::NoEffect => false,
-            CallResult::Unknown if happened && call.op.is_data() => {
+            CallOutcomeForLinearization::NoEffect => false,
+            CallOutcomeForLinearization::Unknown if happened && call.op.is_data() => {
                 self.tracks_caller(call) && self.tracks_permissions(call.op)
             }
             // A login of unknown outcome is included because another call may present its token.
-            CallResult::Unknown => self.is_affected_by(call.op) || self.is_login(call.op),
-            CallResult::Refused(Refusal::FutureRevision | Refusal::Compacted) => false,
-            CallResult::Done(_) | CallResult::Refused(_) => match call.op {
-                Op::Login { user, .. } => user == self.user,
-                op if self.is_affected_by(op) || self.tracks_preconditions(op) => true,
-                op => {
-                    self.tracks_caller(call)
-                        && (self.key.is_none() || self.tracks_permissions(op) && op.is_data())
+            CallOutcomeForLinearization::Unknown => {
+                self.is_affected_by(call.op) || self.is_login(call.op)
+            }
+            CallOutcomeForLinearization::Refused(Refusal::FutureRevision | Refusal::Compacted) => {
+                false
+            }
+            CallOutcomeForLinearization::Done(_) | CallOutcomeForLinearization::Refused(_) => {
+                match call.op {
+                    Op::Login { user, .. } => user == self.user,
+                    op if self.is_affected_by(op) || self.tracks_preconditions(op) => true,
+                    op => {
+                        self.tracks_caller(call)
+                            && (self.key.is_none() || self.tracks_permissions(op) && op.is_data())
+                    }
                 }
-            },
+            }
         }
     }
 }

@@ -4,10 +4,11 @@
 use super::calls::ObservedCall;
 use super::order::{DepthFirstSearchResult, LinearizationSearch};
 use super::problem::{
-    CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput, ResponseContradiction,
+    CallOrderConstraints, ContradictionBetweenResponses, InferredCallOutcomes,
+    LinearizationSearchInput,
 };
 use super::slice::CallsOnOneUserOrRole;
-use super::state::LinearizationSearchScope;
+use super::state::CallsToLinearize;
 use crate::linearizability::Budget;
 
 /// Step limit for the first attempt of the main linearization search, which covers the whole history. If the attempt
@@ -45,7 +46,7 @@ pub(super) enum LinearizationResult<'h> {
 #[derive(Clone, Debug)]
 pub(super) enum NonLinearizabilityProof<'h> {
     /// One response is impossible, or two responses contradict each other. This was found directly, without a search.
-    Contradiction(ResponseContradiction),
+    Contradiction(ContradictionBetweenResponses),
     /// The calls that concern one user or role are not linearizable on their own, so the whole history is not
     /// linearizable either. The field selects those calls.
     Slice(CallsOnOneUserOrRole<'h>),
@@ -69,7 +70,7 @@ pub(super) fn solve<'h>(
         }
     };
     // The short search decides most histories.
-    let whole = LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Whole);
+    let whole = LinearizationSearchInput::new(&constraints, CallsToLinearize::Whole);
     match LinearizationSearch::new(&whole, &[], QUICK_BUDGET).run() {
         DepthFirstSearchResult::Order(order) => LinearizationResult::Order(order),
         DepthFirstSearchResult::NoOrder(_) => {
@@ -91,8 +92,7 @@ pub(super) fn solve_with_slices<'h>(
 ) -> LinearizationResult<'h> {
     let slices = CallsOnOneUserOrRole::all(calls);
     for slice in &slices {
-        let part =
-            LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Slice(slice));
+        let part = LinearizationSearchInput::new(&constraints, CallsToLinearize::Slice(slice));
         if let DepthFirstSearchResult::NoOrder(_) =
             LinearizationSearch::new(&part, &[], SLICE_BUDGET).run()
         {
@@ -103,11 +103,9 @@ pub(super) fn solve_with_slices<'h>(
     constraints.apply_forced(&forced);
     let parts: Vec<LinearizationSearchInput<'_, '_, '_>> = slices
         .iter()
-        .map(|slice| {
-            LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Slice(slice))
-        })
+        .map(|slice| LinearizationSearchInput::new(&constraints, CallsToLinearize::Slice(slice)))
         .collect();
-    let whole = LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Whole);
+    let whole = LinearizationSearchInput::new(&constraints, CallsToLinearize::Whole);
     search_with_restarts(&whole, &parts, budget)
 }
 

@@ -1,7 +1,7 @@
 //! The state of the linearization search, and the effect of one call on it. The state consists of the reference model
 //! and the issued tokens. A token stays valid until its user is deleted, the password is changed or auth is disabled.
 
-use super::calls::{CallResult, ObservedCall};
+use super::calls::{CallOutcomeForLinearization, ObservedCall};
 use super::slice::CallsOnOneUserOrRole;
 use crate::model::{FingerprintHasher, ReferenceModel, Refusal};
 use crate::record::{Op, Reply};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// Selects the calls that a linearization search checks: either all calls of the history, or only the calls that
 /// concern one user or one role.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum LinearizationSearchScope<'s, 'h> {
+pub(super) enum CallsToLinearize<'s, 'h> {
     /// The search covers the whole history. It checks every response in full, including the revisions in the response.
     Whole,
     /// The search covers only the calls that concern one user or role, which the field selects. It checks only the auth
@@ -20,11 +20,11 @@ pub(super) enum LinearizationSearchScope<'s, 'h> {
     Slice(&'s CallsOnOneUserOrRole<'h>),
 }
 
-impl LinearizationSearchScope<'_, '_> {
+impl CallsToLinearize<'_, '_> {
     fn tracks_permissions(self, op: &Op) -> bool {
         match self {
-            LinearizationSearchScope::Whole => true,
-            LinearizationSearchScope::Slice(slice) => slice.tracks_permissions(op),
+            CallsToLinearize::Whole => true,
+            CallsToLinearize::Slice(slice) => slice.tracks_permissions(op),
         }
     }
 }
@@ -68,13 +68,13 @@ impl SearchState {
     ///
     /// If two states have the same hash, they are equivalent for the calls that `scope` covers: any sequence of those
     /// calls is valid in both states or in neither.
-    pub(super) fn fingerprint(&self, scope: LinearizationSearchScope<'_, '_>) -> u128 {
+    pub(super) fn fingerprint(&self, scope: CallsToLinearize<'_, '_>) -> u128 {
         match scope {
-            LinearizationSearchScope::Whole => {
+            CallsToLinearize::Whole => {
                 let accounts = self.model.accounts().fingerprint();
                 accounts ^ self.model.keys().fingerprint() ^ self.fingerprint_of_tokens()
             }
-            LinearizationSearchScope::Slice(slice) => self.fingerprint_of_slice(slice),
+            CallsToLinearize::Slice(slice) => self.fingerprint_of_slice(slice),
         }
     }
 
@@ -138,7 +138,7 @@ impl SearchState {
     pub(super) fn step_unknown(
         &self,
         call: &ObservedCall<'_>,
-        scope: LinearizationSearchScope<'_, '_>,
+        scope: CallsToLinearize<'_, '_>,
     ) -> CallExecutionResult {
         self.execute(call, None, scope)
     }
@@ -147,19 +147,19 @@ impl SearchState {
     pub(super) fn step(
         &self,
         call: &ObservedCall<'_>,
-        scope: LinearizationSearchScope<'_, '_>,
+        scope: CallsToLinearize<'_, '_>,
     ) -> CallExecutionResult {
         match call.result {
-            CallResult::NoEffect => CallExecutionResult::Unchanged,
-            CallResult::Refused(refusal) => {
+            CallOutcomeForLinearization::NoEffect => CallExecutionResult::Unchanged,
+            CallOutcomeForLinearization::Refused(refusal) => {
                 if self.is_refusal_correct(call, refusal, scope) {
                     CallExecutionResult::Unchanged
                 } else {
                     CallExecutionResult::Invalid
                 }
             }
-            CallResult::Done(reply) => self.execute(call, Some(reply), scope),
-            CallResult::Unknown => self.execute(call, None, scope),
+            CallOutcomeForLinearization::Done(reply) => self.execute(call, Some(reply), scope),
+            CallOutcomeForLinearization::Unknown => self.execute(call, None, scope),
         }
     }
 
@@ -168,7 +168,7 @@ impl SearchState {
         &self,
         call: &ObservedCall<'_>,
         refusal: Refusal,
-        scope: LinearizationSearchScope<'_, '_>,
+        scope: CallsToLinearize<'_, '_>,
     ) -> bool {
         let accounts = self.model.accounts();
         if let Op::Login { user, password } = call.op {
@@ -180,8 +180,8 @@ impl SearchState {
         }
         let binding = call.token.and_then(|login| self.tokens.get(&login));
         let tracks_caller = match scope {
-            LinearizationSearchScope::Whole => true,
-            LinearizationSearchScope::Slice(slice) => slice.tracks_caller(call),
+            CallsToLinearize::Whole => true,
+            CallsToLinearize::Slice(slice) => slice.tracks_caller(call),
         };
         match refusal {
             Refusal::InvalidToken | Refusal::UserEmpty | Refusal::PermissionDenied
@@ -231,14 +231,14 @@ impl SearchState {
     fn check_preconditions(
         &self,
         call: &ObservedCall<'_>,
-        scope: LinearizationSearchScope<'_, '_>,
+        scope: CallsToLinearize<'_, '_>,
     ) -> Option<Result<(), Refusal>> {
         match scope {
-            LinearizationSearchScope::Whole => Some(self.model.check(call.op)),
-            LinearizationSearchScope::Slice(slice) if slice.tracks_preconditions(call.op) => {
+            CallsToLinearize::Whole => Some(self.model.check(call.op)),
+            CallsToLinearize::Slice(slice) if slice.tracks_preconditions(call.op) => {
                 Some(self.model.accounts().check(call.op))
             }
-            LinearizationSearchScope::Slice(_) => None,
+            CallsToLinearize::Slice(_) => None,
         }
     }
 
@@ -247,7 +247,7 @@ impl SearchState {
     pub(super) fn expected_decision(
         &self,
         call: &ObservedCall<'_>,
-        scope: LinearizationSearchScope<'_, '_>,
+        scope: CallsToLinearize<'_, '_>,
     ) -> Result<(), Refusal> {
         if let Op::Login { user, password } = call.op {
             return if !self.model.accounts().is_enabled() {
@@ -259,7 +259,7 @@ impl SearchState {
             };
         }
         match scope {
-            LinearizationSearchScope::Slice(slice) if !slice.tracks_caller(call) => {}
+            CallsToLinearize::Slice(slice) if !slice.tracks_caller(call) => {}
             _ => self.authorise(call, scope)?,
         }
         self.check_preconditions(call, scope).unwrap_or(Ok(()))
@@ -267,9 +267,9 @@ impl SearchState {
 
     /// Returns whether the caller is authorised to make the call, and the call's preconditions hold. If `scope` limits
     /// the search to one user or role, checks that need any other state are skipped.
-    fn accepts(&self, call: &ObservedCall<'_>, scope: LinearizationSearchScope<'_, '_>) -> bool {
+    fn accepts(&self, call: &ObservedCall<'_>, scope: CallsToLinearize<'_, '_>) -> bool {
         let is_authorised = match scope {
-            LinearizationSearchScope::Slice(slice) if !slice.tracks_caller(call) => true,
+            CallsToLinearize::Slice(slice) if !slice.tracks_caller(call) => true,
             _ => self.authorise(call, scope).is_ok(),
         };
         is_authorised
@@ -283,7 +283,7 @@ impl SearchState {
     fn authorise(
         &self,
         call: &ObservedCall<'_>,
-        scope: LinearizationSearchScope<'_, '_>,
+        scope: CallsToLinearize<'_, '_>,
     ) -> Result<(), Refusal> {
         let accounts = self.model.accounts();
         if !accounts.is_enabled()
@@ -316,14 +316,14 @@ impl SearchState {
         &self,
         call: &ObservedCall<'_>,
         response: Option<&Reply>,
-        scope: LinearizationSearchScope<'_, '_>,
+        scope: CallsToLinearize<'_, '_>,
     ) -> CallExecutionResult {
         if let Op::Login { user, password } = call.op {
             return self.log_in(call, user, password);
         }
         // This check is cheap, and rejects nearly all candidates in a long history.
         let revision = self.model.kv_revision();
-        if let (LinearizationSearchScope::Whole, Some(response)) = (scope, response)
+        if let (CallsToLinearize::Whole, Some(response)) = (scope, response)
             && (response.revision != 0 || call.op.is_data())
             && response.revision != revision
             && response.revision != revision.saturating_add(1)
@@ -333,7 +333,7 @@ impl SearchState {
         if revision >= call.revision_max || !self.accepts(call, scope) {
             return CallExecutionResult::Invalid;
         }
-        if let LinearizationSearchScope::Slice(slice) = scope {
+        if let CallsToLinearize::Slice(slice) = scope {
             return self.execute_in_slice(call, response, slice);
         }
         let mut after = self.model.clone();

@@ -4,7 +4,7 @@
 
 use super::solve::{LinearizationResult, solve};
 use super::{
-    Budget, LinearizationSearchAssumptions, NonLinearizabilityExplanation, SearchOutcome, calls,
+    Budget, CallFactsFromOtherCheckers, NonLinearizabilityExplanation, SearchOutcome, calls,
     find_order, find_order_assuming,
 };
 use crate::model::Refusal;
@@ -55,14 +55,14 @@ pub(crate) fn check_client_only(history: &History) -> Verdict {
     if let Some(verdict) = find_old_revision_rejection(history) {
         return verdict;
     }
-    check_order(history, &LinearizationSearchAssumptions::default())
+    check_order(history, &CallFactsFromOtherCheckers::default())
 }
 
 /// Returns whether a short search finds a linearization of `history` under `assumptions`. Serializable reads are
 /// ignored.
 pub(crate) fn finds_order_quickly(
     history: &History,
-    assumptions: &LinearizationSearchAssumptions,
+    assumptions: &CallFactsFromOtherCheckers,
 ) -> bool {
     calls::read(history).is_ok_and(|mut calls| {
         assumptions.apply_to(&mut calls);
@@ -74,10 +74,7 @@ pub(crate) fn finds_order_quickly(
 }
 
 /// Searches for a linearization of `history` under `assumptions`, and returns the result as a verdict.
-pub(crate) fn check_order(
-    history: &History,
-    assumptions: &LinearizationSearchAssumptions,
-) -> Verdict {
+pub(crate) fn check_order(history: &History, assumptions: &CallFactsFromOtherCheckers) -> Verdict {
     match find_order_assuming(history, assumptions, FULL_BUDGET) {
         SearchOutcome::Ordered => Verdict::ok(),
         SearchOutcome::Impossible(explanation) => violation(explanation),

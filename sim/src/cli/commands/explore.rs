@@ -1,7 +1,7 @@
 //! The `explore` command: repeats a run with every way to delay a few of its raft messages and server steps.
 
 use super::run::describe_run;
-use super::selection::{SelectedRun, select_run, single_bug};
+use super::selection::{SelectedPlanAndSeed, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::{ExploreArgs, SeedShard};
 use crate::cli::checked_args::ValidatedArgs;
@@ -196,7 +196,7 @@ fn print_failure(
     out: &mut impl Write,
     output: &ExploreCommandJsonOutput<'_>,
     run: &FinishedRun,
-    selected: &SelectedRun,
+    selected: &SelectedPlanAndSeed,
     args: &ValidatedArgs,
 ) -> io::Result<()> {
     describe_run(

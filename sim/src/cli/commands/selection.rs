@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The plan and seed that the command-line arguments select.
-pub(crate) struct SelectedRun {
+pub(crate) struct SelectedPlanAndSeed {
     /// The plan to run. If the seed argument has a suffix that modifies the run, as in `1+7` or `7/120:3`, the plan's
     /// `variation` field holds that suffix.
     pub(crate) plan: Arc<Plan>,
@@ -29,23 +29,23 @@ pub(crate) enum PlanSource {
     Generated(FuzzProfile),
 }
 
-impl SelectedRun {
-    fn new(plan: &Plan, name: SimulationRunId, source: PlanSource) -> SelectedRun {
+impl SelectedPlanAndSeed {
+    fn new(plan: &Plan, name: SimulationRunId, source: PlanSource) -> SelectedPlanAndSeed {
         let mut plan = plan.clone();
         if !name.variation.is_empty() {
             plan.variation = name.variation;
         }
-        SelectedRun {
+        SelectedPlanAndSeed {
             plan: Arc::new(plan),
             seed: name.seed,
             source,
         }
     }
 
-    fn of_scenario(scenario: Scenario, name: Option<SimulationRunId>) -> SelectedRun {
+    fn of_scenario(scenario: Scenario, name: Option<SimulationRunId>) -> SelectedPlanAndSeed {
         let first_seed = scenario.plan.seeds.first().copied().unwrap_or(1);
         let name = name.unwrap_or_else(|| SimulationRunId::from(first_seed));
-        SelectedRun::new(&scenario.plan, name, PlanSource::File(scenario.file))
+        SelectedPlanAndSeed::new(&scenario.plan, name, PlanSource::File(scenario.file))
     }
 
     /// Returns the [`RunSpec`] that executes the selected plan and seed. `bug` is the planted bug to enable, if any.
@@ -73,7 +73,9 @@ impl SelectedRun {
 ///
 /// # Errors
 /// Returns an error if the arguments conflict or the plan does not exist.
-pub(crate) fn select_run(plan_args: &PlanSelectionArgs) -> Result<SelectedRun, CommandError> {
+pub(crate) fn select_run(
+    plan_args: &PlanSelectionArgs,
+) -> Result<SelectedPlanAndSeed, CommandError> {
     let usage = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
     match (
         plan_args.what.parse::<SimulationRunId>(),
@@ -82,14 +84,14 @@ pub(crate) fn select_run(plan_args: &PlanSelectionArgs) -> Result<SelectedRun, C
         (Ok(_), _) if plan_args.seed.is_some() => {
             usage("--seed cannot be used if the positional argument is a seed")
         }
-        (Ok(name), Some(scenario)) => Ok(SelectedRun::of_scenario(
+        (Ok(name), Some(scenario)) => Ok(SelectedPlanAndSeed::of_scenario(
             scenarios::named(scenario)?,
             Some(name),
         )),
         (Ok(name), None) => {
             let profile = plan_args.profile.unwrap_or(FuzzProfile::Default);
             let plan = fuzz::plan(profile, name.seed);
-            Ok(SelectedRun::new(
+            Ok(SelectedPlanAndSeed::new(
                 &plan,
                 name,
                 PlanSource::Generated(profile),
@@ -119,7 +121,10 @@ pub(crate) fn select_run(plan_args: &PlanSelectionArgs) -> Result<SelectedRun, C
             let scenario = scenarios
                 .pop()
                 .expect("a plan file contains exactly one plan");
-            Ok(SelectedRun::of_scenario(scenario, plan_args.seed.clone()))
+            Ok(SelectedPlanAndSeed::of_scenario(
+                scenario,
+                plan_args.seed.clone(),
+            ))
         }
     }
 }

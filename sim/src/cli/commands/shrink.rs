@@ -1,6 +1,6 @@
 //! The `shrink` command: minimises a failing plan and saves it as a scenario.
 
-use super::selection::{SelectedRun, select_run, single_bug};
+use super::selection::{SelectedPlanAndSeed, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
@@ -57,7 +57,7 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let SelectedRun { plan, seed, .. } = select_run(plan_args)?;
+    let SelectedPlanAndSeed { plan, seed, .. } = select_run(plan_args)?;
     let bug = single_bug(args, "shrink")?;
     let run = run(&plan, seed, &args.options(bug));
     if !can_shrink(&run) {

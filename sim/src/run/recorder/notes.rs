@@ -3,7 +3,7 @@
 //! print this data.
 
 use gatehouse::state::State;
-use gatehouse_clients::plan::{RngBranchPoint, RunVariation};
+use gatehouse_clients::plan::{RngReseedPoint, RunVariation};
 use madsim::time::TimeHandle;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -62,7 +62,7 @@ pub struct MemberState {
 #[derive(Default)]
 pub(crate) struct RunDiagnosticsCollector {
     pub(crate) notes: RunDiagnostics,
-    pub(super) pending_branches: VecDeque<RngBranchPoint>,
+    pub(super) pending_branches: VecDeque<RngReseedPoint>,
     pub(super) inspect_at: Option<Duration>,
 }
 

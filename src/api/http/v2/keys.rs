@@ -10,7 +10,7 @@ use super::request::{V2HandlerState, decoded_path_suffix, not_allowed};
 use crate::api::service::v2::V2ResponseHeaderValues;
 use crate::api::service::v2::watch::V2Watch;
 use crate::state::v2::{
-    KeyWrite, V2EventAction, V2KeyScope, V2WriteConditions, V2WriteMethod as Write,
+    KeyWrite, V2EventAction, V2KeyOrSubtree, V2WriteConditions, V2WriteMethod as Write,
 };
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -46,7 +46,7 @@ pub(super) async fn handle(State(v2): State<V2HandlerState>, request: Request) -
 
 /// Parameters of a `/v2/keys` request. All of them are validated, even those that the HTTP method does not use.
 struct V2KeysParams {
-    scope: V2KeyScope,
+    scope: V2KeyOrSubtree,
     previous_index: u64,
     wait_index: u64,
     directory: bool,
@@ -65,7 +65,7 @@ impl V2KeysParams {
         let previous_index = form.index("prevIndex")?;
         let wait_index = form.index("waitIndex")?;
         let recursive = form.bool_or_false("recursive")?;
-        let scope = V2KeyScope::new(decoded_path_suffix(head, "/v2/keys"), recursive);
+        let scope = V2KeyOrSubtree::new(decoded_path_suffix(head, "/v2/keys"), recursive);
         let scope = scope.ok_or_else(|| V2KeysError::new(INVALID_FIELD, "invalid path"))?;
         // Results are always sorted, so `sorted` is only validated.
         form.bool_or_false("sorted")?;

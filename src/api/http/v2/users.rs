@@ -7,7 +7,7 @@ use super::request::{V2HandlerState, decoded_path_suffix, is_get, not_allowed};
 use crate::api::http::gateway::body;
 use crate::api::http::response;
 use crate::api::service::v2::{V2Error, V2RequestContext};
-use crate::audit::RequestTargets;
+use crate::audit::AuditedRequestResources;
 use crate::state::v2::{AuthChange, AuthChangeResponse, Role, RoleChange, UserChange};
 use crate::state::{RoleName, UserName};
 use axum::body::Body;
@@ -120,7 +120,7 @@ impl V2HandlerState {
     ) -> Result<Response, V2UserOrRoleRequestError> {
         context
             .audit
-            .describe(|| RequestTargets::user(name.as_str()));
+            .describe(|| AuditedRequestResources::user(name.as_str()));
         let read_result = self
             .api
             .v2_read_auth_state(context, |v2, caller| v2.user_named(caller, &name));
@@ -135,7 +135,7 @@ impl V2HandlerState {
     ) -> Result<Response, V2UserOrRoleRequestError> {
         context
             .audit
-            .describe(|| RequestTargets::role(name.as_str()));
+            .describe(|| AuditedRequestResources::role(name.as_str()));
         let read_result = self
             .api
             .v2_read_auth_state(context, |v2, caller| v2.role(caller, &name));

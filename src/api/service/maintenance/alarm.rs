@@ -7,7 +7,9 @@ use crate::api::service::identity::ResolvedCaller;
 use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::alarm_request::AlarmAction;
-use crate::state::{Alarm, AlarmChange, ApplyError, AuthRequirement, Caller, MemberOp, Op};
+use crate::state::{
+    Alarm, AlarmChange, ApplyError, Caller, MemberOp, Op, RpcAuthorisationRequirement,
+};
 use crate::wire::{alarm_from_pb, alarm_to_pb};
 
 impl Api {
@@ -20,7 +22,7 @@ impl Api {
     ) -> Result<pb::AlarmResponse, ApiError> {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         view.state
-            .check_requirement(const { AuthRequirement::of("Alarm") }, &caller)?;
+            .check_requirement(const { RpcAuthorisationRequirement::of("Alarm") }, &caller)?;
         let alarm = alarm_from_pb(message.alarm);
         let change = match AlarmAction::try_from(message.action) {
             Ok(AlarmAction::Activate) => alarm.map(|alarm| (alarm, true)),
@@ -36,7 +38,7 @@ impl Api {
         let Some((alarm, active)) = change else {
             // The request names no known alarm, so nothing changes, as in etcd. It still requires the permission.
             view.state
-                .check_requirement(AuthRequirement::ALARM_CHANGE, &caller)?;
+                .check_requirement(RpcAuthorisationRequirement::ALARM_CHANGE, &caller)?;
             let header = Some(self.view_header(&view));
             return Ok(pb::AlarmResponse {
                 header,

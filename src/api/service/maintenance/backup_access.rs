@@ -9,7 +9,7 @@ use crate::api::service::error::ApiError;
 use crate::node::{Node, NodeError};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
-use crate::state::{ApplyError, AuthRequirement, Caller, State};
+use crate::state::{ApplyError, Caller, RpcAuthorisationRequirement, State};
 use tokio::sync::mpsc;
 
 /// Result of reading from a backup stream: the next chunk, `None` at the end of the backup, or an error.
@@ -95,7 +95,10 @@ async fn wait_for_denial(node: &Node, caller: &Caller, call_id: &str) -> ApiErro
 /// new password or was deleted. The error is the one that a new Snapshot call would get.
 fn check_running_backup(state: &State, caller: &Caller) -> Result<(), ApplyError> {
     let check = |caller: &Caller| {
-        state.check_requirement(const { AuthRequirement::of("Snapshot") }, caller)
+        state.check_requirement(
+            const { RpcAuthorisationRequirement::of("Snapshot") },
+            caller,
+        )
     };
     check(caller).or_else(|error| {
         let renewed = state.revalidate_caller(caller);

@@ -7,7 +7,7 @@ use crate::api::service::call::CallContext;
 use crate::api::service::error::{ApiError, RequestError};
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::downgrade_request::DowngradeAction;
-use crate::state::AuthRequirement;
+use crate::state::RpcAuthorisationRequirement;
 
 impl Api {
     pub(in crate::api) async fn downgrade(
@@ -15,7 +15,7 @@ impl Api {
         call: &CallContext,
         message: pb::DowngradeRequest,
     ) -> Result<pb::DowngradeResponse, ApiError> {
-        self.authorise_admin(call, const { AuthRequirement::of("Downgrade") })
+        self.authorise_admin(call, const { RpcAuthorisationRequirement::of("Downgrade") })
             .await?;
         let error = match DowngradeAction::try_from(message.action) {
             Ok(DowngradeAction::Validate | DowngradeAction::Enable) => {

@@ -4,7 +4,7 @@ use crate::api::service::Api;
 use crate::api::service::call::CallContext;
 use crate::api::service::error::{ApiError, RequestError};
 use crate::pb::etcdserverpb as pb;
-use crate::state::{AuthRequirement, MemberRole};
+use crate::state::{MemberRole, RpcAuthorisationRequirement};
 
 impl Api {
     /// Handles the `MoveLeader` RPC, which transfers the raft leadership to another member. The response is sent once
@@ -18,7 +18,10 @@ impl Api {
         message: pb::MoveLeaderRequest,
     ) -> Result<pb::MoveLeaderResponse, ApiError> {
         let view = self
-            .authorise_admin(call, const { AuthRequirement::of("MoveLeader") })
+            .authorise_admin(
+                call,
+                const { RpcAuthorisationRequirement::of("MoveLeader") },
+            )
             .await?;
         self.node.check_leads()?;
         let to = message.target_id;

@@ -13,7 +13,7 @@ use super::identity::ResolvedCaller;
 use crate::node::{NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
-use crate::state::{ApplyError, AuthRequirement, Version};
+use crate::state::{ApplyError, RpcAuthorisationRequirement, Version};
 use alarm::active_alarms;
 use backup_access::SnapshotRpcResponseStream;
 use backup_chunks::BackupChunkStream;
@@ -47,7 +47,7 @@ impl Api {
         let ResolvedCaller { caller, view } = self.resolve(call, self.node.view()).await?;
         self.report_served(call, &view);
         view.state
-            .check_requirement(const { AuthRequirement::of("Status") }, &caller)?;
+            .check_requirement(const { RpcAuthorisationRequirement::of("Status") }, &caller)?;
         let status = self.node.status();
         let mut errors = Vec::new();
         if status.leader == 0 {
@@ -88,7 +88,7 @@ impl Api {
     async fn authorise_admin(
         &self,
         call: &CallContext,
-        gate: AuthRequirement,
+        gate: RpcAuthorisationRequirement,
     ) -> Result<Arc<ReadView>, ApiError> {
         if planted(Bug::MaintenanceRoleD)
             && let Ok(ResolvedCaller { caller, view }) = self.resolve(call, self.node.view()).await
@@ -115,7 +115,7 @@ impl Api {
     /// text.
     pub(super) fn warn_about_inactive_role(&self, call: &CallContext, error: &ApiError) {
         if matches!(error, ApiError::Refused(ApplyError::PermissionDenied))
-            && let Some(role) = AuthRequirement::maintenance_role_for(call.rpc())
+            && let Some(role) = RpcAuthorisationRequirement::maintenance_role_for(call.rpc())
             && let Some(user) = call.user_name()
         {
             let state = &self.node.view().state;
@@ -135,8 +135,11 @@ impl Api {
     ) -> Result<pb::DefragmentResponse, ApiError> {
         // Drop the returned view, because it would keep the old store file open.
         drop(
-            self.authorise_admin(call, const { AuthRequirement::of("Defragment") })
-                .await?,
+            self.authorise_admin(
+                call,
+                const { RpcAuthorisationRequirement::of("Defragment") },
+            )
+            .await?,
         );
         self.node.defragment().await?;
         // etcd omits the header in this response.
@@ -168,8 +171,10 @@ impl Api {
         let view = self.view_for_backup(call).await?;
         let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
         self.report_served(call, &view);
-        view.state
-            .check_requirement(const { AuthRequirement::of("Snapshot") }, &caller)?;
+        view.state.check_requirement(
+            const { RpcAuthorisationRequirement::of("Snapshot") },
+            &caller,
+        )?;
         let permit = Arc::clone(&self.backups).try_acquire_owned();
         let permit = permit.map_err(|_| NodeError::TooManyRequests)?;
         let (state, backup) = self.node.backup(call.deadline(), &self.background).await?;
@@ -180,7 +185,10 @@ impl Api {
         // caller may no longer see.
         self.report_served_at(call, state.meta().applied_index);
         call.audit().decided_in(&state);
-        state.check_requirement(const { AuthRequirement::of("Snapshot") }, &caller)?;
+        state.check_requirement(
+            const { RpcAuthorisationRequirement::of("Snapshot") },
+            &caller,
+        )?;
         let chunks = BackupChunkStream {
             header: self.header(state.meta().kv_revision, view.term),
             unread_bytes: backup.left(),
@@ -260,7 +268,7 @@ impl Api {
         let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
         self.report_served(call, &view);
         view.state
-            .check_requirement(const { AuthRequirement::of("HashKV") }, &caller)?;
+            .check_requirement(const { RpcAuthorisationRequirement::of("HashKV") }, &caller)?;
         #[cfg(simulated)]
         self.node.compare_derived();
         let hash = view.state.kv_hash(message.revision, &view.values)?;

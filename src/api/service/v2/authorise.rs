@@ -6,7 +6,7 @@ use crate::api::service::Api;
 use crate::node::ReadView;
 use crate::state::v2::V2PermissionCheckMode;
 use crate::state::v2::{
-    AuthChange, AuthChangeResponse, Caller, Command, Op, V2KeyScope, V2Rejection,
+    AuthChange, AuthChangeResponse, Caller, Command, Op, V2KeyOrSubtree, V2Rejection,
 };
 use std::sync::Arc;
 
@@ -63,7 +63,7 @@ impl Api {
     pub(super) async fn v2_authorise_read(
         &self,
         context: &V2RequestContext,
-        scope: &V2KeyScope,
+        scope: &V2KeyOrSubtree,
     ) -> Result<(Caller, Arc<ReadView>), V2Error> {
         let view = self.v2_view(context).await?;
         let caller = self.v2_identify(context, &view).await?;

@@ -15,7 +15,7 @@ pub(in crate::api) mod statistics;
 pub(in crate::api) mod watch;
 
 use super::Api;
-use crate::audit::{CallProtocol, ClientAddressAndProtocol, RequestTargets, v2_call_name};
+use crate::audit::{AuditedRequestResources, CallProtocol, ClientAddressAndProtocol, v2_call_name};
 use crate::node::ReadView;
 use crate::observer::ObservedEvent;
 use crate::platform::{ClientAddress, rfc3339};
@@ -23,7 +23,7 @@ use crate::state::v2::Caller as V2Caller;
 use crate::state::v2::V2PermissionCheckMode;
 use crate::state::v2::{
     AuthChange, AuthChangeResponse, Command as V2Command, KeyWrite, Op as V2Op, V2KeyEvent,
-    V2KeyOrDirectoryListing, V2KeyScope, V2Rejection, V2Response, V2State,
+    V2KeyOrDirectoryListing, V2KeyOrSubtree, V2Rejection, V2Response, V2State,
 };
 use crate::state::{
     ApplyResponse, Caller, Command, MemberRecord, Op, PasswordHash, PermissionKind,
@@ -107,13 +107,13 @@ impl Api {
     pub(in crate::api) async fn v2_read(
         &self,
         context: &V2RequestContext,
-        scope: &V2KeyScope,
+        scope: &V2KeyOrSubtree,
         quorum: bool,
     ) -> Result<(V2KeyOrDirectoryListing, V2ResponseHeaderValues), V2Error> {
         context.audit.rename("V2Get");
         context
             .audit
-            .describe(|| RequestTargets::v2_keys(PermissionKind::Read, scope));
+            .describe(|| AuditedRequestResources::v2_keys(PermissionKind::Read, scope));
         self.audit_v2(context, self.v2_read_keys(context, scope, quorum))
             .await
     }
@@ -121,7 +121,7 @@ impl Api {
     async fn v2_read_keys(
         &self,
         context: &V2RequestContext,
-        scope: &V2KeyScope,
+        scope: &V2KeyOrSubtree,
         quorum: bool,
     ) -> Result<(V2KeyOrDirectoryListing, V2ResponseHeaderValues), V2Error> {
         let (caller, mut view) = self.v2_authorise_read(context, scope).await?;
@@ -236,7 +236,9 @@ impl Api {
         op: V2Op,
     ) -> Result<(V2Response, V2ResponseHeaderValues), V2Error> {
         context.audit.rename(v2_call_name(&op));
-        context.audit.describe(|| RequestTargets::of_v2(&op));
+        context
+            .audit
+            .describe(|| AuditedRequestResources::of_v2(&op));
         self.audit_v2(context, self.v2_propose_with_retries(context, op))
             .await
     }

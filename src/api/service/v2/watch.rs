@@ -3,12 +3,12 @@
 
 use super::request::{V2Error, V2RequestContext, V2ResponseHeaderValues};
 use crate::api::service::Api;
-use crate::audit::RequestTargets;
+use crate::audit::AuditedRequestResources;
 use crate::node::Node;
 use crate::platform::WatchChannelReceiver;
 use crate::state::PermissionKind;
 use crate::state::v2::V2PermissionCheckMode;
-use crate::state::v2::{Caller, V2KeyEvent, V2KeyScope};
+use crate::state::v2::{Caller, V2KeyEvent, V2KeyOrSubtree};
 
 /// An open watch of the v2 API.
 pub(in crate::api) struct V2Watch {
@@ -19,7 +19,7 @@ pub(in crate::api) struct V2Watch {
     /// With `--v2-auth=receiver`, the permission is checked only when the watch is opened. The field then holds a
     /// special identity that passes all later checks.
     caller: Caller,
-    scope: V2KeyScope,
+    scope: V2KeyOrSubtree,
     /// Position of this watch in the v2 API's sequence of changes. It is the index of the first change that the watch
     /// has not examined yet.
     next: u64,
@@ -32,13 +32,13 @@ impl Api {
     pub(in crate::api) async fn v2_watch(
         &self,
         context: &V2RequestContext,
-        scope: V2KeyScope,
+        scope: V2KeyOrSubtree,
         index: Option<u64>,
     ) -> Result<(V2Watch, V2ResponseHeaderValues), V2Error> {
         context.audit.rename("V2Watch");
         context
             .audit
-            .describe(|| RequestTargets::v2_keys(PermissionKind::Read, &scope));
+            .describe(|| AuditedRequestResources::v2_keys(PermissionKind::Read, &scope));
         self.audit_v2(context, self.v2_open_watch(context, scope, index))
             .await
     }
@@ -46,7 +46,7 @@ impl Api {
     async fn v2_open_watch(
         &self,
         context: &V2RequestContext,
-        scope: V2KeyScope,
+        scope: V2KeyOrSubtree,
         index: Option<u64>,
     ) -> Result<(V2Watch, V2ResponseHeaderValues), V2Error> {
         let (caller, view) = self.v2_authorise_read(context, &scope).await?;

@@ -8,7 +8,7 @@ pub(in crate::api) use responses::{WatchCancelReason, WatchResponseWithCancelRea
 use super::Api;
 use super::call::{CallContext, CallFailure};
 use super::error::ApiError;
-use crate::audit::{CallAuditRecorder, RequestTargets};
+use crate::audit::{AuditedRequestResources, CallAuditRecorder};
 use crate::credential::jwt::JwtKeyRemovalSignal;
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
@@ -220,7 +220,8 @@ where
             key,
             range_end: message.range_end.clone(),
         };
-        call.audit().describe(|| RequestTargets::range(&range));
+        call.audit()
+            .describe(|| AuditedRequestResources::range(&range));
         // Resolve the caller first. The permission is then checked on a view that is at least as recent.
         let resolved = self.api.resolve(call, self.api.node.view()).await?;
         let start = message.start_revision;

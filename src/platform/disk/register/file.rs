@@ -19,17 +19,19 @@ const SECOND_COPY_OFFSET: u64 = 4096;
 const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
-pub(in crate::platform::disk) struct CommitCounterFile(Arc<CommitCounterFileInner>);
+pub(in crate::platform::disk) struct RealDatabaseCommitCounterFile(
+    Arc<DatabaseCommitCounterFileInner>,
+);
 
 #[derive(Debug)]
-struct CommitCounterFileInner {
+struct DatabaseCommitCounterFileInner {
     path: PathBuf,
-    state: Mutex<CommitCounterFileState>,
+    state: Mutex<DatabaseCommitCounterFileState>,
 }
 
 #[derive(Debug, Default)]
-struct CommitCounterFileState {
-    /// The open file that holds the commit counter. It is `None` until [`CommitCounterFile::replace`] has created the
+struct DatabaseCommitCounterFileState {
+    /// The open file that holds the commit counter. It is `None` until [`RealDatabaseCommitCounterFile::replace`] has created the
     /// file.
     file: Option<Arc<File>>,
     /// Selects which of the two copies of the commit counter in the file is overwritten next. The value is 0 or 1.
@@ -39,9 +41,9 @@ struct CommitCounterFileState {
     failure: Option<io::Error>,
 }
 
-impl CommitCounterFile {
-    pub(in crate::platform::disk) fn new(path: PathBuf) -> CommitCounterFile {
-        CommitCounterFile(Arc::new(CommitCounterFileInner {
+impl RealDatabaseCommitCounterFile {
+    pub(in crate::platform::disk) fn new(path: PathBuf) -> RealDatabaseCommitCounterFile {
+        RealDatabaseCommitCounterFile(Arc::new(DatabaseCommitCounterFileInner {
             path,
             state: Mutex::default(),
         }))
@@ -66,9 +68,9 @@ impl CommitCounterFile {
 
     pub(in crate::platform::disk) fn replace(&self, content: CommitRegisterSlot) -> io::Result<()> {
         let file = with_path_context(&self.0.path, || replace(&self.0.path, content))?;
-        *self.0.state() = CommitCounterFileState {
+        *self.0.state() = DatabaseCommitCounterFileState {
             file: Some(Arc::new(file)),
-            ..CommitCounterFileState::default()
+            ..DatabaseCommitCounterFileState::default()
         };
         Ok(())
     }
@@ -93,7 +95,7 @@ impl CommitCounterFile {
 
 /// Syncs the commit counter's file on one of tokio's blocking threads, so that the sync does not delay client requests.
 /// If no tokio runtime is running, there are no client requests either, so the sync runs on the current thread.
-fn sync_in_background(shared: Arc<CommitCounterFileInner>) {
+fn sync_in_background(shared: Arc<DatabaseCommitCounterFileInner>) {
     #[cfg(not(simulated))]
     if let Ok(handle) = tokio::runtime::Handle::try_current() {
         handle.spawn_blocking(move || shared.sync(SYNC_INTERVAL));
@@ -102,7 +104,7 @@ fn sync_in_background(shared: Arc<CommitCounterFileInner>) {
     shared.sync(Duration::ZERO);
 }
 
-impl CommitCounterFileInner {
+impl DatabaseCommitCounterFileInner {
     /// Syncs the commit counter's file until no counter value is left to write. Each round syncs the latest write,
     /// sleeps for `pause`, and then writes the queued value, if there is one.
     fn sync(&self, pause: Duration) {
@@ -131,12 +133,12 @@ impl CommitCounterFileInner {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, CommitCounterFileState> {
+    fn state(&self) -> MutexGuard<'_, DatabaseCommitCounterFileState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl CommitCounterFileState {
+impl DatabaseCommitCounterFileState {
     fn write(&self, content: CommitRegisterSlot) -> io::Result<()> {
         let file = self.file.as_deref();
         let mut file = file
@@ -181,14 +183,14 @@ fn read_up_to(file: &mut File, slot: &mut CommitRegisterSlot) -> io::Result<()> 
 mod tests {
     use super::*;
 
-    fn slots(register: &CommitCounterFile) -> [u8; 2] {
+    fn slots(register: &RealDatabaseCommitCounterFile) -> [u8; 2] {
         register.read().unwrap().unwrap().map(|slot| slot[0])
     }
 
     #[test]
     fn writes_alternate_between_the_two_slots_of_the_counter_file() {
         let directory = tempfile::tempdir().unwrap();
-        let register = CommitCounterFile::new(directory.path().join("register"));
+        let register = RealDatabaseCommitCounterFile::new(directory.path().join("register"));
         assert_eq!(register.read().unwrap(), None);
         register.replace([1; REGISTER_BYTES]).unwrap();
         assert_eq!(slots(&register), [1, 1]);
@@ -201,7 +203,7 @@ mod tests {
     #[test]
     fn counter_updates_during_a_file_sync_are_coalesced_into_one_write() {
         let directory = tempfile::tempdir().unwrap();
-        let register = CommitCounterFile::new(directory.path().join("register"));
+        let register = RealDatabaseCommitCounterFile::new(directory.path().join("register"));
         register.replace([1; REGISTER_BYTES]).unwrap();
         // Simulate a write whose sync is still in progress.
         register.0.state().write([2; REGISTER_BYTES]).unwrap();
@@ -219,7 +221,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("register");
         std::fs::write(&path, [7; 10]).unwrap();
-        let [first, second] = CommitCounterFile::new(path.clone())
+        let [first, second] = RealDatabaseCommitCounterFile::new(path.clone())
             .read()
             .unwrap()
             .unwrap();
@@ -228,7 +230,7 @@ mod tests {
             (&[7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 0][..], [0; 64])
         );
         let below = path.join("below");
-        let error = CommitCounterFile::new(below.clone())
+        let error = RealDatabaseCommitCounterFile::new(below.clone())
             .replace(first)
             .unwrap_err();
         assert!(

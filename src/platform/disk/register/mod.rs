@@ -10,7 +10,7 @@ pub(super) mod file;
 #[cfg(simulated)]
 use super::sim_disk::SimDisk;
 use super::slot::CommitRegisterSlot;
-use file::CommitCounterFile;
+use file::RealDatabaseCommitCounterFile;
 use std::io;
 
 /// Handle to the commit counter file: a small file that records how many database transactions the store has made
@@ -20,11 +20,11 @@ use std::io;
 ///
 /// The handle is valid until the member stops or crashes.
 #[derive(Debug)]
-pub struct CommitCounterFileHandle(pub(super) RealOrSimulatedCommitCounterFile);
+pub struct DatabaseCommitCounterFileHandle(pub(super) DatabaseCommitCounterFileBackend);
 
 #[derive(Debug)]
-pub(super) enum RealOrSimulatedCommitCounterFile {
-    File(CommitCounterFile),
+pub(super) enum DatabaseCommitCounterFileBackend {
+    File(RealDatabaseCommitCounterFile),
     #[cfg(simulated)]
     Simulated {
         disk: SimDisk,
@@ -32,7 +32,7 @@ pub(super) enum RealOrSimulatedCommitCounterFile {
     },
 }
 
-impl CommitCounterFileHandle {
+impl DatabaseCommitCounterFileHandle {
     /// Reads the file that counts the store's database commits, and returns both copies of the count. Returns `None` if
     /// the file has never been created. If the file is too short, the missing bytes are read as zeros.
     ///
@@ -40,9 +40,9 @@ impl CommitCounterFileHandle {
     /// Returns an I/O error that names the file.
     pub fn read(&self) -> io::Result<Option<[CommitRegisterSlot; 2]>> {
         match &self.0 {
-            RealOrSimulatedCommitCounterFile::File(file) => file.read(),
+            DatabaseCommitCounterFileBackend::File(file) => file.read(),
             #[cfg(simulated)]
-            RealOrSimulatedCommitCounterFile::Simulated { disk, epoch } => {
+            DatabaseCommitCounterFileBackend::Simulated { disk, epoch } => {
                 disk.read_register(*epoch)
             }
         }
@@ -50,15 +50,15 @@ impl CommitCounterFileHandle {
 
     /// Replaces the file that counts the store's database commits. The file holds two copies of the count, and both are
     /// set to `content`. The replacement is atomic and durable. Call this once each time the member starts, before the
-    /// first call of [`CommitCounterFileHandle::set`].
+    /// first call of [`DatabaseCommitCounterFileHandle::set`].
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
     pub fn replace(&self, content: CommitRegisterSlot) -> io::Result<()> {
         match &self.0 {
-            RealOrSimulatedCommitCounterFile::File(file) => file.replace(content),
+            DatabaseCommitCounterFileBackend::File(file) => file.replace(content),
             #[cfg(simulated)]
-            RealOrSimulatedCommitCounterFile::Simulated { disk, epoch } => {
+            DatabaseCommitCounterFileBackend::Simulated { disk, epoch } => {
                 disk.replace_register(*epoch, content)
             }
         }
@@ -73,9 +73,9 @@ impl CommitCounterFileHandle {
     /// Returns an error if this write or the sync of an earlier write failed.
     pub fn set(&self, content: CommitRegisterSlot) -> io::Result<()> {
         match &self.0 {
-            RealOrSimulatedCommitCounterFile::File(file) => file.set(content),
+            DatabaseCommitCounterFileBackend::File(file) => file.set(content),
             #[cfg(simulated)]
-            RealOrSimulatedCommitCounterFile::Simulated { disk, epoch } => {
+            DatabaseCommitCounterFileBackend::Simulated { disk, epoch } => {
                 disk.set_register(*epoch, content)
             }
         }

@@ -31,13 +31,13 @@ pub(super) struct LeafCertificate<'a> {
     /// Whether the original certificate is marked `CA:TRUE`. The copy that is passed to webpki always has this mark
     /// removed.
     pub(super) is_ca: bool,
-    signed: Option<TbsCertificatePair>,
+    signed: Option<OriginalAndPatchedTbsCertificate>,
 }
 
 /// Two versions of a certificate's signed part (`tbsCertificate`). One is the original, which the issuer signed. The
 /// other has been modified so that webpki accepts the certificate.
 #[derive(Debug)]
-struct TbsCertificatePair {
+struct OriginalAndPatchedTbsCertificate {
     copy: Vec<u8>,
     original: Vec<u8>,
 }
@@ -78,7 +78,7 @@ impl<'a> LeafCertificate<'a> {
         Ok(LeafCertificate {
             der: der.into(),
             is_ca: ca_extension.is_some(),
-            signed: Some(TbsCertificatePair { copy, original }),
+            signed: Some(OriginalAndPatchedTbsCertificate { copy, original }),
         })
     }
 
@@ -88,8 +88,8 @@ impl<'a> LeafCertificate<'a> {
     pub(super) fn wrap(
         &self,
         algorithm: &'static dyn SignatureVerificationAlgorithm,
-    ) -> OriginalCertificateSignatureVerifier<'_> {
-        OriginalCertificateSignatureVerifier {
+    ) -> UnpatchedCertificateSignatureVerifier<'_> {
+        UnpatchedCertificateSignatureVerifier {
             algorithm,
             signed: self.signed.as_ref(),
         }
@@ -100,12 +100,12 @@ impl<'a> LeafCertificate<'a> {
 /// signature is valid only for the original certificate. When webpki asks to verify the modified bytes, the wrapper
 /// therefore verifies the original bytes instead.
 #[derive(Debug)]
-pub(super) struct OriginalCertificateSignatureVerifier<'a> {
+pub(super) struct UnpatchedCertificateSignatureVerifier<'a> {
     algorithm: &'static dyn SignatureVerificationAlgorithm,
-    signed: Option<&'a TbsCertificatePair>,
+    signed: Option<&'a OriginalAndPatchedTbsCertificate>,
 }
 
-impl SignatureVerificationAlgorithm for OriginalCertificateSignatureVerifier<'_> {
+impl SignatureVerificationAlgorithm for UnpatchedCertificateSignatureVerifier<'_> {
     fn verify_signature(
         &self,
         public_key: &[u8],

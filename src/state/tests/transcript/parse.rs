@@ -40,7 +40,7 @@ pub(super) enum TranscriptCommand {
     CheckAdmin,
     /// Checks whether the caller meets this auth requirement. The transcript selects the requirement by naming an RPC:
     /// `check-call NAME`.
-    CheckCall(AuthRequirement),
+    CheckCall(RpcAuthorisationRequirement),
     CheckIdentity,
     Show,
 }
@@ -168,7 +168,7 @@ fn verb(words: &mut TranscriptWordReader<'_>) -> TranscriptCommand {
         "role-list" => TranscriptCommand::RoleList,
         "login-record" => TranscriptCommand::LoginRecord(words.text().into()),
         "check-admin" => TranscriptCommand::CheckAdmin,
-        "check-call" => TranscriptCommand::CheckCall(AuthRequirement::of(words.next())),
+        "check-call" => TranscriptCommand::CheckCall(RpcAuthorisationRequirement::of(words.next())),
         "check-identity" => TranscriptCommand::CheckIdentity,
         "show" => TranscriptCommand::Show,
         verb => panic!("unknown command {verb:?}"),

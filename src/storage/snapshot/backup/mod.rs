@@ -12,7 +12,7 @@ mod status;
 pub use error::BackupError;
 pub use etcd::BackupStream;
 pub use etcd_dir::{
-    EtcdClusterKind, EtcdDirError, EtcdMemberData, EtcdMemberPaths, EtcdMembership,
+    EtcdDataDirOrigin, EtcdDirError, EtcdMemberData, EtcdMemberPaths, EtcdMembership,
     WalReplayOptions,
 };
 pub use file::BackupFile;

@@ -10,7 +10,7 @@ mod reasons;
 mod required_access;
 pub(crate) mod responses;
 
-use super::evidence::{ClientCall, EventPosition, describe};
+use super::evidence::{ClientCall, HistoryEventNumberAndTime, describe};
 use super::findings::PropertyViolation;
 use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
@@ -36,7 +36,7 @@ pub(crate) struct ExpectedAndActualDecision {
 pub(crate) fn wrong_decision(
     pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
-    detected_at: EventPosition,
+    detected_at: HistoryEventNumberAndTime,
     decision: ExpectedAndActualDecision,
 ) -> PropertyViolation {
     let ExpectedAndActualDecision {

@@ -1,6 +1,6 @@
 //! Tracks each member's applied index over the course of a history.
 
-use super::run::{ClientCall, EventPosition};
+use super::run::{ClientCall, HistoryEventNumberAndTime};
 use crate::record::{Event, History, HistoryEventKind};
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 pub(crate) struct AppliedIndices {
     /// For each member, the history of its applied index. Each element holds an event that changed the applied index,
     /// and the new value.
-    members: BTreeMap<u64, Vec<(EventPosition, u64)>>,
+    members: BTreeMap<u64, Vec<(HistoryEventNumberAndTime, u64)>>,
 }
 
 impl AppliedIndices {
@@ -24,7 +24,7 @@ impl AppliedIndices {
                 _ => continue,
             };
             let at_us = *at_us;
-            let position = EventPosition { event, at_us };
+            let position = HistoryEventNumberAndTime { event, at_us };
             let steps = indices.members.entry(member).or_default();
             steps.push((position, index));
         }
@@ -59,7 +59,7 @@ impl AppliedIndices {
         member: u64,
         index: u64,
         event: usize,
-    ) -> Option<EventPosition> {
+    ) -> Option<HistoryEventNumberAndTime> {
         let steps = self.members.get(&member)?;
         let from = steps.partition_point(|(at, _)| at.event < event);
         let mut later = steps[from..].iter();
@@ -68,12 +68,12 @@ impl AppliedIndices {
     }
 
     /// Returns the member's last reported applied index and the event that reported it.
-    pub(crate) fn last(&self, member: u64) -> Option<(EventPosition, u64)> {
+    pub(crate) fn last(&self, member: u64) -> Option<(HistoryEventNumberAndTime, u64)> {
         self.members.get(&member)?.last().copied()
     }
 
     /// Returns the first history event in which any member applied a log index higher than `index`.
-    pub(crate) fn first_beyond(&self, index: u64) -> Option<EventPosition> {
+    pub(crate) fn first_beyond(&self, index: u64) -> Option<HistoryEventNumberAndTime> {
         let beyond = self.members.values().filter_map(|steps| {
             let mut steps = steps.iter();
             steps.find(|(_, reached)| *reached > index)
@@ -91,7 +91,7 @@ impl AppliedIndices {
     }
 }
 
-fn index_before(steps: &[(EventPosition, u64)], event: usize) -> u64 {
+fn index_before(steps: &[(HistoryEventNumberAndTime, u64)], event: usize) -> u64 {
     let after = steps.partition_point(|(at, _)| at.event < event);
     steps[..after].last().map_or(0, |(_, index)| *index)
 }

@@ -1,6 +1,6 @@
 //! Formats calls and times for violation messages.
 
-use super::run::{ClientCall, ClientCallTable, EventPosition};
+use super::run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
 use crate::record::{Op, Outcome};
 use crate::words;
 
@@ -83,6 +83,6 @@ pub(crate) fn call_with_outcome(ended: &ClientCall<'_>) -> String {
 }
 
 /// Formats the time of an event: `6.120 s`.
-pub(crate) fn time(moment: EventPosition) -> String {
+pub(crate) fn time(moment: HistoryEventNumberAndTime) -> String {
     words::seconds(moment.at_us)
 }

@@ -3,7 +3,7 @@
 //! A member executes such a call as a series of proposals, called steps. A history records each step as a call of its
 //! own, by the pseudo-client `CLIENT by nMEMBER`, at the time when the member proposes it.
 
-use super::{ClientCall, EventPosition, IndexedHistory};
+use super::{ClientCall, HistoryEventNumberAndTime, IndexedHistory};
 use crate::record::{Compare, CompareTargetValue, Op};
 
 impl<'h> ClientCall<'h> {
@@ -63,7 +63,7 @@ impl IndexedHistory<'_> {
     /// Normally this is the event in which `call` was sent. However, `call` may be an internal request that a member
     /// made to execute a client's Lock or Election call. The result is then the event in which the client sent its own
     /// call, because the member checks the token before it makes any internal request.
-    pub(crate) fn token_presented_at(&self, call: &ClientCall<'_>) -> EventPosition {
+    pub(crate) fn token_presented_at(&self, call: &ClientCall<'_>) -> HistoryEventNumberAndTime {
         let Some(client) = call.step_client() else {
             return call.invoked;
         };

@@ -4,7 +4,7 @@
 //! states after it are unknown. A member that skips an entry or applies it twice violates P11.
 
 use super::describe;
-use super::run::{ClientCallTable, EventPosition};
+use super::run::{ClientCallTable, HistoryEventNumberAndTime};
 use crate::checker::findings::CheckFindings;
 use crate::dense_map::DenseMap;
 use crate::record::{
@@ -39,7 +39,7 @@ pub(crate) struct AgreedLogEntry<'h> {
     /// The description of this log entry that was recorded by the first member to apply it.
     pub(crate) applied: &'h EntryAppliedEvent,
     /// The history event in which the first member applied this log entry.
-    pub(crate) first_applied: EventPosition,
+    pub(crate) first_applied: HistoryEventNumberAndTime,
     /// Number of the client call that proposed this log entry. `None` for entries that raft or the cluster created
     /// itself.
     pub(crate) call: Option<u64>,
@@ -81,7 +81,7 @@ impl<'h> AgreedLog<'h> {
         };
         let mut members = ApplyOrderChecker::default();
         for (event, Event { at_us, what }) in history.events.iter().enumerate() {
-            let position = EventPosition {
+            let position = HistoryEventNumberAndTime {
                 event,
                 at_us: *at_us,
             };
@@ -135,7 +135,7 @@ impl<'h> AgreedLog<'h> {
 
     fn add(
         &mut self,
-        position: EventPosition,
+        position: HistoryEventNumberAndTime,
         applied: &'h EntryAppliedEvent,
         run: &ClientCallTable<'h>,
         findings: &mut CheckFindings,
@@ -184,7 +184,7 @@ impl<'h> AgreedLog<'h> {
     /// as uncheckable from this entry on.
     fn match_call(
         &mut self,
-        position: EventPosition,
+        position: HistoryEventNumberAndTime,
         applied: &EntryAppliedEvent,
         run: &ClientCallTable<'h>,
         findings: &mut CheckFindings,
@@ -286,7 +286,7 @@ impl ApplyOrderChecker {
 
     fn apply(
         &mut self,
-        position: EventPosition,
+        position: HistoryEventNumberAndTime,
         applied: &EntryAppliedEvent,
         findings: &mut CheckFindings,
     ) {
@@ -309,7 +309,7 @@ impl ApplyOrderChecker {
     /// violation if the snapshot does not raise the member's applied index.
     fn install(
         &mut self,
-        position: EventPosition,
+        position: HistoryEventNumberAndTime,
         installed: &SnapshotInstalledEvent,
         findings: &mut CheckFindings,
     ) {
@@ -325,7 +325,7 @@ impl ApplyOrderChecker {
 
     fn serve(
         &self,
-        position: EventPosition,
+        position: HistoryEventNumberAndTime,
         member: u64,
         call: u64,
         index: u64,

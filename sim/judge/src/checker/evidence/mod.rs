@@ -20,7 +20,7 @@ pub(crate) use applied_indices::AppliedIndices;
 pub(crate) use bounds::{CallLogIndexBounds, LogIndexBoundsByCall, log_position};
 use jwt_keys::JwtKeyTimeline;
 pub(crate) use log::{AgreedLog, AgreedLogEntry, INTERNAL_KINDS};
-pub(crate) use run::{ClientCall, ClientCallTable, EventPosition};
+pub(crate) use run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
 
 use crate::checker::findings::CheckFindings;
 use crate::clocks::MemberClocks;

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// Position of an event in the history. Positions are ordered by event number, because several events may have the same
 /// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct EventPosition {
+pub(crate) struct HistoryEventNumberAndTime {
     /// Index of the event in the history, counted from 0.
     pub(crate) event: usize,
     /// Virtual time of the event, in microseconds.
@@ -42,10 +42,10 @@ pub(crate) struct ClientCall<'h> {
     /// Whether the presented token is a JWT.
     pub(crate) has_jwt: bool,
     pub(crate) op: &'h Op,
-    pub(crate) invoked: EventPosition,
+    pub(crate) invoked: HistoryEventNumberAndTime,
     /// The history event in which the call returned, and the call's outcome. It is `None` if the history ends before
     /// the call returns. The outcome is then unknown.
-    pub(crate) returned: Option<(EventPosition, &'h Outcome)>,
+    pub(crate) returned: Option<(HistoryEventNumberAndTime, &'h Outcome)>,
     /// The member that evaluated this call against its own state, and the log index of that state. If the call was
     /// evaluated several times, this is the last evaluation. It is `None` if no member recorded an evaluation.
     pub(crate) served: Option<ServingMemberAndLogIndex>,
@@ -59,7 +59,7 @@ pub(crate) struct ClientCall<'h> {
 impl ClientCall<'_> {
     /// Returns the history event in which the call returned, together with the call's outcome. Returns `None` if the
     /// outcome is unknown.
-    pub(crate) fn known_outcome(&self) -> Option<(EventPosition, &Outcome)> {
+    pub(crate) fn known_outcome(&self) -> Option<(HistoryEventNumberAndTime, &Outcome)> {
         self.returned
             .filter(|(_, outcome)| !matches!(outcome, Outcome::Unknown { .. }))
     }
@@ -136,7 +136,7 @@ pub(crate) struct ClientCallTable<'h> {
     pub(crate) calls: DenseMap<ClientCall<'h>>,
     /// The raft proposals, by request id. Each value holds the number of the call that was proposed, and the history
     /// event that records the proposal.
-    pub(crate) proposals: BTreeMap<u64, (u64, EventPosition)>,
+    pub(crate) proposals: BTreeMap<u64, (u64, HistoryEventNumberAndTime)>,
     /// All JWTs in the history. The map's key is the number of the call that issued the JWT.
     pub(crate) signed: BTreeMap<u64, &'h IssuedJwt>,
     /// The user name (CN) in each client certificate. The map's key is the id that the checker assigned to the
@@ -167,7 +167,7 @@ impl<'h> ClientCallTable<'h> {
                 .validate(event)
                 .map_err(|defect| format!("event {number}: {defect}"))?;
             let Event { at_us, what } = event;
-            let position = EventPosition {
+            let position = HistoryEventNumberAndTime {
                 event: number,
                 at_us: *at_us,
             };
@@ -206,7 +206,7 @@ impl<'h> ClientCallTable<'h> {
 
     /// Adds one history event to the table of calls. The caller must already have checked that the event is consistent
     /// with the earlier events.
-    fn record_event(&mut self, position: EventPosition, what: &'h HistoryEventKind) {
+    fn record_event(&mut self, position: HistoryEventNumberAndTime, what: &'h HistoryEventKind) {
         match what {
             HistoryEventKind::Invoke { .. } => self.invoke(position, what),
             HistoryEventKind::Return { call, outcome } => {
@@ -244,7 +244,7 @@ impl<'h> ClientCallTable<'h> {
         }
     }
 
-    fn invoke(&mut self, position: EventPosition, what: &'h HistoryEventKind) {
+    fn invoke(&mut self, position: HistoryEventNumberAndTime, what: &'h HistoryEventKind) {
         let HistoryEventKind::Invoke {
             call: number,
             client,

@@ -4,7 +4,7 @@
 use super::applied_indices::AppliedIndices;
 use super::describe;
 use super::log::AgreedLog;
-use super::run::{ClientCallTable, EventPosition};
+use super::run::{ClientCallTable, HistoryEventNumberAndTime};
 use crate::checker::findings::CheckFindings;
 use crate::record::{Event, History, HistoryEventKind, Op};
 use crate::words::seconds;
@@ -45,7 +45,7 @@ pub(super) fn check(
         if end.at_us.saturating_sub(since_us) < CATCH_UP_LIMIT_US {
             continue;
         }
-        let detected_at = EventPosition {
+        let detected_at = HistoryEventNumberAndTime {
             event: history.events.len() - 1,
             at_us: end.at_us,
         };

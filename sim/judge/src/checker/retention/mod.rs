@@ -4,7 +4,7 @@
 //! time. The limits allow for clock drift, so they hold on any member's clock.
 
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
-use super::evidence::{AgreedLogEntry, EventPosition, describe};
+use super::evidence::{AgreedLogEntry, HistoryEventNumberAndTime, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::RaftLogReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
@@ -72,7 +72,7 @@ struct RevisionTimeline<'p, 'e> {
     written: Vec<(i64, &'p AgreedLogEntry<'e>)>,
     /// One element for each compaction. It holds the history event in which a member first applied the compaction, and
     /// the oldest revision that the compaction kept.
-    compacted: Vec<(EventPosition, i64)>,
+    compacted: Vec<(HistoryEventNumberAndTime, i64)>,
     /// One element for each automatic compaction. It holds the compaction's log entry and the oldest revision that the
     /// compaction kept.
     auto_compactions: Vec<(&'p AgreedLogEntry<'e>, i64)>,
@@ -185,7 +185,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
             if last.is_some_and(|(_, oldest)| *oldest >= due) {
                 return None;
             }
-            let detected_at = EventPosition {
+            let detected_at = HistoryEventNumberAndTime {
                 event: history.events.partition_point(|event| event.at_us < due_us),
                 at_us: due_us,
             };

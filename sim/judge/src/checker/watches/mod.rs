@@ -10,7 +10,7 @@
 mod options;
 
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
-use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
+use super::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
@@ -242,7 +242,7 @@ impl WatchChecker {
                 || is_long && self.disturbances.is_stable_between(since_us, end.at_us))
             .then_some(known)
         };
-        let describe_timing = |known: EventPosition| {
+        let describe_timing = |known: HistoryEventNumberAndTime| {
             let (member, since) = (call.member, describe::time(known));
             let left = describe::time(end);
             format!(

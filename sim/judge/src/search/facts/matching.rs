@@ -2,7 +2,7 @@
 //! lost, and some revisions have no known writer. Each such write needs its own revision, and each such revision needs
 //! a write.
 
-use super::{InferredKeyFacts, KeyObservations};
+use super::{InferredKeyFacts, ObservedKeyReadsAndWrites};
 use crate::model::Keyspace;
 use crate::record::ReturnedKeyValue;
 use std::cmp::Reverse;
@@ -12,16 +12,16 @@ use std::ops::Bound;
 /// An interval of revisions, and the number of times that unanswered calls must have written one key during that
 /// interval. The interval starts just after revision `low` and ends with revision `high`.
 #[derive(Clone, Copy, Debug)]
-struct RevisionInterval {
+struct RevisionRangeWithWriteCount {
     low: i64,
     high: i64,
-    writes: UnansweredWriteCount,
+    writes: RequiredIndeterminateWriteCount,
 }
 
 /// Number of writes to one key, within an interval of revisions, that must have come from unanswered calls. A call is
 /// unanswered if its client received no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum UnansweredWriteCount {
+enum RequiredIndeterminateWriteCount {
     /// Unanswered calls made exactly this many puts. The number follows from the versions of the key that reads
     /// returned.
     Exactly(i64),
@@ -33,17 +33,17 @@ enum UnansweredWriteCount {
     Any,
 }
 
-impl UnansweredWriteCount {
+impl RequiredIndeterminateWriteCount {
     fn at_least(self) -> i64 {
         match self {
-            UnansweredWriteCount::Exactly(count) => count,
-            UnansweredWriteCount::AtLeastOne => 1,
-            UnansweredWriteCount::Any => 0,
+            RequiredIndeterminateWriteCount::Exactly(count) => count,
+            RequiredIndeterminateWriteCount::AtLeastOne => 1,
+            RequiredIndeterminateWriteCount::Any => 0,
         }
     }
 }
 
-impl KeyObservations<'_> {
+impl ObservedKeyReadsAndWrites<'_> {
     /// Returns whether an answered call may have deleted this key after revision `first` and no later than revision
     /// `last`.
     fn is_deleted(&self, first: i64, last: i64) -> bool {
@@ -101,14 +101,14 @@ impl InferredKeyFacts<'_> {
     /// of unanswered writes that must lie in it. Returns `false` if no sequence of writes can explain the reads.
     fn split_into_intervals(
         &self,
-        observations: &KeyObservations<'_>,
+        observations: &ObservedKeyReadsAndWrites<'_>,
         pair: Option<&ReturnedKeyValue>,
         from: i64,
-        to: &mut Vec<RevisionInterval>,
+        to: &mut Vec<RevisionRangeWithWriteCount>,
     ) -> bool {
-        let mut push = |low: i64, high: i64, writes: UnansweredWriteCount| {
+        let mut push = |low: i64, high: i64, writes: RequiredIndeterminateWriteCount| {
             if high > low {
-                to.push(RevisionInterval { low, high, writes });
+                to.push(RevisionRangeWithWriteCount { low, high, writes });
             }
         };
         let (mut last, mut low) = (pair, from);
@@ -118,8 +118,10 @@ impl InferredKeyFacts<'_> {
         {
             // A pair that existed before must have been deleted within the interval.
             let deletions = |low: i64, high: i64| match last {
-                Some(_) if !observations.is_deleted(low, high) => UnansweredWriteCount::AtLeastOne,
-                _ => UnansweredWriteCount::Any,
+                Some(_) if !observations.is_deleted(low, high) => {
+                    RequiredIndeterminateWriteCount::AtLeastOne
+                }
+                _ => RequiredIndeterminateWriteCount::Any,
             };
             match (last, seen) {
                 (_, None) => push(low, *at, deletions(low, *at)),
@@ -132,7 +134,7 @@ impl InferredKeyFacts<'_> {
                     push(
                         low,
                         seen.mod_revision,
-                        UnansweredWriteCount::Exactly(missing),
+                        RequiredIndeterminateWriteCount::Exactly(missing),
                     );
                 }
                 (_, Some(seen)) => {
@@ -149,7 +151,7 @@ impl InferredKeyFacts<'_> {
                     push(
                         created.saturating_sub(1),
                         created,
-                        UnansweredWriteCount::Exactly(i64::from(!is_attributed)),
+                        RequiredIndeterminateWriteCount::Exactly(i64::from(!is_attributed)),
                     );
                     let puts = observations.puts_between(created, seen.mod_revision);
                     let missing = seen.version.saturating_sub(1).saturating_sub(puts);
@@ -159,13 +161,13 @@ impl InferredKeyFacts<'_> {
                     push(
                         created,
                         seen.mod_revision,
-                        UnansweredWriteCount::Exactly(missing),
+                        RequiredIndeterminateWriteCount::Exactly(missing),
                     );
                 }
             }
             (last, low) = (*seen, (*at).max(low));
         }
-        push(low, i64::MAX, UnansweredWriteCount::Any);
+        push(low, i64::MAX, RequiredIndeterminateWriteCount::Any);
         true
     }
 
@@ -174,8 +176,12 @@ impl InferredKeyFacts<'_> {
     ///
     /// Each revision is given to the interval that ends soonest. This greedy choice is optimal, and is known as
     /// Jackson's rule.
-    fn all_writes_get_revisions(&self, from: i64, intervals: &[RevisionInterval]) -> bool {
-        let needed = |interval: &&RevisionInterval| interval.writes.at_least() > 0;
+    fn all_writes_get_revisions(
+        &self,
+        from: i64,
+        intervals: &[RevisionRangeWithWriteCount],
+    ) -> bool {
+        let needed = |interval: &&RevisionRangeWithWriteCount| interval.writes.at_least() > 0;
         let mut waiting = intervals.iter().filter(needed).peekable();
         let mut open: BinaryHeap<Reverse<(i64, i64)>> = BinaryHeap::new();
         let mut slot = from;
@@ -221,7 +227,11 @@ impl InferredKeyFacts<'_> {
     ///
     /// `intervals` says how many writes of unanswered calls can lie in each range of revisions. The check stops at the
     /// last attributed revision, or after [`LOOKAHEAD_REVISIONS`] revisions.
-    fn all_revisions_get_writes(&self, from: i64, intervals: &[RevisionInterval]) -> bool {
+    fn all_revisions_get_writes(
+        &self,
+        from: i64,
+        intervals: &[RevisionRangeWithWriteCount],
+    ) -> bool {
         let last = self.writes.last().copied().unwrap_or(from);
         let last = last.min(from.saturating_add(LOOKAHEAD_REVISIONS));
         let mut waiting = intervals.iter().peekable();
@@ -235,11 +245,12 @@ impl InferredKeyFacts<'_> {
             }
             while let Some(interval) = waiting.next_if(|interval| interval.low < slot) {
                 match interval.writes {
-                    UnansweredWriteCount::Exactly(count) if count > 0 => {
+                    RequiredIndeterminateWriteCount::Exactly(count) if count > 0 => {
                         open.push(Reverse((interval.high, count)));
                     }
-                    UnansweredWriteCount::Exactly(_) => {}
-                    UnansweredWriteCount::Any | UnansweredWriteCount::AtLeastOne => {
+                    RequiredIndeterminateWriteCount::Exactly(_) => {}
+                    RequiredIndeterminateWriteCount::Any
+                    | RequiredIndeterminateWriteCount::AtLeastOne => {
                         any_until = any_until.max(interval.high);
                     }
                 }

@@ -6,7 +6,7 @@
 
 mod matching;
 
-use super::calls::{CallResult, ObservedCall};
+use super::calls::{CallOutcomeForLinearization, ObservedCall};
 use crate::model::{KeyRange, Keyspace};
 use crate::record::{Op, Reply, ReturnedKeyValue};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use std::ops::Bound;
 /// The key-value revision at which a call executed, and whether the call created the next revision. Both facts are
 /// derived from the call's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct CallExecutionRevision {
+pub(super) struct KvRevisionBeforeCall {
     /// Key-value revision of the store just before the call executed.
     pub(super) revision: i64,
     /// Whether the call changed a key, and thereby created the next key-value revision.
@@ -25,7 +25,7 @@ pub(super) struct CallExecutionRevision {
 /// Everything that the responses reveal about one key: the values that reads returned, and the revisions at which the
 /// key was put or deleted.
 #[derive(Debug, Default)]
-struct KeyObservations<'h> {
+struct ObservedKeyReadsAndWrites<'h> {
     /// The results of reading this key, keyed by the revision at which it was read. A result is `None` if the key did
     /// not exist at that revision.
     seen: BTreeMap<i64, Option<&'h ReturnedKeyValue>>,
@@ -40,7 +40,7 @@ struct KeyObservations<'h> {
 /// written.
 #[derive(Debug, Default)]
 pub(super) struct InferredKeyFacts<'h> {
-    keys: BTreeMap<&'h str, KeyObservations<'h>>,
+    keys: BTreeMap<&'h str, ObservedKeyReadsAndWrites<'h>>,
     /// The revisions that are known to have been created by a particular call, in ascending order.
     writes: Vec<i64>,
     /// For each key-value revision, the index of the call that created it. A revision has no entry if that call is
@@ -57,7 +57,7 @@ pub(super) struct InferredKeyFacts<'h> {
 /// Priority with which the linearization search tries a write of unknown outcome as the next call. The variants are
 /// declared from the highest priority to the lowest, so smaller values are tried first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum IndeterminateWritePriority {
+pub(super) enum IndeterminateWriteSearchPriority {
     /// A later read depends on this write, or on an identical one. The field is the highest revision at which the write
     /// can have happened. The search tries such writes first.
     NeededBy(i64),
@@ -86,14 +86,16 @@ impl<'h> InferredKeyFacts<'h> {
         calls: &[ObservedCall<'h>],
         required: &[usize],
         optional: &[usize],
-        at: &[Option<CallExecutionRevision>],
+        at: &[Option<KvRevisionBeforeCall>],
     ) -> InferredKeyFacts<'h> {
         let mut facts = InferredKeyFacts::default();
         for call in calls {
             facts.register_keys(call.op);
         }
         for id in required {
-            if let (CallResult::Done(reply), Some(at)) = (calls[*id].result, at[*id]) {
+            if let (CallOutcomeForLinearization::Done(reply), Some(at)) =
+                (calls[*id].result, at[*id])
+            {
                 facts.record_reply(calls[*id].op, reply, at);
                 if at.writes {
                     facts.writes.push(at.revision.saturating_add(1));
@@ -133,7 +135,7 @@ impl<'h> InferredKeyFacts<'h> {
         }
     }
 
-    fn record_reply(&mut self, op: &'h Op, reply: &'h Reply, at: CallExecutionRevision) {
+    fn record_reply(&mut self, op: &'h Op, reply: &'h Reply, at: KvRevisionBeforeCall) {
         for pair in &reply.kvs {
             self.keys.entry(&pair.key).or_default();
         }
@@ -215,7 +217,7 @@ impl<'h> InferredKeyFacts<'h> {
 
     /// Records, for each key in a range that `op` deletes, that the key may have been deleted at the revision that `op`
     /// created.
-    fn note_deletes(&mut self, op: &Op, at: CallExecutionRevision) {
+    fn note_deletes(&mut self, op: &Op, at: KvRevisionBeforeCall) {
         match op {
             Op::Delete { key, range_end, .. } if at.writes => {
                 let span = KeyRange::new(key, range_end);
@@ -310,7 +312,7 @@ impl<'h> InferredKeyFacts<'h> {
     /// `written` is the key-value pair that the put stored. For a deletion, `written` is `None`.
     fn is_consistent_with_next_read(
         &self,
-        observations: &KeyObservations<'_>,
+        observations: &ObservedKeyReadsAndWrites<'_>,
         written: Option<&ReturnedKeyValue>,
         revision: i64,
     ) -> bool {
@@ -335,7 +337,7 @@ impl<'h> InferredKeyFacts<'h> {
     /// number of puts that are already known to lie between them.
     fn missing_puts(
         &self,
-        observations: &KeyObservations<'_>,
+        observations: &ObservedKeyReadsAndWrites<'_>,
         pair: &ReturnedKeyValue,
         seen: &ReturnedKeyValue,
     ) -> i64 {
@@ -364,30 +366,30 @@ impl<'h> InferredKeyFacts<'h> {
 
     /// Returns the priority with which the search should try `op` as the next call in `state`. `op` is a write whose
     /// outcome is unknown. Writes with a smaller priority value are tried first.
-    pub(super) fn priority(&self, op: &Op, state: &Keyspace) -> IndeterminateWritePriority {
+    pub(super) fn priority(&self, op: &Op, state: &Keyspace) -> IndeterminateWriteSearchPriority {
         let (Op::Put { key, .. } | Op::Delete { key, .. }) = op else {
-            return IndeterminateWritePriority::Unobserved;
+            return IndeterminateWriteSearchPriority::Unobserved;
         };
         let Some(observations) = self.keys.get(key.as_str()) else {
-            return IndeterminateWritePriority::Unobserved;
+            return IndeterminateWriteSearchPriority::Unobserved;
         };
         let Some((at, seen)) = observations.seen.range(state.revision()..).next() else {
-            return IndeterminateWritePriority::Unobserved;
+            return IndeterminateWriteSearchPriority::Unobserved;
         };
         let pair = state.pair(key);
         let is_put = matches!(op, Op::Put { .. });
         match (pair, seen) {
             (Some(pair), Some(seen)) if pair.create_revision == seen.create_revision => {
                 if is_put && self.missing_puts(observations, pair, seen) > 0 {
-                    return IndeterminateWritePriority::NeededBy(seen.mod_revision);
+                    return IndeterminateWriteSearchPriority::NeededBy(seen.mod_revision);
                 }
-                IndeterminateWritePriority::Unobserved
+                IndeterminateWriteSearchPriority::Unobserved
             }
             // The current pair must be deleted before the next observation.
-            (Some(_), _) if !is_put => IndeterminateWritePriority::NeededBy(*at),
+            (Some(_), _) if !is_put => IndeterminateWriteSearchPriority::NeededBy(*at),
             // A pair that is put now would have to be deleted again.
-            (None, _) if is_put => IndeterminateWritePriority::Conflicting,
-            _ => IndeterminateWritePriority::Unobserved,
+            (None, _) if is_put => IndeterminateWriteSearchPriority::Conflicting,
+            _ => IndeterminateWriteSearchPriority::Unobserved,
         }
     }
 

@@ -22,10 +22,10 @@
 mod candidates;
 mod placement;
 
-use super::calls::CallResult;
+use super::calls::CallOutcomeForLinearization;
 use super::problem::LinearizationSearchInput;
-use super::state::{CallExecutionResult, LinearizationSearchScope, SearchState};
-use crate::linearizability::{Budget, IndexLinkedList};
+use super::state::{CallExecutionResult, CallsToLinearize, SearchState};
+use crate::linearizability::{Budget, UndoableLinkedList};
 use crate::random::Rng;
 use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
@@ -86,8 +86,8 @@ pub(super) struct LinearizationSearch<'p, 'g, 'c, 'h> {
     order: Vec<usize>,
     /// Indices of the calls that must still be added to the linearization. A call must be added if it was answered, or
     /// if it is otherwise known to have taken effect.
-    required: IndexLinkedList,
-    optional: IndexLinkedList,
+    required: UndoableLinkedList,
+    optional: UndoableLinkedList,
     /// The deadline of each call that must still be added to the linearization, stored as `(deadline, call index)`. A
     /// deadline is the index of the history event before which the call must take effect.
     deadlines: BTreeSet<(usize, usize)>,
@@ -163,8 +163,8 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
             problem,
             placed: vec![false; count],
             order: Vec::new(),
-            required: IndexLinkedList::of(&problem.required, count),
-            optional: IndexLinkedList::of(&problem.optional, count),
+            required: UndoableLinkedList::of(&problem.required, count),
+            optional: UndoableLinkedList::of(&problem.optional, count),
             deadlines: BTreeSet::new(),
             readers: BTreeMap::new(),
             writers: BTreeMap::new(),
@@ -245,7 +245,7 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
         for rank in 0..self.slice_order.len() {
             let number = self.slice_order[rank];
             let part = &self.slices[number];
-            let LinearizationSearchScope::Slice(slice) = part.scope else {
+            let CallsToLinearize::Slice(slice) = part.scope else {
                 continue;
             };
             let until = if slice.is_affected_by(op) || slice.is_login(op) {
@@ -412,7 +412,9 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
     #[cfg(test)]
     fn first_identical(&self, id: usize) -> usize {
         let call = self.problem.call(id);
-        if !matches!(call.result, CallResult::Unknown) || matches!(call.op, Op::Login { .. }) {
+        if !matches!(call.result, CallOutcomeForLinearization::Unknown)
+            || matches!(call.op, Op::Login { .. })
+        {
             return id;
         }
         let is_like = |other: &usize| {
@@ -421,7 +423,7 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
             let other_call = self.problem.call(*other);
             known
                 && !self.placed[*other]
-                && matches!(other_call.result, CallResult::Unknown)
+                && matches!(other_call.result, CallOutcomeForLinearization::Unknown)
                 && other_call.token == call.token
                 && other_call.op == call.op
         };
@@ -510,7 +512,10 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
             op,
             Op::GrantRole { .. } | Op::AuthEnable {} | Op::AuthDisable {}
         );
-        let is_refused = matches!(self.problem.call(id).result, CallResult::Refused(_));
+        let is_refused = matches!(
+            self.problem.call(id).result,
+            CallOutcomeForLinearization::Refused(_)
+        );
         (depends && !is_refused) || self.must_change(id)
     }
 
@@ -519,10 +524,8 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
     /// rejects any position at which such a call would change nothing.
     fn must_change(&self, id: usize) -> bool {
         let knows = match self.problem.scope {
-            LinearizationSearchScope::Whole => true,
-            LinearizationSearchScope::Slice(slice) => {
-                slice.is_affected_by(self.problem.call(id).op)
-            }
+            CallsToLinearize::Whole => true,
+            CallsToLinearize::Slice(slice) => slice.is_affected_by(self.problem.call(id).op),
         };
         knows && self.required.was_created_with(id) && self.problem.is_certain(id)
     }
@@ -536,9 +539,9 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
             return false;
         }
         match (self.problem.scope, self.problem.position(id)) {
-            (LinearizationSearchScope::Whole, Some(at)) => at.revision == state.model.kv_revision(),
+            (CallsToLinearize::Whole, Some(at)) => at.revision == state.model.kv_revision(),
             // A slice does not track revision numbers, but it respects their order.
-            (LinearizationSearchScope::Slice(_), Some(at)) => {
+            (CallsToLinearize::Slice(_), Some(at)) => {
                 let first = self.remaining_by_revision.first_key_value();
                 first.is_none_or(|(first, _)| *first >= (at.revision, at.writes))
             }
@@ -551,7 +554,7 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
     /// The change is not allowed if it would rule out the response of a call that is not linearized yet. An example is
     /// a read whose response shows the state `before`.
     fn is_transition_allowed(&self, id: usize, before: &SearchState, after: &SearchState) -> bool {
-        if matches!(self.problem.scope, LinearizationSearchScope::Slice(_)) {
+        if matches!(self.problem.scope, CallsToLinearize::Slice(_)) {
             return self.fits_before_auth_status_calls(id); // A slice's revisions differ from the cluster's.
         }
         let revision = before.model.kv_revision();

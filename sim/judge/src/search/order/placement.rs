@@ -1,8 +1,8 @@
 //! Tracks which calls are in the partial linearization, and updates the derived counters as the search adds calls and
 //! backtracks.
 
-use super::super::calls::CallResult;
-use super::super::state::LinearizationSearchScope;
+use super::super::calls::CallOutcomeForLinearization;
+use super::super::state::CallsToLinearize;
 use super::{LinearizationSearch, always_bumps_auth_revision, may_bump_auth_revision};
 use crate::model::{FingerprintHasher, Refusal};
 use crate::record::{Op, Reply};
@@ -56,7 +56,7 @@ impl LinearizationSearch<'_, '_, '_, '_> {
         } else {
             self.deadlines.remove(&end);
         }
-        if let (LinearizationSearchScope::Slice(_), Some(at)) =
+        if let (CallsToLinearize::Slice(_), Some(at)) =
             (self.problem.scope, self.problem.position(id))
         {
             adjust_count(
@@ -77,20 +77,22 @@ impl LinearizationSearch<'_, '_, '_, '_> {
         }
         let call = self.problem.call(id);
         match call.result {
-            CallResult::Done(Reply {
+            CallOutcomeForLinearization::Done(Reply {
                 auth: Some(auth), ..
             }) => {
                 adjust_count(&mut self.auth_status_calls, auth.revision, is_pending);
                 self.set_auth_status_pending(id, auth.revision, is_pending);
             }
-            CallResult::Refused(Refusal::FutureRevision) => {
+            CallOutcomeForLinearization::Refused(Refusal::FutureRevision) => {
                 self.future_revision_errors = if is_pending {
                     self.future_revision_errors + 1
                 } else {
                     self.future_revision_errors - 1
                 };
             }
-            CallResult::Done(_) | CallResult::Unknown if self.must_bump_auth_revision(id) => {
+            CallOutcomeForLinearization::Done(_) | CallOutcomeForLinearization::Unknown
+                if self.must_bump_auth_revision(id) =>
+            {
                 let ended = self.problem.ended(id);
                 for (probe, (_, due)) in &mut self.pending_auth_changes {
                     if ended < self.problem.sent(*probe) {
@@ -136,7 +138,7 @@ impl LinearizationSearch<'_, '_, '_, '_> {
         let sent = self.problem.sent(status_call);
         let due = self.problem.required.iter().filter(|id| {
             let call = self.problem.call(**id);
-            let counts = !matches!(call.result, CallResult::Refused(_))
+            let counts = !matches!(call.result, CallOutcomeForLinearization::Refused(_))
                 && self.must_bump_auth_revision(**id);
             counts && !self.placed[**id] && self.problem.ended(**id) < sent
         });

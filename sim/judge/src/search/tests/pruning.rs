@@ -5,7 +5,7 @@ use super::super::Budget;
 use super::super::order::{DepthFirstSearchResult, LinearizationSearch};
 use super::super::problem::{CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput};
 use super::super::slice::CallsOnOneUserOrRole;
-use super::super::state::LinearizationSearchScope;
+use super::super::state::CallsToLinearize;
 use super::super::{SearchOutcome, calls, find_order};
 use crate::search::workload::{WorkloadParams, generate, generate_with_order};
 
@@ -25,11 +25,9 @@ fn assert_actual_order_is_not_pruned(seed: u64, params: WorkloadParams) {
     constraints.apply_forced(&forced);
     let parts: Vec<LinearizationSearchInput<'_, '_, '_>> = slices
         .iter()
-        .map(|slice| {
-            LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Slice(slice))
-        })
+        .map(|slice| LinearizationSearchInput::new(&constraints, CallsToLinearize::Slice(slice)))
         .collect();
-    let whole = LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Whole);
+    let whole = LinearizationSearchInput::new(&constraints, CallsToLinearize::Whole);
     let index_of = |number: &u64| calls.iter().position(|call| call.number == *number);
     let order: Vec<usize> = order.iter().filter_map(index_of).collect();
     let followed = LinearizationSearch::new(&whole, &parts, BUDGET).follow(&order);
@@ -79,7 +77,7 @@ fn randomising_the_search_order_does_not_change_the_verdict() {
         let Ok(constraints) = CallOrderConstraints::new(&calls, |_| true) else {
             continue;
         };
-        let whole = LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Whole);
+        let whole = LinearizationSearchInput::new(&constraints, CallsToLinearize::Whole);
         let plain = LinearizationSearch::new(&whole, &[], BUDGET).run();
         for attempt in 1..=5 {
             let varied = LinearizationSearch::new(&whole, &[], BUDGET)

@@ -5,7 +5,7 @@ use super::super::error::BackupError;
 use super::super::etcd::{EtcdBuckets, EtcdRelease, EtcdSnapshotFile};
 use super::super::file::BackupFile;
 use super::error::EtcdDirError;
-use super::membership::{EtcdClusterKind, EtcdMembership};
+use super::membership::{EtcdDataDirOrigin, EtcdMembership};
 use super::messages::{ConfState, Entry, PartlyDecodedRequest, Request};
 use super::replay::replay;
 use super::snap_file::SnapFile;
@@ -321,7 +321,7 @@ fn log_warnings(
              older copy or lacks its last segment, later writes are missing"
         ));
     }
-    if membership.kind == EtcdClusterKind::Replicated && !is_sole_voter {
+    if membership.kind == EtcdDataDirOrigin::Replicated && !is_sole_voter {
         warnings.push(format!(
             "this member's log ends in term {term} at entry {last}, and other members may have later writes. Use the \
              directory with the highest term, and among those the highest entry, for all new members"

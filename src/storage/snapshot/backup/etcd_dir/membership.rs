@@ -21,14 +21,14 @@ pub struct EtcdMembership {
     pub members: BTreeMap<u64, MemberRecord>,
     /// The kind of cluster: single-member, freshly restored or replicated. It determines whether other members can have
     /// data that this member lacks.
-    pub kind: EtcdClusterKind,
+    pub kind: EtcdDataDirOrigin,
 }
 
 /// The kind of cluster that an etcd data directory comes from. It determines whether other members can have data that
 /// this directory lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum EtcdClusterKind {
+pub enum EtcdDataDirOrigin {
     /// The owner of the data directory is the only member of its cluster.
     Single,
     /// The data directory was created by `etcdutl snapshot restore`, and etcd has never run on it. All members of the
@@ -97,12 +97,12 @@ impl EtcdMembership {
             voters.map(|(id, _)| *id).eq([own])
         });
         let kind = if is_sole_voter && members.len() == 1 {
-            EtcdClusterKind::Single
+            EtcdDataDirOrigin::Single
         } else if wal.hard_state.term == 1 && base_index > 0 && base_index == wal.last_index {
             // The first election raises the term to 2. Only a restore writes a snapshot while the term is still 1.
-            EtcdClusterKind::Restored
+            EtcdDataDirOrigin::Restored
         } else {
-            EtcdClusterKind::Replicated
+            EtcdDataDirOrigin::Replicated
         };
         // A member that was added to a running cluster publishes its name later.
         for (id, member) in members

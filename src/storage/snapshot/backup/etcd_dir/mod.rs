@@ -16,4 +16,4 @@ mod tests;
 
 pub use error::EtcdDirError;
 pub use member::{EtcdMemberData, EtcdMemberPaths, WalReplayOptions};
-pub use membership::{EtcdClusterKind, EtcdMembership};
+pub use membership::{EtcdDataDirOrigin, EtcdMembership};

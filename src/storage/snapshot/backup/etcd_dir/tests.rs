@@ -5,7 +5,7 @@ use super::messages::{
     Caller, ConfChange, ConfState, Entry, EtcdMutation, HardState, PartlyDecodedRequest, Request,
     WalOwnerIds, WalRecord, WalSnapshotRecord,
 };
-use super::{EtcdClusterKind, EtcdDirError, EtcdMemberData, EtcdMemberPaths, WalReplayOptions};
+use super::{EtcdDataDirOrigin, EtcdDirError, EtcdMemberData, EtcdMemberPaths, WalReplayOptions};
 use crate::bolt::{PageWriter, TreeBuilder};
 use crate::pb::{authpb, etcdserverpb as pb};
 use crate::storage::record::decode_kv;
@@ -313,7 +313,7 @@ fn restore_uses_a_received_but_not_yet_installed_raft_snapshot() {
 #[test]
 fn single_member_cluster_is_recognised_from_membership_changes_in_the_wal() {
     let (add, remove, add_learner) = (0, ConfChange::REMOVE, ConfChange::ADD_LEARNER);
-    let (single, replicated) = (EtcdClusterKind::Single, EtcdClusterKind::Replicated);
+    let (single, replicated) = (EtcdDataDirOrigin::Single, EtcdDataDirOrigin::Replicated);
     for (size, changes, expected) in [
         (1, vec![(add, 2, 2)], replicated),
         (1, vec![(add_learner, 2, 2)], replicated),

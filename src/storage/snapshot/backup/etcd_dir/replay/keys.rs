@@ -16,12 +16,12 @@ use std::io::{Read, Seek};
 /// The keys whose current values are needed to replay etcd's write-ahead log. Only these values are loaded from etcd's
 /// database, because the values of all keys may not fit in memory.
 #[derive(Default)]
-pub(super) struct KeysReadByReplay {
+pub(super) struct KeysNeededForWalReplay {
     keys: BTreeSet<Bytes>,
     ranges: BTreeSet<KeyInterval>,
 }
 
-impl KeysReadByReplay {
+impl KeysNeededForWalReplay {
     /// Adds the keys whose current values are needed to replay `change`. These are the keys in value comparisons of a
     /// transaction, and the keys of puts with `ignore_value`.
     pub(super) fn add(&mut self, change: &EtcdMutation) {
@@ -95,7 +95,7 @@ impl KeySpace {
         database: &mut BoltDatabase<F>,
         bucket: &KeyBucket,
         compacted: i64,
-        needed: &KeysReadByReplay,
+        needed: &KeysNeededForWalReplay,
     ) -> Result<KeySpace, BackupError> {
         let mut keys = KeySpace {
             live: BTreeMap::new(),

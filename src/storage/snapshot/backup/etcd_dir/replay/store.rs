@@ -5,7 +5,7 @@ use super::super::super::etcd::{EtcdBuckets, EtcdRelease, decode_row, encode_rev
 use super::super::messages::{Caller, EtcdMutation, Request};
 use super::admission::EtcdPermissionChecks;
 use super::auth::AuthTables;
-use super::keys::{KeySpace, KeysReadByReplay};
+use super::keys::{KeySpace, KeysNeededForWalReplay};
 use crate::bolt::BoltDatabase;
 use crate::pb::{etcdserverpb as pb, leasepb};
 use crate::state::KvRevision;
@@ -40,7 +40,7 @@ pub(in super::super) fn replay<F: Read + Seek>(
     if requests.is_empty() {
         return Ok(ambiguous);
     }
-    let mut needed = KeysReadByReplay::default();
+    let mut needed = KeysNeededForWalReplay::default();
     for change in requests
         .iter()
         .filter_map(|(_, request)| request.change.as_ref())
