@@ -78,8 +78,8 @@ pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration
 /// Sets the function that injects faults into raft messages. `faults` is called for each message, and decides whether
 /// to drop, duplicate or delay it. `None` turns these faults off.
 ///
-/// A message that `faults` leaves alone may still be delayed by a second mechanism. Such messages are numbered, and a
-/// message is delayed if the test plan lists its number in `variation.delays`.
+/// Each message that gets no fault is numbered, for the `explore` command. If the test plan lists that number in
+/// `variation.delays`, the message is delayed.
 pub(super) fn set_message_faults(mut faults: Option<MessageDeliveryFn>) {
     decide(Some(Box::new(move |from, to| {
         let fate = faults

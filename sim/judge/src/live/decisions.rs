@@ -128,7 +128,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
         }
         if call.error() == Some(Refusal::OldRevision) {
             if !findings.tolerate(ToleratedServerBehaviour::OldAuthRevision) {
-                let objection = "that error is correct only for a JWT, never for a simple token";
+                let objection = "a server may return that error only for a JWT, but the call had a simple token";
                 findings.add_call(causes::OLD_AUTH_REVISION, call, objection, &[]);
             }
             return true;

@@ -332,7 +332,7 @@ fn coverage_counts_a_call_timing_out_before_the_token_has_replicated() {
 }
 
 #[test]
-fn coverage_counts_revocations_with_at_least_eight_writes_in_flight() {
+fn coverage_counts_permission_revocations_with_at_least_eight_writes_in_flight() {
     for (writes, count) in [(7, 0), (8, 1)] {
         let mut script = CoverageHistoryBuilder::with_auth();
         let alice = script.log_in(1, "alice");

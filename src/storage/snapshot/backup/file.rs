@@ -59,7 +59,7 @@ impl<F: Read + Seek> BackupFile<F> {
     pub fn bump_revision(&mut self, amount: u64) -> Result<(), BackupError> {
         match &mut self.0 {
             BackupReaderByFormat::Legacy(_) => Err(BackupError::RevisionBump(
-                "the backup has the legacy format; restore it without this flag, then back up the restored cluster",
+                "the backup has the legacy format; restore it without --bump-revision, then back up the restored cluster",
             )),
             BackupReaderByFormat::Etcd(file) => {
                 file.revision_bump = amount;

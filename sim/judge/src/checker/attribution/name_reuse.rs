@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A role assignment that was removed because its user or its role was deleted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RoleAssignmentRemovedByDeletion {
+pub(crate) struct RoleLostByUserOrRoleDeletion {
     pub(crate) deleted: AuthChange,
     /// The auth change that later created a user or role with the same name as the deleted one, if any.
     pub(crate) recreated: Option<AuthChange>,
@@ -19,7 +19,7 @@ pub(crate) struct RoleAssignmentRemovedByDeletion {
 
 /// The role assignments that were removed because a user or a role was deleted. The map's key is the pair of the user
 /// name and the role name.
-type LostRoleAssignments = BTreeMap<(Text, Text), RoleAssignmentRemovedByDeletion>;
+type LostRoleAssignments = BTreeMap<(Text, Text), RoleLostByUserOrRoleDeletion>;
 
 /// Tests whether a particular bug would explain why `user` was wrongly allowed to execute `op` at log index `index`.
 ///
@@ -30,7 +30,7 @@ pub(crate) fn inherited_role(
     user: &str,
     op: &Op,
     index: u64,
-) -> Option<RoleAssignmentRemovedByDeletion> {
+) -> Option<RoleLostByUserOrRoleDeletion> {
     let (accounts, losses) = accounts_with_inheritance(pass, index);
     if losses.is_empty() || !accounts.may(user, op) {
         return None;
@@ -50,7 +50,7 @@ pub(crate) fn lost_role(
     user: &str,
     role: &str,
     index: u64,
-) -> Option<RoleAssignmentRemovedByDeletion> {
+) -> Option<RoleLostByUserOrRoleDeletion> {
     let (_, losses) = accounts_with_inheritance(pass, index);
     losses.get(&(user.into(), role.into())).copied()
 }
@@ -73,7 +73,7 @@ fn accounts_with_inheritance(
         for pair in removed {
             let deleted = *change;
             let recreated = None;
-            losses.insert(pair, RoleAssignmentRemovedByDeletion { deleted, recreated });
+            losses.insert(pair, RoleLostByUserOrRoleDeletion { deleted, recreated });
         }
         match op {
             Op::GrantRole { user, role } | Op::RevokeRole { user, role } => {
