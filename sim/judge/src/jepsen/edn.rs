@@ -72,7 +72,7 @@ fn normalise_number(word: &str) -> &str {
     if is_number(digits) { digits } else { word }
 }
 
-/// Decodes a `\uXXXX` escape in a string. `chars` must start just after the `\u`. For a surrogate pair, the second
+/// Decodes a `\u00e9` escape in a string. `chars` must start just after the `\u`. For a surrogate pair, the second
 /// escape is consumed too. Returns `None` if the escape is invalid.
 fn unicode_escape(chars: &mut impl Iterator<Item = char>) -> Option<char> {
     let mut take = |count| String::from_iter(chars.take(count));

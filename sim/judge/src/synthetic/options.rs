@@ -12,7 +12,7 @@ pub(super) enum ClientCredentialStrategy {
     /// its user.
     UserPerClient,
     /// Every fourth client logs in as root. Each of the other clients logs in as a randomly chosen user. When a user's
-    /// password changes, the clients of that user must guess the new password.
+    /// password changes, the clients of that user try random passwords from the workload's list until one works.
     GuessedPasswords,
     /// Clients share their tokens. A client logs in as a random user. Each other call presents either no token, or a
     /// recent token that any of the clients obtained.
