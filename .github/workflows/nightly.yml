@@ -30,7 +30,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-client etcd-server
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-client etcd-server protobuf-compiler libprotobuf-dev
       - uses: mamba-org/setup-micromamba@v2
         if: matrix.shard == 1
       - run: bash .ci/nightly "${{ inputs.minutes || '60' }}" "${{ matrix.shard }}/4"
