@@ -54,7 +54,8 @@ func (e *exporter) addWrite(entry *history.Entry, w *write, when interval) {
 		e.add(w.request, impossible("call %d was applied twice", call.Number), when)
 	case w.response != nil:
 		e.counts["exported: writes with a response"]++
-		e.add(w.request, *w.response, during(call))
+		// A shorter interval cannot make a wrong history pass, and it keeps the search short.
+		e.add(w.request, *w.response, interval{min(when.from, call.Returned), call.Returned})
 	case w.request.Type == model.Compact:
 		e.counts["exported: writes by their effect only"]++
 		e.add(w.request, model.MaybeEtcdResponse{Persisted: true}, when)
@@ -81,6 +82,18 @@ func entryIntervals(h *history.History) []interval {
 			to = min(to, entry.Call.Returned)
 		}
 		intervals[position].to = to
+	}
+	// An entry also took effect after every linearizable read that returned an older revision had begun. The validator would
+	// find that out itself, but only after it had tried every order of the serializable reads of the entry's revision.
+	for _, call := range h.Calls {
+		if isRange := call.Op.Do == "get" || call.Op.Do == "get-with"; !isRange || call.Op.Serializable || !call.Outcome.IsOK() {
+			continue
+		}
+		for position, entry := range h.Log {
+			if when := &intervals[position]; entry.Revision > call.Outcome.Revision {
+				when.from = max(when.from, min(call.Invoked+1, when.to))
+			}
+		}
 	}
 	return intervals
 }
