@@ -156,9 +156,6 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
             ));
             verdict.explanation.extend(counterexample.lines);
         }
-        SearchOutcome::Misfit { sentence, .. } => verdict
-            .explanation
-            .push(format!("unexplained serializable read: {sentence}")),
         SearchOutcome::Ordered => {
             if verdict.property.as_deref() == Some("LIN") {
                 verdict.sentence.push_str(
@@ -171,7 +168,9 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
             );
         }
         // An inconclusive search adds nothing to the explanation.
-        SearchOutcome::Open { .. } | SearchOutcome::Unreadable { .. } => {}
+        SearchOutcome::Misfit { .. }
+        | SearchOutcome::Open { .. }
+        | SearchOutcome::Unreadable { .. } => {}
     }
     verdict
 }
