@@ -21,7 +21,7 @@ const SECOND_US: i64 = 1_000_000;
 /// the call.
 pub(super) fn may_be_expired(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
     let signed = call.token.and_then(|login| evidence.run.signed.get(&login));
-    let until_us = call.returned.map_or(u64::MAX, |(end, _)| end.at_us);
+    let until_us = (evidence.log.handled_by(call)).map_or(u64::MAX, |end| end.at_us);
     let (_, latest) = evidence
         .clocks
         .reading_range(call.member, call.invoked.at_us, until_us);

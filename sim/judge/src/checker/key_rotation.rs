@@ -20,7 +20,7 @@ pub(super) fn may_be_untrusted(evidence: &IndexedHistory<'_>, call: &ClientCall<
         return false;
     };
     let from = evidence.token_presented_at(call).event;
-    let until = call.returned.map_or(usize::MAX, |(end, _)| end.event);
+    let until = (evidence.log.handled_by(call)).map_or(usize::MAX, |end| end.event);
     let loads = evidence.jwt_keys.during(call.member, from..=until);
     loads.iter().any(|load| !load.trusted.contains(&key))
 }

@@ -4,7 +4,7 @@
 //! states after it are unknown. A member that skips an entry or applies it twice violates P11.
 
 use super::describe;
-use super::run::{ClientCallTable, HistoryEventNumberAndTime};
+use super::run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
 use crate::checker::findings::CheckFindings;
 use crate::dense_map::DenseMap;
 use crate::record::{
@@ -131,6 +131,18 @@ impl<'h> AgreedLog<'h> {
         let mut decided = entries.filter(|entry| entry.applied.decision != "again");
         let accepted = decided.clone().find(|entry| entry.is_ok());
         accepted.or_else(|| decided.next_back())
+    }
+
+    /// Returns a history event by which the member had examined the credentials of `call`, or `None` if the call never
+    /// returned. Normally this is the call's return. But a request can reach the member after its client has given up,
+    /// for example when a partition heals. The result is then the event in which the call's log entry was applied.
+    pub(crate) fn handled_by(&self, call: &ClientCall<'_>) -> Option<HistoryEventNumberAndTime> {
+        let (returned, _) = call.returned?;
+        let entry = self.deciding_entry(call.number);
+        let applied = entry.map(|entry| entry.first_applied);
+        let is_later = |applied: &HistoryEventNumberAndTime| applied.event > returned.event;
+        let late = applied.filter(|applied| call.known_outcome().is_none() && is_later(applied));
+        Some(late.unwrap_or(returned))
     }
 
     fn add(
