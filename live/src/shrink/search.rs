@@ -56,7 +56,7 @@ pub(crate) struct ShrunkPlan {
     pub(crate) etcdctl_run: Option<FailedRun>,
 }
 
-/// How reliably a candidate plan must fail for the shrinker to keep it as the smallest failing plan so far.
+/// Required number of failed runs for the shrinker to keep a candidate plan as the smallest failing plan so far.
 #[derive(Clone, Copy)]
 enum ShrunkPlanAcceptanceRule {
     /// The candidate plan must fail in this many consecutive runs. This keeps a plan that fails reliably from being

@@ -29,7 +29,7 @@ const MISS_PROBABILITY: f64 = 0.01;
 /// Maximum time by which a rerun may fail later than the original run and still count as the same failure, in
 /// microseconds. The limit does not apply if both runs fail on the same call.
 ///
-/// The limit exists because a scenario may run its steps several times, and can trigger the bug anew each time. A much
+/// The limit exists because a scenario may run its steps several times, and can trigger the bug again each time. A much
 /// later failure is such a new occurrence.
 const SAME_FAILURE_US: u64 = 250_000;
 
@@ -41,7 +41,7 @@ pub struct FailureExplanation {
     /// The event after which the failure is inevitable: almost every rerun that repeats the run up to this event fails
     /// too. `None` if the failure is inevitable from the start of the run.
     pub decisive: Option<FailureCausingEvent>,
-    /// How often the reruns failed, for each event that was tested, in event order. A rerun repeats the failing run up
+    /// Number of failed reruns for each event that was tested, in event order. A rerun repeats the failing run up
     /// to the tested event, and then makes different random choices.
     pub samples: Vec<RerunFailureCount>,
     /// Number of other seeds with which the failing plan was run to measure how often it fails.

@@ -104,7 +104,7 @@ pub(crate) enum ApiError {
     Learner,
     /// The watch was interrupted because the member installed a raft snapshot that contains auth changes. The member
     /// did not see those changes one by one, so it cannot tell whether the client lost its permission in between. The
-    /// client is expected to open the watch again, which checks the permission anew.
+    /// client is expected to open a new watch, for which the permission is checked again.
     #[error("watch interrupted by a snapshot with auth changes; open it again")]
     WatchInterrupted,
     /// The member no longer trusts the key that signed the JWT of a watch stream. The client is expected to open the

@@ -56,7 +56,7 @@ pub(in crate::state) struct KvIndex {
     pub(super) moved_tombstones: u64,
 }
 
-/// Compares the contents of two key indexes. The internal numeric ids of the keys are ignored. Ids are assigned anew at
+/// Compares the contents of two key indexes. The internal numeric ids of the keys are ignored. Ids are reassigned at
 /// each start of a member, so equal contents can have different ids.
 impl PartialEq for KvIndex {
     fn eq(&self, other: &KvIndex) -> bool {
