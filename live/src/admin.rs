@@ -5,7 +5,8 @@ use crate::error::LiveError;
 use crate::members::AdminClient;
 use crate::namespace::{PlanNamespace, ROOT};
 use crate::revisions::ClusterToPlanRevisionMap;
-use futures_util::stream::{self, StreamExt as _};
+use futures_util::FutureExt as _;
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::live::RuleSet;
 use pb::auth_client::AuthClient;
@@ -15,12 +16,16 @@ use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// Timeout of the watch on all keys that runs after a test plan. That watch finds the revisions that were written by
 /// clients outside the plan.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Maximum number of admin requests that are in flight at once.
+const CONCURRENT_REQUESTS_MAX: usize = 32;
 
 /// Auth state of the cluster before the first test plan runs.
 #[derive(Clone, Debug)]
@@ -83,16 +88,31 @@ impl AdminClient {
     }
 
     /// Waits until every member is up to date, so that the clients of the next test plan cannot see data of the
-    /// previous one.
-    pub(crate) async fn catch_up(&self) -> Result<(), LiveError> {
-        for (member, channel) in (1..).zip(&self.channels) {
-            let what = format!("reading at {}", self.url(member));
-            let channel = std::slice::from_ref(channel);
-            let read = |channel, request| async { KvClient::new(channel).range(request).await };
-            self.request_via(channel, &what, missing_key_request(), read)
-                .await?;
-        }
-        Ok(())
+    /// previous one. Returns the cluster's revision.
+    pub(crate) async fn catch_up(&self) -> Result<i64, LiveError> {
+        let reads = (1..)
+            .zip(&self.channels)
+            .map(|(member, channel)| async move {
+                let what = format!("reading at {}", self.url(member));
+                let channel = std::slice::from_ref(channel);
+                let read = |channel, request| async { KvClient::new(channel).range(request).await };
+                let response = self.request_via(channel, &what, missing_key_request(), read);
+                Ok(response.await?.header.map_or(0, |header| header.revision))
+            });
+        let revisions = self.run_all(reads).await?;
+        Ok(revisions.into_iter().max().unwrap_or_default())
+    }
+
+    /// Runs independent requests, and returns their results.
+    ///
+    /// While authentication is off, the requests run concurrently, so that the cluster commits them together. Otherwise
+    /// they run in turn, because each of them may invalidate or replace root's token.
+    async fn run_all<T>(
+        &self,
+        requests: impl IntoIterator<Item = impl Future<Output = Result<T, LiveError>>>,
+    ) -> Result<Vec<T>, LiveError> {
+        let limit = self.token().map_or(CONCURRENT_REQUESTS_MAX, |_| 1);
+        stream::iter(requests).buffered(limit).try_collect().await
     }
 
     /// Returns the peer URL of one of the members.
@@ -109,7 +129,7 @@ impl AdminClient {
     }
 
     /// Returns the cluster's current revision.
-    pub(crate) async fn revision(&self) -> Result<i64, LiveError> {
+    async fn revision(&self) -> Result<i64, LiveError> {
         let response = self.request(
             "reading the revision",
             missing_key_request(),
@@ -207,40 +227,34 @@ impl AdminClient {
         self.log_in().await.map(drop)
     }
 
-    /// Removes a test plan's keys, users and roles from the cluster. Also restores the authentication setting (enabled
-    /// or disabled) that is recorded in `initial`.
+    /// Removes a test plan's keys, users, roles and `leases` from the cluster. Also restores the authentication setting
+    /// (enabled or disabled) that is recorded in `initial`.
     pub(crate) async fn clean(
         &self,
         initial: &InitialAuthState,
         names: &PlanNamespace,
+        leases: &BTreeSet<i64>,
     ) -> Result<(), LiveError> {
-        self.log_in().await?;
-        let (key, range_end) = names.range();
-        let request = pb::DeleteRangeRequest {
-            key: key.into(),
-            range_end: range_end.into(),
-            prev_kv: false,
-        };
-        self.request(
-            "deleting a plan's keys",
-            request,
-            |channel, request| async { KvClient::new(channel).delete_range(request).await },
-        )
-        .await?;
-        let is_auth_enabled = self.token().is_some();
+        let is_auth_enabled = self.log_in().await?;
         if !initial.is_auth_enabled && is_auth_enabled {
             self.disable_auth().await?;
         }
-        for name in self.users().await? {
-            if names.has_name(&name) || name == ROOT && !initial.has_root {
-                self.delete_user(name).await?;
-            }
-        }
-        for role in self.roles().await? {
-            if names.has_name(&role) || role == ROOT && !initial.has_root_role {
-                self.delete_role(role).await?;
-            }
-        }
+        let (mut users, mut roles) = (self.users().await?, self.roles().await?);
+        users.retain(|user| names.has_name(user) || user == ROOT && !initial.has_root);
+        roles.retain(|role| names.has_name(role) || role == ROOT && !initial.has_root_role);
+        let mut deletions = vec![self.delete_keys(names).boxed_local()];
+        deletions.extend(
+            users
+                .into_iter()
+                .map(|user| self.delete_user(user).boxed_local()),
+        );
+        deletions.extend(
+            roles
+                .into_iter()
+                .map(|role| self.delete_role(role).boxed_local()),
+        );
+        deletions.extend(leases.iter().map(|id| self.revoke_lease(*id).boxed_local()));
+        self.run_all(deletions).await?;
         if initial.is_auth_enabled && !is_auth_enabled {
             let request = pb::AuthEnableRequest {};
             let done = self.request("auth enable", request, |channel, request| async {
@@ -252,8 +266,23 @@ impl AdminClient {
         Ok(())
     }
 
+    async fn delete_keys(&self, names: &PlanNamespace) -> Result<(), LiveError> {
+        let (key, range_end) = names.range();
+        let request = pb::DeleteRangeRequest {
+            key: key.into(),
+            range_end: range_end.into(),
+            prev_kv: false,
+        };
+        let done = self.request(
+            "deleting a plan's keys",
+            request,
+            |channel, request| async { KvClient::new(channel).delete_range(request).await },
+        );
+        done.await.map(drop)
+    }
+
     /// Revokes the lease with the ID `id`, if it exists.
-    pub(crate) async fn revoke_lease(&self, id: i64) -> Result<(), LiveError> {
+    async fn revoke_lease(&self, id: i64) -> Result<(), LiveError> {
         let request = pb::LeaseRevokeRequest { id };
         let done = self.request(
             "revoking a plan's lease",

@@ -105,37 +105,41 @@ async fn read_state(
     let range = keys.range(with_token(Request::new(range), token.clone()));
     add_keys(&mut state, range.await?.into_inner());
 
-    let request = with_token(Request::new(pb::AuthStatusRequest {}), token.clone());
-    match auth().auth_status(request).await {
-        Ok(status) => {
-            let revision = status.into_inner().auth_revision;
-            state.insert("the auth revision".to_owned(), revision.to_string());
-        }
-        // etcd 3.4 has no AuthStatus.
-        Err(status) if status.code() == Code::Unimplemented => {}
-        Err(status) => return Err(status),
-    }
-
     let is_compared = |name: &String| name == ROOT || names.has_name(name);
-    let request = with_token(Request::new(pb::AuthUserListRequest {}), token.clone());
-    let users = auth().user_list(request).await?.into_inner().users;
-    let users = users.into_iter().filter(is_compared).map(|name| async {
-        let item = format!("user {name:?}");
-        let request = with_token(Request::new(pb::AuthUserGetRequest { name }), token.clone());
-        let roles = auth().user_get(request).await?.into_inner().roles;
-        Ok::<_, Status>((item, format!("roles {roles:?}")))
-    });
-    state.extend(try_join_all(users).await?);
-
-    let request = with_token(Request::new(pb::AuthRoleListRequest {}), token.clone());
-    let roles = auth().role_list(request).await?.into_inner().roles;
-    let roles = roles.into_iter().filter(is_compared).map(|role| async {
-        let item = format!("role {role:?}");
-        let request = with_token(Request::new(pb::AuthRoleGetRequest { role }), token.clone());
-        let response = auth().role_get(request).await?.into_inner();
-        Ok::<_, Status>((item, describe_permissions(&response)))
-    });
-    state.extend(try_join_all(roles).await?);
+    let revision = async {
+        let request = with_token(Request::new(pb::AuthStatusRequest {}), token.clone());
+        match auth().auth_status(request).await {
+            Ok(status) => Ok(Some(status.into_inner().auth_revision.to_string())),
+            // etcd 3.4 has no AuthStatus.
+            Err(status) if status.code() == Code::Unimplemented => Ok(None),
+            Err(status) => Err(status),
+        }
+    };
+    let users = async {
+        let request = with_token(Request::new(pb::AuthUserListRequest {}), token.clone());
+        let users = auth().user_list(request).await?.into_inner().users;
+        let users = users.into_iter().filter(is_compared).map(|name| async {
+            let item = format!("user {name:?}");
+            let request = with_token(Request::new(pb::AuthUserGetRequest { name }), token.clone());
+            let roles = auth().user_get(request).await?.into_inner().roles;
+            Ok::<_, Status>((item, format!("roles {roles:?}")))
+        });
+        try_join_all(users).await
+    };
+    let roles = async {
+        let request = with_token(Request::new(pb::AuthRoleListRequest {}), token.clone());
+        let roles = auth().role_list(request).await?.into_inner().roles;
+        let roles = roles.into_iter().filter(is_compared).map(|role| async {
+            let item = format!("role {role:?}");
+            let request = with_token(Request::new(pb::AuthRoleGetRequest { role }), token.clone());
+            let response = auth().role_get(request).await?.into_inner();
+            Ok::<_, Status>((item, describe_permissions(&response)))
+        });
+        try_join_all(roles).await
+    };
+    let (revision, users, roles) = tokio::try_join!(revision, users, roles)?;
+    state.extend(revision.map(|revision| ("the auth revision".to_owned(), revision)));
+    state.extend(users.into_iter().chain(roles));
     Ok(state)
 }
 

@@ -1,5 +1,5 @@
 //! The cluster under test. It is either the user's (`--endpoints`) or a local one (`--server`). A local cluster is
-//! replaced by a fresh one whenever a plan leaves it damaged.
+//! replaced by a fresh one whenever a plan leaves it damaged, and after a fixed number of plans.
 
 use crate::error::LiveError;
 use crate::faults::{FaultCommands, FaultInjector, LocalClusterFaultKind};
@@ -29,6 +29,10 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of attempts to start a local cluster. An attempt can fail because another program takes a chosen port
 /// before the member listens on it.
 const START_ATTEMPTS: u32 = 3;
+
+/// Number of plans after which a local cluster is replaced. This bounds the members' history, files and memory, and
+/// with them the time that a restart or a snapshot takes, however long the run is.
+const PLANS_PER_CLUSTER: u64 = 500;
 
 /// Interval at which the processes of a local cluster are checked for an exit.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -123,13 +127,14 @@ impl TestCluster {
         !self.is_damaged || self.local().is_some()
     }
 
-    /// Runs and checks one plan. First replaces a local cluster that the previous plan has damaged.
+    /// Runs and checks one plan. First replaces a local cluster that the previous plan has damaged, or that has run
+    /// [`PLANS_PER_CLUSTER`] plans.
     pub(crate) async fn run_plan(
         &mut self,
         plan: &Arc<Plan>,
         seed: u64,
     ) -> Result<PlanRun, LiveError> {
-        if self.is_damaged && self.local().is_some() {
+        if (self.is_damaged || self.plans >= PLANS_PER_CLUSTER) && self.local().is_some() {
             self.replace().await?;
         }
         self.plans += 1;

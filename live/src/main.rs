@@ -46,7 +46,10 @@ fn main() -> ExitCode {
         return code;
     }
     let args = Args::parse();
+    // The clients and the relay do little but wait for sockets. Several workers would spend more time on waking each
+    // other than on that work. One worker keeps the relay and Ctrl-C working while the main thread blocks on output.
     let result = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
         .enable_all()
         .build()
         .map_err(LiveError::Io)

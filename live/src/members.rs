@@ -2,6 +2,7 @@
 
 use crate::error::LiveError;
 use crate::namespace::ROOT;
+use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions, ClientTls, with_deadline};
 use pb::auth_client::AuthClient;
@@ -26,8 +27,11 @@ pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval at which members are polled for the current leader.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Delay between two attempts of a request.
-const RETRY_DELAY: Duration = Duration::from_millis(25);
+/// Shortest delay between two attempts of a request.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
+
+/// Longest delay between two attempts of a request.
+const RETRY_DELAY_MAX: Duration = Duration::from_millis(25);
 
 /// A member's client URL, and the `host:port` address in it.
 #[derive(Clone, Debug)]
@@ -152,12 +156,21 @@ impl AdminClient {
     /// Polls all members for the current leader, forever.
     pub(crate) async fn track_leader(&self) {
         loop {
-            for member in 1..=self.count() {
-                // Ignore unreachable members and keep the previous information.
-                let _ = self.status(member).await;
-            }
+            self.refresh_leader().await;
             sleep(LEADER_POLL_INTERVAL).await;
         }
+    }
+
+    /// Asks all members for the current leader. Unreachable members are ignored.
+    pub(crate) async fn refresh_leader(&self) {
+        join_all((1..=self.count()).map(|member| self.status(member))).await;
+    }
+
+    /// Returns the channels to all members, beginning with the last known leader, which responds soonest.
+    fn channels_from_leader(&self) -> Vec<Channel> {
+        let mut channels = self.channels.clone();
+        channels.rotate_left(self.index_of(self.leader().unwrap_or(1)));
+        channels
     }
 
     /// Requests a member's status, and records its id and the leader that it reports.
@@ -190,7 +203,7 @@ impl AdminClient {
                 if !self.may_retry(start, timeout) {
                     return Err(member);
                 }
-                sleep(RETRY_DELAY).await;
+                sleep(retry_delay(start.elapsed())).await;
             }
         }
         Ok(())
@@ -204,9 +217,10 @@ impl AdminClient {
         };
         *locked(&self.token) = None;
         let start = Instant::now();
-        let mut members = (0..self.channels.len()).cycle();
+        let channels = self.channels_from_leader();
+        let mut members = (0..channels.len()).cycle();
         loop {
-            let channel = self.channels[members.next().unwrap_or_default()].clone();
+            let channel = channels[members.next().unwrap_or_default()].clone();
             let response = with_deadline(REQUEST_TIMEOUT, request.clone(), |request| async {
                 AuthClient::new(channel).authenticate(request).await
             });
@@ -223,7 +237,7 @@ impl AdminClient {
                     return Ok(false);
                 }
                 Err(status) if is_transient(&status) && self.may_retry(start, RETRY_TIMEOUT) => {
-                    sleep(RETRY_DELAY).await;
+                    sleep(retry_delay(start.elapsed())).await;
                 }
                 Err(status) => {
                     return Err(LiveError::request_failed("logging in as root", &status));
@@ -244,7 +258,8 @@ impl AdminClient {
         M: Clone,
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        self.request_via(&self.channels, what, message, call).await
+        let channels = self.channels_from_leader();
+        self.request_via(&channels, what, message, call).await
     }
 
     /// Sends a request as root over the given `channels`, trying them in turn until a member responds. Because of these
@@ -282,9 +297,15 @@ impl AdminClient {
             } else if !is_transient(&status) {
                 return Err(LiveError::request_failed(what, &status));
             }
-            sleep(RETRY_DELAY).await;
+            sleep(retry_delay(start.elapsed())).await;
         }
     }
+}
+
+/// Returns the delay before the next attempt of a request whose first attempt began `elapsed` ago. The delay grows, so
+/// that a short outage costs little time and a long one causes few requests.
+fn retry_delay(elapsed: Duration) -> Duration {
+    (elapsed / 4).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX)
 }
 
 fn open_channel(endpoint: &MemberEndpoint, tls: Option<ClientTls>) -> Channel {
@@ -323,4 +344,15 @@ fn needs_login(status: &Status) -> bool {
         "user name is empty",
     ];
     texts.iter().any(|text| status.message().contains(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retry_delay_grows_with_the_outage_up_to_a_limit() {
+        let delays = [0, 40, 30_000].map(|ms| retry_delay(Duration::from_millis(ms)).as_millis());
+        assert_eq!(delays, [2, 10, 25]);
+    }
 }

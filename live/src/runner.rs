@@ -169,10 +169,12 @@ impl PlanRunner {
             self.members
                 .disable_auth_unless_shared(&self.initial)
                 .await?;
-            self.members.catch_up().await?;
+            let revision = self.members.catch_up().await?;
+            // The previous plan's faults may have changed the leader.
+            self.members.refresh_leader().await;
             let adds_member = operations(plan).any(|op| matches!(op, Op::MemberAdd { .. }));
             Ok(ClusterStateBeforePlan {
-                revision: self.members.revision().await?,
+                revision,
                 has_root: self.initial.has_root,
                 taken_peer_url: match adds_member {
                     true => self.members.any_peer_url().await?,
@@ -194,14 +196,7 @@ impl PlanRunner {
             _ => None,
         });
         let granted: BTreeSet<i64> = granted.collect();
-        let cleaned = async {
-            self.members.clean(&self.initial, names).await?;
-            for lease in granted {
-                self.members.revoke_lease(lease).await?;
-            }
-            Ok(())
-        };
-        let cleaned = cleaned.await;
+        let cleaned = self.members.clean(&self.initial, names, &granted).await;
         if cleaned.is_err() && self.cluster_use == SharedOrDisposableCluster::Shared {
             let initial_state = if self.initial.is_auth_enabled {
                 "on"

@@ -16,6 +16,7 @@ use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_clients::plan::{Plan, PlanStep};
 use gatehouse_judge::record::Op;
 use gatehouse_judge::verdict::VerdictKind;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
@@ -38,7 +39,9 @@ pub(crate) async fn run(args: &Args) -> Result<AccumulatedPlanResults, LiveError
         members, initial, ..
     } = &cluster.runner;
     if args.clean {
-        members.clean(initial, &PlanNamespace::all_runs()).await?;
+        members
+            .clean(initial, &PlanNamespace::all_runs(), &BTreeSet::new())
+            .await?;
         return Ok(results);
     }
     ensure_cluster_is_usable(initial, args.beside_others)?;

@@ -179,6 +179,10 @@ impl ClientEnvironment for LiveClusterEnvironment {
                 *turn += 1;
                 self.members.wrap_member(member)
             }
+            // Set-up steps run one after another, and the leader completes each in half as many network hops.
+            Chosen::Named(MemberRole::Any) if !self.is_setup_done.load(Ordering::Relaxed) => {
+                self.members.leader().unwrap_or_else(|| any(rng))
+            }
             Chosen::Named(MemberRole::Any) => any(rng),
             Chosen::Named(MemberRole::Leader) => self.members.leader().unwrap_or_else(|| any(rng)),
             Chosen::Named(MemberRole::Follower) => {
