@@ -110,6 +110,12 @@ impl<'h> Call<'h> {
         }
     }
 
+    /// Names the kind of the call and the member that received it, such as `put on n2`.
+    pub(super) fn kind_and_member(&self) -> String {
+        let kind = words::op_name(self.op).trim_end_matches("-with");
+        format!("{kind} on n{}", self.member)
+    }
+
     /// Describes the call with its response, such as ``call 41 (…) returned `permission denied` ``.
     pub(super) fn with_response(&self) -> String {
         match (self.reply(), self.error()) {

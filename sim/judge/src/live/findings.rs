@@ -40,6 +40,18 @@ impl FindingCollector {
     /// Records a violation. Only one violation is kept for each cause: the one with the most severe impact, or the
     /// first of them if several are equally severe.
     pub(super) fn add(&mut self, cause: ViolationCause, verdict: Verdict) {
+        self.add_with_headline(cause, cause.headline, verdict);
+    }
+
+    /// Records a violation like [`FindingCollector::add`]. `headline` is put before the verdict's sentence, and becomes
+    /// the first line of the verdict's summary. It must not contain a colon.
+    pub(super) fn add_with_headline(
+        &mut self,
+        cause: ViolationCause,
+        headline: &str,
+        mut verdict: Verdict,
+    ) {
+        verdict.sentence = format!("{headline}: {}", verdict.sentence);
         let known = self.by_signature.get(cause.signature);
         if known.is_none_or(|known| cause.impact < known.impact) {
             let finding = Finding::new(cause.signature, cause.impact, cause.headline, verdict);
@@ -47,8 +59,9 @@ impl FindingCollector {
         }
     }
 
-    /// Records that the response to `call` is a violation. The verdict's sentence has the form "call 7 (…) succeeded,
-    /// but `objection`". `related` holds the numbers of the other calls that are needed to show the violation.
+    /// Records that the response to `call` is a violation. The verdict's sentence has the form "HEADLINE: call 7 (…)
+    /// succeeded, but `objection`". `related` holds the numbers of the other calls that are needed to show the
+    /// violation.
     pub(super) fn add_call(
         &mut self,
         cause: ViolationCause,
@@ -77,7 +90,8 @@ impl FindingCollector {
             explanation: token.into_iter().collect(),
             ..Verdict::violation(cause.property, sentence, numbers.into_iter().collect())
         };
-        self.add(cause, verdict);
+        let headline = format!("{} ({})", cause.headline, call.kind_and_member());
+        self.add_with_headline(cause, &headline, verdict);
     }
 
     /// Records the `Undecided` verdict of a check.

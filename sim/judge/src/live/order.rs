@@ -17,6 +17,9 @@ use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::BTreeSet;
 
+/// Maximum number of calls that the headline of a violation names.
+const HEADLINE_CALLS_MAX: usize = 3;
+
 /// Checks that the history is linearizable.
 ///
 /// An earlier check has already judged whether the server was right to allow or deny each call. If `decisions` marks a
@@ -65,10 +68,38 @@ pub(super) fn check(
         VerdictKind::Ok => {}
         VerdictKind::Violation => {
             let cause = blame_suspect(&history, &assumptions, decisions);
-            findings.add(cause.unwrap_or_else(|| cause_of(&verdict)), verdict);
+            let cause = cause.unwrap_or_else(|| cause_of(&verdict));
+            match contradiction_headline(indexed, &verdict.calls) {
+                Some(headline) if cause == causes::NO_ORDER => {
+                    findings.add_with_headline(cause, &headline, verdict)
+                }
+                _ => findings.add(cause, verdict),
+            }
         }
         _ => findings.add_undecided(verdict),
     }
+}
+
+/// Returns a headline that names the calls with these `numbers`, whose responses no order explains. Returns `None` if
+/// there are no calls.
+fn contradiction_headline(indexed: &IndexedHistory<'_>, numbers: &[u64]) -> Option<String> {
+    let calls = numbers
+        .iter()
+        .filter_map(|number| indexed.calls.get(number));
+    let names: Vec<String> = calls.map(Call::kind_and_member).collect();
+    let (named, last) = match names.as_slice() {
+        [] => return None,
+        [only] => return Some(format!("the response to {only} is impossible")),
+        [first @ .., last] if names.len() <= HEADLINE_CALLS_MAX => (first, last.clone()),
+        _ => {
+            let (named, others) = names.split_at(HEADLINE_CALLS_MAX - 1);
+            (named, format!("{} other calls", others.len()))
+        }
+    };
+    let named = named.join(", ");
+    Some(format!(
+        "the responses to {named} and {last} contradict each other"
+    ))
 }
 
 /// Returns whether `call` must be left out of the search for a linearization. A call is left out if its response

@@ -3,7 +3,7 @@
 
 mod properties;
 
-use crate::record::{History, HistoryEventKind, Outcome};
+use crate::record::{History, HistoryEventKind, Op, Outcome};
 use crate::verdict::{Verdict, VerdictKind};
 use crate::words::{describe_op, seconds};
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,8 +50,13 @@ impl VerdictSummary {
                 involved.insert(*number);
             }
         }
-        let (headline, observed) =
-            split_headline(&sentence).unwrap_or((property.headline, &sentence));
+        let split = match (history.header.rules, verdict.kind) {
+            (None, _) => split_headline(&sentence),
+            // In the history of a real cluster, the message of a violation begins with its cause and a colon.
+            (Some(_), VerdictKind::Violation) => sentence.split_once(": "),
+            (Some(_), _) => Some((&*sentence, &*sentence)),
+        };
+        let (headline, observed) = split.unwrap_or((property.headline, &sentence));
         let mut details = vec![
             ("property".to_owned(), format!("{id} ({})", property.name)),
             ("expected".to_owned(), property.rule.to_owned()),
@@ -96,6 +101,9 @@ struct CallSummaryLine<'h> {
     /// Description of the request, such as `alice put k on n3 at 1.478 s`. The checker's messages contain exactly the
     /// same text, in parentheses after the call's number.
     request: String,
+    /// Whether the call was sent to a real cluster without a token. Logins and set-up calls do not count, because they
+    /// need none.
+    is_anonymous: bool,
     response: Option<(u64, &'h Outcome)>,
 }
 
@@ -108,14 +116,17 @@ fn calls_of(history: &History) -> BTreeMap<u64, CallSummaryLine<'_>> {
                 client,
                 member,
                 op,
-                ..
+                token,
             } => {
+                let needs_token = client != "setup" && !matches!(**op, Op::Login { .. });
+                let is_anonymous = history.header.rules.is_some() && needs_token && token.is_none();
                 let (op, at) = (describe_op(op), seconds(event.at_us));
                 let request = format!("{client} {op} on n{member} at {at}");
                 calls.insert(
                     *call,
                     CallSummaryLine {
                         request,
+                        is_anonymous,
                         response: None,
                     },
                 );
@@ -152,22 +163,26 @@ impl CallSummaryLine<'_> {
 
 impl fmt::Display for CallSummaryLine<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.request)?;
+        if self.is_anonymous {
+            f.write_str(", anonymous (no token)")?;
+        }
         let Some((at_us, outcome)) = self.response else {
-            return write!(f, "{}, never answered", self.request);
+            return f.write_str(", never answered");
         };
         let outcome = match outcome {
             Outcome::Ok(_) => "acknowledged",
             Outcome::Refused { .. } => "refused",
             Outcome::Unknown { .. } => "outcome unknown",
         };
-        write!(f, "{}, {outcome} at {}", self.request, seconds(at_us))
+        write!(f, ", {outcome} at {}", seconds(at_us))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{Event, Header, Op};
+    use crate::record::{Event, Header};
 
     /// Returns a history with `count` puts of `key`. One put is sent each millisecond, and none is answered.
     fn puts(key: &str, count: u64) -> History {
@@ -225,6 +240,19 @@ violation P7: n3 rejected alice's valid token
         assert_eq!(summary.headline, "violation P9: members disagree");
         assert_eq!(summary.details[2].1, sentence);
         assert_eq!(summary.details.last().unwrap().1, "13, 14");
+    }
+
+    #[test]
+    fn headline_for_a_stuck_real_cluster_says_what_happened() {
+        let mut history = puts("k", 1);
+        history.header.rules = Some(crate::record::RuleSet::Etcd);
+        let sentence = "n2 ended by itself, with signal: 6";
+        let verdict = Verdict {
+            kind: VerdictKind::Stuck,
+            ..Verdict::violation("P17", sentence.to_owned(), Vec::new())
+        };
+        let headline = VerdictSummary::new(&verdict, &history).headline;
+        assert_eq!(headline, format!("stuck P17: {sentence}"));
     }
 
     #[test]

@@ -3,4 +3,5 @@
 mod decisions;
 mod responses;
 mod script;
+mod summaries;
 mod tolerances;

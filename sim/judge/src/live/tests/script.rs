@@ -2,6 +2,7 @@
 
 use crate::live::{Report, RuleSet, ToleratedServerBehaviour, check};
 use crate::record::{Event, Header, History, HistoryEventKind, Outcome};
+use crate::summary::VerdictSummary;
 use crate::verdict::VerdictKind;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -130,6 +131,13 @@ impl HistoryBuilder {
 
     pub(super) fn report(&self, rules: RuleSet) -> Report {
         check(&self.history, rules)
+    }
+
+    /// Returns the summary of the history's verdict, as it is printed for the history of a real cluster.
+    pub(super) fn summary(&self) -> VerdictSummary {
+        let mut history = self.history.clone();
+        history.header.rules = Some(RuleSet::Gatehouse);
+        VerdictSummary::new(&self.report(RuleSet::Gatehouse).verdict, &history)
     }
 
     /// Checks the history under both etcd's and Gatehouse's rules, and asserts that each check reports exactly the
