@@ -45,6 +45,9 @@ pub mod manual;
 #[doc(hidden)]
 pub mod message_hooks;
 mod metrics;
+#[cfg(simulated)]
+#[doc(hidden)]
+pub mod mutant;
 #[doc(hidden)]
 pub mod node;
 pub mod observer;

@@ -135,6 +135,9 @@ pub(crate) enum SimulatorCommand {
         #[command(flatten)]
         output: OutputOptions,
     },
+    /// Runs generated plans for `cargo mutate`
+    #[command(hide = true)]
+    MutantWorker,
 }
 
 /// Arguments of the `fuzz` command.
@@ -228,7 +231,7 @@ impl SimulatorArgs {
     /// accept one of these options, that option has its default value.
     pub(crate) fn options(&self) -> CommonOptions {
         let (server, jobs, kept, output) = match &self.command {
-            None => return self.options.clone(),
+            None | Some(SimulatorCommand::MutantWorker) => return self.options.clone(),
             Some(
                 SimulatorCommand::Run { options, .. }
                 | SimulatorCommand::Why { options, .. }

@@ -20,8 +20,8 @@ use args::{SeedArgs, SimulatorArgs, SimulatorCommand};
 use checked_args::ValidatedArgs;
 use clap::Parser as _;
 use commands::{
-    CommandError, ExitStatus, bugs, check, explore, fuzz, replay, report, run, scenarios, shrink,
-    twice, why,
+    CommandError, ExitStatus, bugs, check, explore, fuzz, mutant_worker, replay, report, run,
+    scenarios, shrink, twice, why,
 };
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
@@ -49,6 +49,7 @@ pub(crate) fn main() -> ExitCode {
             "gatehouse-sim: warning: MADSIM_TEST_SEED applies only to `cargo test`; use --seed or --seeds here"
         );
     }
+    mutant_worker::activate_from_environment();
     let mut out = BufWriter::new(io::stdout().lock());
     let result = execute(args, &mut out).and_then(|exit| Ok(out.flush().map(|()| exit)?));
     match result {
@@ -120,6 +121,7 @@ fn execute(args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, Comm
         Some(SimulatorCommand::Scenarios { export, .. }) => {
             scenarios::execute(export.as_deref(), &checked, out)
         }
+        Some(SimulatorCommand::MutantWorker) => mutant_worker::execute(out),
         Some(SimulatorCommand::Report { run, .. }) => report::execute(&run, &checked, out),
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod bugs;
 pub(crate) mod check;
 pub(crate) mod explore;
 pub(crate) mod fuzz;
+pub(crate) mod mutant_worker;
 pub(crate) mod replay;
 pub(crate) mod report;
 mod result_handler;

@@ -1,0 +1,234 @@
+//! Copies the repository, inserts the switches of all mutants into the copy, and builds the simulator there.
+
+use crate::catalogue::{Mutant, repository_files};
+use crate::error::MutantsError;
+use crate::sites::insert_switches;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// Directory of the copy and its build, relative to the repository. It is inside the repository so that the
+/// repository's Cargo configuration applies to it.
+const DIRECTORY: &str = "target/mutants";
+
+/// A simulator that contains mutants.
+pub(crate) struct MutatedSimulator {
+    /// Path of the program.
+    pub(crate) program: PathBuf,
+    /// Names of the mutants that do not compile, and that the program therefore lacks.
+    pub(crate) invalid: BTreeSet<String>,
+}
+
+/// Builds the simulator with every mutant that compiles. Only what changed since the last build is compiled again.
+pub(crate) fn build(root: &Path, mutants: &[Mutant]) -> Result<MutatedSimulator, MutantsError> {
+    let directory = root.join(DIRECTORY);
+    let (copy, invalid_file) = (directory.join("source"), directory.join("invalid.txt"));
+    let known_invalid = fs::read_to_string(&invalid_file).unwrap_or_default();
+    let mut invalid: BTreeSet<String> = known_invalid.lines().map(str::to_owned).collect();
+    loop {
+        let valid: Vec<_> = mutants
+            .iter()
+            .filter(|each| !invalid.contains(&each.name))
+            .collect();
+        write_copy(root, &copy, &valid)?;
+        let Some(errors) = compile(&copy, &directory)? else {
+            let program = directory.join("mutants/gatehouse-sim");
+            return Ok(MutatedSimulator { program, invalid });
+        };
+        let culprits: Vec<_> = errors
+            .iter()
+            .flat_map(|error| mutants_in_error(error, &valid))
+            .collect();
+        if culprits.is_empty() {
+            let messages: String = errors
+                .iter()
+                .filter_map(|error| error["rendered"].as_str())
+                .collect();
+            let problem = format!("the build in {} failed\n{messages}", copy.display());
+            return Err(MutantsError::program("cargo", problem));
+        }
+        invalid.extend(culprits.iter().map(|mutant| mutant.name.clone()));
+        eprintln!(
+            "building again without {} mutants that do not compile",
+            invalid.len()
+        );
+        let lines: String = invalid.iter().flat_map(|name| [name, "\n"]).collect();
+        write_if_changed(&invalid_file, lines.as_bytes())?;
+    }
+}
+
+/// Makes `copy` a copy of the repository, with the switches of `mutants`.
+fn write_copy(root: &Path, copy: &Path, mutants: &[&Mutant]) -> Result<(), MutantsError> {
+    let mut files = repository_files(root)?;
+    files.retain(|file| !file.starts_with('.'));
+    let list = copy.join(".copied");
+    for earlier in fs::read_to_string(&list).unwrap_or_default().lines() {
+        if !root.join(earlier).is_file() {
+            // The file may have been removed by an interrupted earlier call.
+            let _ = fs::remove_file(copy.join(earlier));
+        }
+    }
+    write_if_changed(&list, files.join("\n").as_bytes())?;
+    for file in &files {
+        let path = root.join(file);
+        let mut contents = fs::read(&path).map_err(|error| MutantsError::file(&path, error))?;
+        let in_file = mutants.iter().filter(|mutant| mutant.file == *file);
+        let sites: Vec<_> = in_file
+            .map(|mutant| (mutant.number, &mutant.site))
+            .collect();
+        if !sites.is_empty() {
+            contents = insert_switches(&String::from_utf8_lossy(&contents), &sites).into_bytes();
+        }
+        write_if_changed(&copy.join(file), &contents)?;
+    }
+    Ok(())
+}
+
+/// Writes a file unless it has these contents already, so that Cargo sees no change.
+fn write_if_changed(path: &Path, contents: &[u8]) -> Result<(), MutantsError> {
+    if fs::read(path).is_ok_and(|present| present == contents) {
+        return Ok(());
+    }
+    let created = path.parent().map_or(Ok(()), fs::create_dir_all);
+    created
+        .and_then(|()| fs::write(path, contents))
+        .map_err(|error| MutantsError::file(path, error))
+}
+
+/// Builds the simulator in `copy`. Returns the compiler's errors if that fails.
+fn compile(copy: &Path, target: &Path) -> Result<Option<Vec<Value>>, MutantsError> {
+    let output = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+        .args([
+            "build",
+            "--profile",
+            "mutants",
+            "--bin",
+            "gatehouse-sim",
+            "--message-format",
+            "json",
+        ])
+        .arg("--target-dir")
+        .arg(target)
+        .current_dir(copy)
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(|error| MutantsError::program("cargo", error))?;
+    let lines = String::from_utf8_lossy(&output.stdout);
+    let records = lines
+        .lines()
+        .filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let errors = records
+        .map(|mut record| record["message"].take())
+        .filter(|message| message["level"] == "error");
+    Ok((!output.status.success()).then(|| errors.collect()))
+}
+
+/// Returns the mutants that cause a compiler error. Usually these are on the lines that the error or its notes point to.
+fn mutants_in_error<'a>(error: &Value, mutants: &[&'a Mutant]) -> Vec<&'a Mutant> {
+    let elements = |value: &'_ Value| value.as_array().cloned().unwrap_or_default();
+    let mut spans = elements(&error["spans"]);
+    for note in elements(&error["children"]) {
+        spans.extend(elements(&note["spans"]));
+    }
+    // If a skipped statement consumes a variable, that variable lives to the end of its scope, and so do its borrows.
+    // The error then names the variable, but points to other lines.
+    let mut labels = spans
+        .iter()
+        .filter_map(|span| Some((span, span["label"].as_str()?)));
+    let dropped = labels.find_map(|(span, label)| {
+        Some((
+            span,
+            label.split_once("` is dropped")?.0.rsplit_once('`')?.1,
+        ))
+    });
+    if let Some((span, variable)) = dropped {
+        let statement = format!(": skip {variable}.");
+        let consumes = |mutant: &&Mutant| {
+            span["file_name"] == mutant.file.as_str() && mutant.name.contains(&statement)
+        };
+        return mutants.iter().copied().filter(consumes).collect();
+    }
+    let is_named = |mutant: &&Mutant| {
+        spans.iter().any(|span| {
+            let line = span["line_start"]
+                .as_u64()
+                .and_then(|line| usize::try_from(line).ok());
+            span["file_name"] == mutant.file.as_str() && line == Some(mutant.site.line)
+        })
+    };
+    mutants.iter().copied().filter(is_named).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalogue::{CodeArea, add_file};
+
+    /// Creates a repository whose program prints the result of `sum`, with the mutant in its argument switched on.
+    fn repository(library: &str) -> (tempfile::TempDir, Vec<Mutant>) {
+        let root = tempfile::tempdir().unwrap();
+        let manifest = "[package]\nname = 'gatehouse-sim'\nedition = '2024'\n[workspace]\n[profile.mutants]\ninherits = 'dev'";
+        let main = "mod sum; mod mutant { pub fn is_active(n: usize) -> bool { std::env::args().any(|a| a == n.to_string()) } }
+                    fn main() { print!(\"{}\", sum::sum()); }";
+        for (file, text) in [
+            ("Cargo.toml", manifest),
+            (".gitignore", "target"),
+            ("src/main.rs", main),
+            ("src/sum.rs", library),
+        ] {
+            write_if_changed(&root.path().join(file), text.as_bytes()).unwrap();
+        }
+        assert!(
+            Command::new("git")
+                .args(["init", "-q"])
+                .current_dir(&root)
+                .status()
+                .unwrap()
+                .success()
+        );
+        let mut mutants = Vec::new();
+        add_file(&mut mutants, "src/sum.rs", CodeArea::Auth, library).unwrap();
+        (root, mutants)
+    }
+
+    #[test]
+    fn one_build_contains_every_mutant_that_compiles() {
+        let (root, mutants) = repository(
+            "pub fn sum() -> u8 {\nlet mut n;\nn = 0;\nn += 1;\nif n == 1 { n + 2 } else { 9 } }",
+        );
+        let built = build(root.path(), &mutants).unwrap();
+        assert_eq!(
+            Vec::from_iter(&built.invalid),
+            ["src/sum.rs: sum: skip n = 0;"]
+        );
+        let output = |mutant| {
+            Command::new(&built.program)
+                .arg(mutant)
+                .output()
+                .unwrap()
+                .stdout
+        };
+        assert_eq!(["none", "1", "2"].map(output), [b"3", b"9", b"9"]);
+    }
+
+    #[test]
+    fn mutant_that_extends_a_borrow_is_left_out_alone() {
+        let (root, mutants) = repository(
+            "pub fn sum() -> u8 {\nlet mut list = vec![1, 2];\nlet all = list.drain(..);\nall.count();\nlist.push(3);\nlist[0] }",
+        );
+        let built = build(root.path(), &mutants).unwrap();
+        assert_eq!(
+            Vec::from_iter(&built.invalid),
+            ["src/sum.rs: sum: skip all.count();"]
+        );
+    }
+
+    #[test]
+    fn compiler_error_that_no_mutant_causes_is_reported() {
+        let (root, mutants) = repository("pub fn sum() -> u8 { missing() }");
+        let error = build(root.path(), &mutants).err().unwrap().to_string();
+        assert!(error.contains("cannot find function `missing`"), "{error}");
+    }
+}

@@ -1,0 +1,328 @@
+//! Finds the places in one source file that can be mutated, and inserts a run-time switch at each.
+//!
+//! A switch is evaluated only where the mutant would change the execution: after the condition has turned out true, or
+//! just before the statement. A run that evaluates no switch of a mutant is therefore the same with that mutant.
+
+use std::ops::Range;
+use syn::spanned::Spanned;
+use syn::visit::{self, Visit};
+use syn::{
+    Arm, Attribute, BinOp, Block, Expr, ExprIf, ExprMatch, ImplItemFn, Item, ItemFn, Pat,
+    Signature, Stmt, UnOp,
+};
+
+/// Change that a mutant makes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mutation {
+    /// The condition of an `if` or of a match arm is never true.
+    NeverTrue,
+    /// A call or an assignment that stands as a statement is skipped.
+    Skip,
+}
+
+/// A condition or a statement that can be mutated.
+#[derive(Clone, Debug)]
+pub(crate) struct MutationSite {
+    pub(crate) mutation: Mutation,
+    /// Name of the enclosing function.
+    pub(crate) function: String,
+    /// Line on which the code begins, counted from 1.
+    pub(crate) line: usize,
+    /// Position of the code in the file.
+    pub(crate) bytes: Range<usize>,
+    /// Whether the code is a condition with a top-level `||`, which binds less tightly than the switch's `&&`.
+    needs_parentheses: bool,
+}
+
+/// Returns the mutation sites in `source`, in the order of their position.
+///
+/// Tests, planted bugs, `const` functions, log statements and code that only the real build has are left out.
+pub(crate) fn find(source: &str) -> syn::Result<Vec<MutationSite>> {
+    let mut finder = SiteFinder::default();
+    finder.visit_file(&syn::parse_file(source)?);
+    finder.sites.sort_by_key(|site| site.bytes.start);
+    Ok(finder.sites)
+}
+
+/// Returns `source` with a switch at each of `sites`, which are paired with their mutants' numbers. Every line keeps
+/// its number.
+pub(crate) fn insert_switches(source: &str, sites: &[(usize, &MutationSite)]) -> String {
+    // The second field orders insertions at one position: the end of a site comes before the start of the next.
+    let mut insertions = Vec::new();
+    for (number, site) in sites {
+        let is_original = format!("!crate::mutant::is_active({number})");
+        let (before, after) = match (site.mutation, site.needs_parentheses) {
+            (Mutation::Skip, _) => (format!("if {is_original} {{ "), " }".to_owned()),
+            (Mutation::NeverTrue, true) => ("(".to_owned(), format!(") && {is_original}")),
+            (Mutation::NeverTrue, false) => (String::new(), format!(" && {is_original}")),
+        };
+        insertions.extend([(site.bytes.start, 1, before), (site.bytes.end, 0, after)]);
+    }
+    insertions.sort();
+    let (mut result, mut copied) = (String::new(), 0);
+    for (position, _, text) in insertions {
+        result.push_str(&source[copied..position]);
+        result.push_str(&text);
+        copied = position;
+    }
+    result + &source[copied..]
+}
+
+#[derive(Default)]
+struct SiteFinder {
+    /// Name of the function that is being visited. Code outside a function is constant, and cannot call a switch.
+    function: Option<String>,
+    sites: Vec<MutationSite>,
+}
+
+impl SiteFinder {
+    fn add(&mut self, mutation: Mutation, code: &impl Spanned, needs_parentheses: bool) {
+        if let Some(function) = self.function.clone() {
+            let span = code.span();
+            let (line, bytes) = (span.start().line, span.byte_range());
+            self.sites.push(MutationSite {
+                mutation,
+                function,
+                line,
+                bytes,
+                needs_parentheses,
+            });
+        }
+    }
+
+    fn add_condition(&mut self, condition: &Expr) {
+        let has_or = matches!(condition, Expr::Binary(binary) if matches!(binary.op, BinOp::Or(_)));
+        self.add(Mutation::NeverTrue, condition, has_or);
+        self.visit_expr(condition);
+    }
+
+    fn visit_function(&mut self, attributes: &[Attribute], signature: &Signature, body: &Block) {
+        let name = signature.ident.to_string();
+        if signature.constness.is_none() && !name.starts_with("planted") && is_simulated(attributes)
+        {
+            let outer = self.function.replace(name);
+            self.visit_block(body);
+            self.function = outer;
+        }
+    }
+}
+
+impl<'ast> Visit<'ast> for SiteFinder {
+    fn visit_item(&mut self, item: &'ast Item) {
+        match item {
+            Item::Mod(module) if !is_simulated(&module.attrs) => {}
+            Item::Impl(block) if !is_simulated(&block.attrs) => {}
+            Item::Const(_) | Item::Static(_) => {}
+            _ => visit::visit_item(self, item),
+        }
+    }
+
+    fn visit_item_fn(&mut self, function: &'ast ItemFn) {
+        self.visit_function(&function.attrs, &function.sig, &function.block);
+    }
+
+    fn visit_impl_item_fn(&mut self, function: &'ast ImplItemFn) {
+        self.visit_function(&function.attrs, &function.sig, &function.block);
+    }
+
+    fn visit_expr_if(&mut self, expression: &'ast ExprIf) {
+        let constant = value_without_planted_bugs(&expression.cond);
+        let alternative = expression.else_branch.as_ref().map(|(_, branch)| branch);
+        let only_logs =
+            alternative.is_none() && expression.then_branch.stmts.iter().all(is_log_statement);
+        if constant != Some(false) && !only_logs {
+            self.add_condition(&expression.cond);
+            self.visit_block(&expression.then_branch);
+        }
+        if let Some(alternative) = alternative.filter(|_| constant != Some(true)) {
+            self.visit_expr(alternative);
+        }
+    }
+
+    fn visit_expr_match(&mut self, expression: &'ast ExprMatch) {
+        let constant = value_without_planted_bugs(&expression.expr);
+        self.visit_expr(&expression.expr);
+        for arm in &expression.arms {
+            let pattern = boolean_pattern(arm);
+            if constant
+                .zip(pattern)
+                .is_none_or(|(value, pattern)| value == pattern)
+            {
+                self.visit_arm(arm);
+            }
+        }
+    }
+
+    fn visit_arm(&mut self, arm: &'ast Arm) {
+        match &arm.guard {
+            Some((_, guard)) if value_without_planted_bugs(guard) == Some(false) => return,
+            Some((_, guard)) => self.add_condition(guard),
+            None => {}
+        }
+        self.visit_expr(&arm.body);
+    }
+
+    fn visit_stmt(&mut self, statement: &'ast Stmt) {
+        if matches!(statement, Stmt::Expr(expression, Some(_)) if is_call_or_assignment(expression))
+        {
+            self.add(Mutation::Skip, statement, false);
+        }
+        visit::visit_stmt(self, statement);
+    }
+}
+
+/// Whether the simulator's build of the server contains the item with these attributes.
+fn is_simulated(attributes: &[Attribute]) -> bool {
+    let conditions = attributes.iter().filter(|each| each.path().is_ident("cfg"));
+    let mut conditions = conditions.filter_map(|each| each.meta.require_list().ok());
+    conditions.all(|condition| condition.tokens.to_string() == "simulated")
+}
+
+/// Returns the value of a condition if it is constant while no planted bug is switched on.
+fn value_without_planted_bugs(condition: &Expr) -> Option<bool> {
+    match condition {
+        _ if is_planted(condition) => Some(false),
+        Expr::Let(binding) if is_planted(&binding.expr) => Some(false),
+        Expr::Paren(inner) => value_without_planted_bugs(&inner.expr),
+        Expr::Unary(unary) if matches!(unary.op, UnOp::Not(_)) => {
+            value_without_planted_bugs(&unary.expr).map(|value| !value)
+        }
+        Expr::Binary(binary) => {
+            let deciding = match binary.op {
+                BinOp::And(_) => false,
+                BinOp::Or(_) => true,
+                _ => return None,
+            };
+            let operands =
+                [&binary.left, &binary.right].map(|each| value_without_planted_bugs(each));
+            if operands.contains(&Some(deciding)) {
+                Some(deciding)
+            } else {
+                operands[0].and(operands[1])
+            }
+        }
+        _ => None,
+    }
+}
+
+/// Whether `expression` uses a function, variable or field that exists only for planted bugs, as its name shows.
+fn is_planted(expression: &Expr) -> bool {
+    let has_planted_name = |name: &syn::Ident| name.to_string().contains("planted");
+    match expression {
+        Expr::Path(path) => path
+            .path
+            .segments
+            .iter()
+            .any(|each| has_planted_name(&each.ident)),
+        Expr::Field(field) => {
+            matches!(&field.member, syn::Member::Named(name) if has_planted_name(name))
+        }
+        Expr::Call(call) => is_planted(&call.func),
+        Expr::MethodCall(call) => has_planted_name(&call.method) || is_planted(&call.receiver),
+        Expr::Await(inner) => is_planted(&inner.base),
+        Expr::Try(inner) => is_planted(&inner.expr),
+        _ => false,
+    }
+}
+
+fn boolean_pattern(arm: &Arm) -> Option<bool> {
+    match &arm.pat {
+        Pat::Lit(syn::ExprLit {
+            lit: syn::Lit::Bool(literal),
+            ..
+        }) => Some(literal.value),
+        _ => None,
+    }
+}
+
+fn is_named(expression: &Expr, name: &str) -> bool {
+    matches!(expression, Expr::Path(path) if path.path.segments.last().is_some_and(|last| last.ident == name))
+}
+
+fn is_log_statement(statement: &Stmt) -> bool {
+    let (Stmt::Macro(syn::StmtMacro { mac, .. })
+    | Stmt::Expr(Expr::Macro(syn::ExprMacro { mac, .. }), _)) = statement
+    else {
+        return false;
+    };
+    let name = mac.path.segments.last().map(|last| last.ident.to_string());
+    name.is_some_and(|name| ["trace", "debug", "info", "warn", "error"].contains(&name.as_str()))
+}
+
+fn is_call_or_assignment(expression: &Expr) -> bool {
+    match expression {
+        _ if is_planted(expression) => false,
+        Expr::Binary(binary) if is_planted(&binary.left) => false,
+        // A skipped `drop` keeps a lock guard alive across an `await`, which does not compile.
+        Expr::Call(call) => !is_named(&call.func, "drop"),
+        Expr::MethodCall(_) | Expr::Assign(_) => true,
+        Expr::Binary(binary) => matches!(
+            binary.op,
+            BinOp::AddAssign(_)
+                | BinOp::SubAssign(_)
+                | BinOp::MulAssign(_)
+                | BinOp::BitOrAssign(_)
+                | BinOp::BitAndAssign(_)
+                | BinOp::BitXorAssign(_)
+        ),
+        Expr::Try(inner) => is_call_or_assignment(&inner.expr),
+        Expr::Await(_) => true,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn mutated(source: &str) -> String {
+        let sites = find(source).unwrap();
+        let numbered: Vec<_> = sites.iter().enumerate().collect();
+        let result = insert_switches(source, &numbered);
+        syn::parse_file(&result).unwrap();
+        result.replace("!crate::mutant::is_active", "off")
+    }
+
+    #[test]
+    fn switch_is_the_last_operand_of_a_condition() {
+        assert_eq!(
+            mutated(
+                "fn f() { if a || b { 1 } else if let Some(é) = c { 2 } else { match d { 3 if e => 4, _ => 5 } } }"
+            ),
+            "fn f() { if (a || b) && off(0) { 1 } else if let Some(é) = c && off(1) { 2 } else { match d { 3 if e && off(2) => 4, _ => 5 } } }"
+        );
+    }
+
+    #[test]
+    fn calls_and_assignments_are_skipped_but_bindings_are_not() {
+        assert_eq!(
+            mutated("fn f() { let x = a();\nx.b(|| { n += 1; })?;c().await;\ndrop(x); d() }"),
+            "fn f() { let x = a();\nif off(0) { x.b(|| { if off(1) { n += 1; } })?; }if off(2) { c().await; }\ndrop(x); d() }"
+        );
+    }
+
+    #[test]
+    fn code_that_a_correct_simulated_server_does_not_run_has_no_mutants() {
+        for source in [
+            "fn f() { if a && planted(B) { b(); } }",
+            "fn f() { match a { 1 if planted(B) => { b(); } _ => {} } }",
+            "fn f() { match planted(B) { true => { b(); } false => {} } }",
+            "fn f() { if a { tracing::warn!(\"a\"); } }",
+            "fn f() { self.planted_queue.drain(); if let Some(a) = self.planted_a() { b(); } }",
+            "fn planted_f() { a(); } const fn g() { a(); }",
+            "#[cfg(test)] mod tests { fn f() { a(); } } #[cfg(not(simulated))] fn g() { a(); }",
+        ] {
+            assert_eq!(mutated(source), source);
+        }
+    }
+
+    #[test]
+    fn correct_alternative_to_a_planted_bug_has_mutants() {
+        assert_eq!(
+            mutated(
+                "fn f() { if planted(B) { a(); } else { b(); } if c && !planted(B) { return; } }"
+            ),
+            "fn f() { if planted(B) { a(); } else { if off(0) { b(); } } if c && !planted(B) && off(1) { return; } }"
+        );
+    }
+}
