@@ -65,7 +65,7 @@ fn write_copy(root: &Path, copy: &Path, mutants: &[&Mutant]) -> Result<(), Mutan
     files.retain(|file| !file.starts_with('.'));
     let list = copy.join(".copied");
     for earlier in fs::read_to_string(&list).unwrap_or_default().lines() {
-        if !root.join(earlier).is_file() {
+        if !files.iter().any(|file| file == earlier) {
             // The file may have been removed by an interrupted earlier call.
             let _ = fs::remove_file(copy.join(earlier));
         }
@@ -73,6 +73,10 @@ fn write_copy(root: &Path, copy: &Path, mutants: &[&Mutant]) -> Result<(), Mutan
     write_if_changed(&list, files.join("\n").as_bytes())?;
     for file in &files {
         let path = root.join(file);
+        if let Ok(destination) = fs::read_link(&path) {
+            write_link(&copy.join(file), &destination)?;
+            continue;
+        }
         let mut contents = fs::read(&path).map_err(|error| MutantsError::file(&path, error))?;
         let in_file = mutants.iter().filter(|mutant| mutant.file == *file);
         let sites: Vec<_> = in_file
@@ -94,6 +98,18 @@ fn write_if_changed(path: &Path, contents: &[u8]) -> Result<(), MutantsError> {
     let created = path.parent().map_or(Ok(()), fs::create_dir_all);
     created
         .and_then(|()| fs::write(path, contents))
+        .map_err(|error| MutantsError::file(path, error))
+}
+
+fn write_link(path: &Path, destination: &Path) -> Result<(), MutantsError> {
+    if fs::read_link(path).is_ok_and(|present| present == destination) {
+        return Ok(());
+    }
+    // Usually there is nothing to remove.
+    let _ = fs::remove_file(path);
+    let created = path.parent().map_or(Ok(()), fs::create_dir_all);
+    created
+        .and_then(|()| std::os::unix::fs::symlink(destination, path))
         .map_err(|error| MutantsError::file(path, error))
 }
 
@@ -150,6 +166,10 @@ fn mutants_in_error<'a>(error: &Value, mutants: &[&'a Mutant]) -> Vec<&'a Mutant
         };
         return mutants.iter().copied().filter(consumes).collect();
     }
+    // The primary span is where the error shows, and the others are its cause.
+    if spans.iter().any(|span| span["is_primary"] == false) {
+        spans.retain(|span| span["is_primary"] == false);
+    }
     let is_named = |mutant: &&Mutant| {
         spans.iter().any(|span| {
             let line = span["line_start"]
@@ -196,12 +216,12 @@ mod tests {
     #[test]
     fn one_build_contains_every_mutant_that_compiles() {
         let (root, mutants) = repository(
-            "pub fn sum() -> u8 {\nlet mut n;\nn = 0;\nn += 1;\nif n == 1 { n + 2 } else { 9 } }",
+            "pub fn sum() -> u8 {\nlet zero;\nzero = 0;\nlet mut n = zero;\nn += 1;\nif n == 1 { n + 2 } else { 9 } }",
         );
         let built = build(root.path(), &mutants).unwrap();
         assert_eq!(
             Vec::from_iter(&built.invalid),
-            ["src/sum.rs: sum: skip n = 0;"]
+            ["src/sum.rs: sum: skip zero = 0;"]
         );
         let output = |mutant| {
             Command::new(&built.program)

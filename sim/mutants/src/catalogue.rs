@@ -103,7 +103,9 @@ pub(crate) fn repository_files(root: &Path) -> Result<Vec<String>, MutantsError>
         ));
     }
     let listing = String::from_utf8_lossy(&output.stdout);
-    let existing = listing.split('\0').filter(|file| root.join(file).is_file());
+    let existing = listing
+        .split('\0')
+        .filter(|file| !file.is_empty() && root.join(file).symlink_metadata().is_ok());
     let mut files: Vec<_> = existing.map(str::to_owned).collect();
     files.sort();
     files.dedup();
