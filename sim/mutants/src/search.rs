@@ -12,9 +12,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// A mutant's group grows by one member each time it has survived this many more plans.
-const EXECUTIONS_PER_GROUP_MEMBER: usize = 3;
-
 /// Largest number of plans that run in parallel before the results are updated.
 const BATCH_MAX: usize = 20;
 
@@ -125,8 +122,8 @@ impl MutantSearch {
             .filter(|result| result.is_open() && reached.binary_search(&result.number).is_ok());
         let mut candidates: Vec<_> = executed
             .map(|result| {
-                let size =
-                    (1 + result.executions / EXECUTIONS_PER_GROUP_MEMBER).min(self.group_max);
+                // The more plans a mutant has survived, the less likely it is to fail the next one.
+                let size = (1 + 2 * result.executions).min(self.group_max);
                 (
                     size,
                     xxh3_64_with_seed(result.name.as_bytes(), plan_index as u64),

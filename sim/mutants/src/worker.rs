@@ -79,8 +79,10 @@ impl PlanRunner for SimulatorWorker {
             Ok(line) => {
                 let outcome: RunOutcome =
                     serde_json::from_str(&line).map_err(|error| self.error(error))?;
-                // A run that ends in a panic leaks its simulated machines, so a failure gets a new process too.
-                self.process = (outcome.verdict == RunVerdict::Ok).then_some(process);
+                // A run that ends in a panic leaks its simulated machines, and so does one that madsim aborts as stuck.
+                let has_leaked = outcome.verdict == RunVerdict::Stuck
+                    || outcome.property.as_deref() == Some("panic");
+                self.process = (!has_leaked).then_some(process);
                 Ok(outcome)
             }
             Err(RecvTimeoutError::Timeout) => {
