@@ -215,13 +215,14 @@ fn inline_paths(code: &str) -> Vec<RustPath> {
     paths.map(|path| names(path.trim_matches(':'))).collect()
 }
 
-const CRATES: [&str; 6] = [
+const CRATES: [&str; 7] = [
     "src",
     "live/src",
     "sim/src",
     "sim/clients/src",
     "sim/judge/src",
     "sim/members/src",
+    "sim/mutants/src",
 ];
 
 #[test]

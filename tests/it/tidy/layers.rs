@@ -105,6 +105,7 @@ const JUDGE: &ModuleLayerTable = &[
 /// may use the modules drawn to its right.
 const SERVER: &ModuleLayerTable = &[
     ("planted", &[]),
+    ("mutant", &[]),
     ("bolt", &[]),
     ("pb", &[]),
     ("window", &["planted"]),
