@@ -226,6 +226,9 @@ fn transaction<'o>(compare: &[Compare], ops: impl Iterator<Item = &'o Op>) -> St
         .map(|compare| range(&compare.key, compare.range_end()));
     let compares = compares.map(|key| format!("compare {key}"));
     let inner: Vec<String> = compares.chain(ops.map(describe_op)).collect();
+    if inner.is_empty() {
+        return "empty txn".to_owned();
+    }
     format!("txn of {}", inner.join(", "))
 }
 

@@ -167,6 +167,8 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
             .map_or("", |entry| model.part(entry.call))
         {
             "" => String::new(),
+            // A bare number would not be recognised as a key.
+            name if name.parse::<i64>().is_ok() => format!(" to key {name}"),
             name => format!(" to {}", name.escape_debug()),
         }
     }

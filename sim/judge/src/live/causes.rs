@@ -107,9 +107,16 @@ pub(super) const WATCH_EVENTS: ViolationCause = ViolationCause {
 
 pub(super) const LEASE_ANONYMOUS: ViolationCause = ViolationCause {
     signature: "lease/anonymous",
-    property: "P2",
+    property: "P1",
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a lease call succeeded without a valid token",
+};
+
+/// [`LEASE_ANONYMOUS`] for a call that only reads.
+pub(super) const LEASE_ANONYMOUS_READ: ViolationCause = ViolationCause {
+    property: "P12",
+    impact: ViolationImpact::DataDisclosed,
+    ..LEASE_ANONYMOUS
 };
 
 pub(super) const LEASE_REVOKE: ViolationCause = ViolationCause {

@@ -277,8 +277,30 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             ),
         };
         let cause = self.cause_of(denial, &needed);
+        let objection = objection + &self.remarks_on_allowed_call();
         findings.add_call(cause, self.call, &objection, related.as_slice());
         true
+    }
+
+    /// Returns the clauses that explain why a wrongly allowed call still returned an error, and why its target is not a
+    /// member. Each clause begins with a semicolon.
+    fn remarks_on_allowed_call(&self) -> String {
+        let mut remarks = String::new();
+        if self.call.error().is_some() {
+            remarks.push_str("; that error comes after the permission check, so an auth error was expected instead");
+        }
+        if let Op::MemberAdd { new: target, .. }
+        | Op::MemberPromote { new: target }
+        | Op::MemberRemove { old: target }
+        | Op::MoveLeader { to: target }
+        | Op::AlarmDisarm { of: target } = self.call.op
+            && *target > self.indexed.history.header.members
+        {
+            remarks.push_str(&format!(
+                "; n{target} is deliberately not a member, so that the call changes nothing"
+            ));
+        }
+        remarks
     }
 
     /// Returns whether the linearization search must skip the check of this call's token and permissions. The search
@@ -298,6 +320,13 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             .map(|number| indexed.calls[number]);
         let lists_root_role =
             matches!(call.op, Op::RoleGet { role } if role == "root") && call.reply().is_some();
+        // An empty transaction is a local read, so `check_allowed` accepts it if the member may still have had
+        // authentication off. The search knows more about the member's progress, and can rule that out.
+        let is_anonymous_empty_txn = self.category == CallAuthorisationCategory::KeyValue
+            && call.token.is_none()
+            && call.reply().is_some()
+            && requirements::of(call.op, &[]).is_empty()
+            && self.may_deny(call.interval());
         is_token_in_doubt
             && findings
                 .rules
@@ -306,6 +335,8 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
                 && additive_grants.any(|grant| grant.sent < call.interval().to)
             || lists_root_role
                 && findings.tolerate(ToleratedServerBehaviour::RootRoleListsStoredGrants)
+            || is_anonymous_empty_txn
+                && findings.tolerate(ToleratedServerBehaviour::AnonymousEmptyTxn)
     }
 
     /// Returns whether this is a lock or election call that was denied before it could write its key. The result is
@@ -425,7 +456,10 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             .map_or(causes::KEY_PERMISSION, |first| first.cause);
         match (denial, self.category) {
             (DenialReason::Lacks(index), _) => needed[index].cause,
-            (_, CallAuthorisationCategory::Lease) => causes::LEASE_ANONYMOUS,
+            (_, CallAuthorisationCategory::Lease) => match self.call.op {
+                Op::LeaseTimeToLive { .. } | Op::Leases {} => causes::LEASE_ANONYMOUS_READ,
+                _ => causes::LEASE_ANONYMOUS,
+            },
             (_, CallAuthorisationCategory::ClusterInfo) => causes::CLUSTER_INFO_ANONYMOUS,
             (_, CallAuthorisationCategory::Administration(cause)) => cause,
             _ if self.call.token.is_some() => ViolationCause {

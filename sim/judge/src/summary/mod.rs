@@ -104,6 +104,8 @@ struct CallSummaryLine<'h> {
     /// Whether the call was sent to a real cluster without a token. Logins and set-up calls do not count, because they
     /// need none.
     is_anonymous: bool,
+    /// Whether the line ends with the error that the call got. It does for a real cluster.
+    shows_error: bool,
     response: Option<(u64, &'h Outcome)>,
 }
 
@@ -127,6 +129,7 @@ fn calls_of(history: &History) -> BTreeMap<u64, CallSummaryLine<'_>> {
                     CallSummaryLine {
                         request,
                         is_anonymous,
+                        shows_error: history.header.rules.is_some(),
                         response: None,
                     },
                 );
@@ -170,12 +173,20 @@ impl fmt::Display for CallSummaryLine<'_> {
         let Some((at_us, outcome)) = self.response else {
             return f.write_str(", never answered");
         };
-        let outcome = match outcome {
+        let word = match outcome {
             Outcome::Ok(_) => "acknowledged",
             Outcome::Refused { .. } => "refused",
             Outcome::Unknown { .. } => "outcome unknown",
         };
-        write!(f, ", {outcome} at {}", seconds(at_us))
+        write!(f, ", {word} at {}", seconds(at_us))?;
+        match outcome {
+            Outcome::Refused { message, .. } | Outcome::Unknown { message, .. }
+                if self.shows_error =>
+            {
+                write!(f, " with \"{}\"", message.escape_debug())
+            }
+            _ => Ok(()),
+        }
     }
 }
 

@@ -43,7 +43,7 @@ const EXAMPLES: [(&str, HistoryFormat, DataModel, &str); 13] = [
         "mixed-up-registers.edn",
         HistoryFormat::Edn,
         DataModel::Register,
-        "calls to 2 explains the responses: process 1: read \"a\"",
+        "calls to key 2 explains the responses: process 1: read \"a\"",
     ),
     (
         "one-winner.log",

@@ -188,7 +188,7 @@ fn verdict_names_the_unchecked_key_if_the_search_budget_runs_out() {
     let verdict = check_within(&Register::default(), &history, budget);
     assert_eq!(
         verdict.to_string(),
-        "undecided search: the search ran out of budget: 1737 calls to 0 have too many possible orders"
+        "undecided search: the search ran out of budget: 1737 calls to key 0 have too many possible orders"
     );
     let expected = [
         "152 of these calls have an unknown outcome and may have changed the state",

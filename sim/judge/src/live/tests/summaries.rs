@@ -1,6 +1,7 @@
 //! Tests the headlines and call lines with which findings are printed.
 
 use super::script::{ANONYMOUS, HistoryBuilder, found, get, put, txn, txn_reply};
+use crate::live::{RuleSet, ViolationImpact};
 use serde_json::json;
 
 #[test]
@@ -53,4 +54,42 @@ fn only_calls_without_a_token_are_marked_as_anonymous() {
             .iter()
             .any(|label| label == "call 14" || label == "call 15")
     );
+}
+
+#[test]
+fn wrongly_allowed_call_that_returned_another_error_is_explained() {
+    let mut history = HistoryBuilder::new();
+    history.refused(
+        ANONYMOUS,
+        &json!({"do": "move-leader", "to": 4}),
+        "not leader",
+    );
+    let summary = history.summary().to_string();
+    for part in [
+        "an auth error was expected",
+        "n4 is deliberately not a member",
+        "with \"etcdserver: not leader\"",
+    ] {
+        assert!(summary.contains(part), "{summary}");
+    }
+}
+
+#[test]
+fn anonymous_lease_call_is_ranked_by_whether_it_writes() {
+    for (op, impact) in [
+        (json!({"do": "leases"}), ViolationImpact::DataDisclosed),
+        (
+            json!({"do": "lease-grant", "lease": 9, "ttl": 600}),
+            ViolationImpact::UnauthorisedWrite,
+        ),
+    ] {
+        let report = HistoryBuilder::new()
+            .ok(ANONYMOUS, &op, &json!({}))
+            .report(RuleSet::Etcd);
+        let finding = &report.findings[0];
+        assert_eq!(
+            (&*finding.signature, finding.impact),
+            ("lease/anonymous", impact)
+        );
+    }
 }

@@ -146,3 +146,25 @@ fn known_etcd_response_quirks_are_tolerated_for_etcd_but_not_for_gatehouse() {
             "order/none",
         );
 }
+
+#[test]
+fn anonymous_empty_txn_directly_after_auth_enable_is_tolerated_only_for_etcd() {
+    let mut history = HistoryBuilder::new();
+    history
+        .change(&json!({"do": "auth-disable"}))
+        .ok(ANONYMOUS, &json!({"do": "auth-enable"}), &json!({}))
+        .ok(
+            ANONYMOUS,
+            &json!({"do": "txn"}),
+            &json!({"revision": 2, "succeeded": true}),
+        );
+    let verdict = |rules| history.report(rules).verdict.kind;
+    assert_eq!(
+        verdict(crate::live::RuleSet::Etcd),
+        crate::verdict::VerdictKind::Ok
+    );
+    assert_ne!(
+        verdict(crate::live::RuleSet::Gatehouse),
+        crate::verdict::VerdictKind::Ok
+    );
+}

@@ -45,7 +45,7 @@ pub(super) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandE
             return Err(CommandError::Usage(format!(
                 "{}: no history in this directory (looked for files ending in .{})",
                 path.display(),
-                EXTENSIONS.join(", .")
+                EXTENSIONS.join(", .") + ", .json"
             )));
         }
         found.sort();

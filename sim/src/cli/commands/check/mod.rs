@@ -58,7 +58,12 @@ pub(crate) fn execute(
             .iter()
             .map(|(label, n)| format!("{n} {label}"))
             .collect();
-        writeln!(out, "{} histories: {}", files.len(), counts.join(", "))?;
+        let noun = if files.len() == 1 {
+            "history"
+        } else {
+            "histories"
+        };
+        writeln!(out, "{} {noun}: {}", files.len(), counts.join(", "))?;
     }
     Ok(worst)
 }
