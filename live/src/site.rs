@@ -194,6 +194,11 @@ impl ClientEnvironment for LiveClusterEnvironment {
         }
     }
 
+    fn relogin_pause(&self) -> Option<std::time::Duration> {
+        // A rejected token, unlike an unavailable member, is no reason to wait for an election.
+        Some(std::time::Duration::from_millis(5))
+    }
+
     fn id_of(&self, member: u64) -> Option<u64> {
         if member > self.plan.cluster.members {
             return Some(NON_MEMBER_ID);

@@ -41,6 +41,12 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// present.
     fn connect(&self, member: u64, certificate: Option<&str>) -> Channel;
 
+    /// Returns the pause before and after the login that follows a rejected token, or `None` for the usual pause
+    /// between two attempts.
+    fn relogin_pause(&self) -> Option<std::time::Duration> {
+        None
+    }
+
     /// Returns whether the cluster is known to have a leader.
     fn has_leader(&self) -> bool;
 

@@ -146,6 +146,7 @@ impl ClientRunner {
         let relogin_is_futile = self.sessions.get(name).is_some_and(|s| s.relogin_is_futile);
         let mut attempts = 1;
         while self.retry && step.when.in_flight.is_none() && attempts < ATTEMPTS_MAX {
+            let mut pause = RETRY_PAUSE;
             match retry_decision(&step.op, &completed.outcome) {
                 RetryDecision::Accept => break,
                 RetryDecision::Retry => {}
@@ -157,7 +158,8 @@ impl ClientRunner {
                     else {
                         break;
                     };
-                    sleep(RETRY_PAUSE).await;
+                    pause = self.environment.relogin_pause().unwrap_or(pause);
+                    sleep(pause).await;
                     let mut relogin = relogin_step(step, login);
                     if self.environment.plan().cluster.signed_tokens.is_some() {
                         let session = self.sessions.get(name);
@@ -171,7 +173,7 @@ impl ClientRunner {
                 }
                 RetryDecision::LoginFirst => break,
             }
-            sleep(RETRY_PAUSE).await;
+            sleep(pause).await;
             completed = self.attempt(step, borrowed.as_ref()).await;
             attempts += 1;
         }
