@@ -45,11 +45,18 @@ type MemberState = BTreeMap<String, String>;
 /// The items on which members differ. It maps the name of each such item to its value at each member, in member order.
 type Differences = BTreeMap<String, Vec<Option<String>>>;
 
+/// A lasting difference between the members.
+pub(crate) struct Disagreement {
+    pub(crate) verdict: Verdict,
+    /// The key that the verdict's sentence names, if it names one.
+    pub(crate) key: Option<String>,
+}
+
 impl AdminClient {
     /// Compares the members' revisions and authentication state, and the keys, users and roles in the namespace
     /// `names`. Returns a violation if repeated comparisons all show the same difference. Returns `None` otherwise, or
     /// if a member cannot be read.
-    pub(crate) async fn find_disagreement(&self, names: &PlanNamespace) -> Option<Verdict> {
+    pub(crate) async fn find_disagreement(&self, names: &PlanNamespace) -> Option<Disagreement> {
         let start = Instant::now();
         let mut readings: Vec<Differences> = Vec::new();
         while start.elapsed() < CHECK_TIMEOUT && !self.is_abandoned() {
@@ -103,7 +110,7 @@ async fn read_state(
     };
     let mut keys = KvClient::new(channel.clone()).max_decoding_message_size(usize::MAX);
     let range = keys.range(with_token(Request::new(range), token.clone()));
-    add_keys(&mut state, range.await?.into_inner());
+    add_keys(&mut state, range.await?.into_inner(), names);
 
     let is_compared = |name: &String| name == ROOT || names.has_name(name);
     let revision = async {
@@ -143,7 +150,8 @@ async fn read_state(
     Ok(state)
 }
 
-fn add_keys(state: &mut MemberState, range: pb::RangeResponse) {
+fn add_keys(state: &mut MemberState, range: pb::RangeResponse, names: &PlanNamespace) {
+    let (prefix, _) = names.range();
     let revision = range.header.map_or(0, |header| header.revision);
     state.insert("the revision".to_owned(), revision.to_string());
     for pair in range.kvs {
@@ -154,7 +162,10 @@ fn add_keys(state: &mut MemberState, range: pb::RangeResponse) {
             pair.mod_revision,
             pair.lease
         );
-        state.insert(format!("key \"{}\"", pair.key.escape_ascii()), value);
+        // The key is named as in the plan, and quoted as a JSON string.
+        let key = String::from_utf8_lossy(&pair.key);
+        let key = serde_json::Value::from(key.strip_prefix(&prefix).unwrap_or(&key));
+        state.insert(format!("key {key}"), value);
     }
 }
 
@@ -196,7 +207,7 @@ fn persistent_differences(readings: &[Differences]) -> Differences {
     persistent
 }
 
-fn disagreement(differences: &Differences) -> Verdict {
+fn disagreement(differences: &Differences) -> Disagreement {
     let describe = |(item, values): (&String, &Vec<Option<String>>)| {
         let values = (1..).zip(values).map(|(member, value)| {
             format!("n{member} has {}", value.as_deref().unwrap_or("nothing"))
@@ -206,10 +217,13 @@ fn disagreement(differences: &Differences) -> Verdict {
     let mut lines = differences.iter().take(DIFFERENCES_MAX).map(describe);
     let first = lines.next().unwrap_or_default();
     let sentence = format!("after the plan, the members differ in {first}");
-    Verdict {
+    let verdict = Verdict {
         explanation: lines.map(|line| format!("also in {line}")).collect(),
         ..Verdict::violation(MEMBER_AGREEMENT, sentence, Vec::new())
-    }
+    };
+    let item = differences.keys().next();
+    let key = item.and_then(|item| serde_json::from_str(item.strip_prefix("key ")?).ok());
+    Disagreement { verdict, key }
 }
 
 #[cfg(test)]
@@ -229,9 +243,20 @@ mod tests {
         let (key, user) = (("key a", "1"), ("user b", "roles []"));
         let found = reading(&[&[key, user], &[key], &[key, user]]);
         assert_eq!(
-            disagreement(&found).sentence,
+            disagreement(&found).verdict.sentence,
             "after the plan, the members differ in user b (n1 has roles []; n2 has nothing; n3 has roles [])"
         );
+    }
+
+    #[test]
+    fn differing_key_is_named_without_the_prefix_of_the_plan() {
+        let mut range = pb::RangeResponse::default();
+        range.kvs.push(Default::default());
+        range.kvs[0].key = "plan/a\"b".into();
+        let mut state = MemberState::new();
+        add_keys(&mut state, range, &PlanNamespace::new("plan"));
+        let found = disagreement(&differences(&[state, MemberState::new()]));
+        assert_eq!(found.key.as_deref(), Some("a\"b"));
     }
 
     #[test]

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// Exit codes, for the help text.
 const EXIT_CODES: &str = "Exit codes: 0 no violation; 1 safety violation; 2 usage, bad input or a cluster that cannot be \
-                          used; 3 no progress; 5 undecided";
+                          used; 3 no progress; 5 undecided, or --server was interrupted before any plan was checked";
 
 /// Number of members of a local cluster, unless `--members` is given.
 const DEFAULT_MEMBERS: u64 = 3;
@@ -145,6 +145,9 @@ pub(crate) enum OutputFormat {
 fn parse_minutes(text: &str) -> Result<Duration, String> {
     let minutes: f64 = text.parse().map_err(|_| "not a number of minutes")?;
     let duration = Duration::try_from_secs_f64(minutes * 60.0).ok();
+    if duration.is_none() && minutes.is_finite() && minutes > 0.0 {
+        return Err("too large; leave out --minutes to run without a time limit".to_owned());
+    }
     let duration = duration.filter(|duration| !duration.is_zero());
     duration.ok_or_else(|| "must be a positive, finite number of minutes".to_owned())
 }
@@ -176,13 +179,26 @@ impl Args {
     /// Returns the cluster that the flags describe.
     ///
     /// # Errors
-    /// Returns [`LiveError::Usage`] if `--user`, `--endpoints` or the TLS flags are invalid.
+    /// Returns [`LiveError::Usage`] if `--user`, `--endpoints`, `--faults` or the TLS flags are invalid, and
+    /// [`LiveError::Server`] if `--server` is a directory.
     pub(crate) fn cluster(&self) -> Result<ClusterUnderTestSpec, LiveError> {
         let Some(program) = &self.server else {
             let commands = FaultCommands(self.on.iter().cloned().collect());
             let members = Arc::new(self.admin_client()?);
             return Ok(ClusterUnderTestSpec::Endpoints(members, commands));
         };
+        // A name without a slash is looked up in PATH.
+        if program.is_dir() && program.as_os_str().as_encoded_bytes().contains(&b'/') {
+            let program = program.display();
+            return Err(LiveError::Server(format!(
+                "cannot run {program}: it is a directory; give the path of the etcd or gatehouse program"
+            )));
+        }
+        let is_none = |kind: &LocalClusterFaultKind| matches!(kind, LocalClusterFaultKind::None);
+        if self.faults.iter().any(is_none) && !self.faults.iter().all(is_none) {
+            let reason = "--faults: none cannot be combined with other kinds of faults";
+            return Err(LiveError::Usage(reason.to_owned()));
+        }
         let config = ServerConfig {
             program: program.clone(),
             members: self.members.unwrap_or(DEFAULT_MEMBERS),
@@ -193,6 +209,11 @@ impl Args {
             kinds => kinds,
         };
         Ok(ClusterUnderTestSpec::Server(config, kinds.to_vec()))
+    }
+
+    /// Returns whether the program runs the cluster itself.
+    pub(crate) fn has_server(&self) -> bool {
+        self.server.is_some()
     }
 
     /// Returns the time for shrinking one failing plan, or `None` if plans are not to be shrunk.

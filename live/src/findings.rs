@@ -1,11 +1,13 @@
 //! Groups the failures of all plans by cause, ranks the groups, and formats them as a table.
 
 use crate::cluster::PlanRun;
+use crate::plural::counted;
 use gatehouse_judge::live::ViolationImpact;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::mem;
 use std::path::PathBuf;
 
 /// Target size of a shrunk test plan, in calls. If the shrunk plan for a failure is larger, the program tries again: it
@@ -92,6 +94,14 @@ pub(crate) struct ShrunkPlanStats {
 /// The files and commands with which a user can examine and repeat a finding.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Reproduction {
+    /// Name and seed of the failed plan from which this example was made, such as `live 157`.
+    pub(crate) from_plan: String,
+    /// The cause with the call that shows it in this example, or `None` if the example names no call.
+    #[serde(skip)]
+    pub(crate) headline: Option<String>,
+    /// The files that were written only for this example.
+    #[serde(skip)]
+    pub(crate) own_files: Vec<PathBuf>,
     /// The plan file: the shrunk plan if there is one, and otherwise the first plan that failed.
     pub(crate) plan: PathBuf,
     /// The history file of a run in which the plan in `plan` failed.
@@ -136,6 +146,9 @@ pub(crate) struct FindingRow {
     /// Testing time that passed before this cause of failure was first seen, in milliseconds. Time spent on shrinking
     /// plans is not counted.
     found_after_ms: u128,
+    /// Severity of the failure that `reproduction` shows, or `None` if there is no reproduction yet.
+    #[serde(skip)]
+    example_impact: Option<Severity>,
     #[serde(flatten)]
     reproduction: Reproduction,
 }
@@ -161,6 +174,7 @@ impl FindingTable {
             scenario: scenario.to_owned(),
             seed,
             found_after_ms,
+            example_impact: None,
             reproduction: Reproduction::default(),
         });
         row.count += 1;
@@ -168,28 +182,40 @@ impl FindingTable {
         row.count == 1
     }
 
-    /// Returns whether a test plan that has just failed should be saved and shrunk. `signature` identifies the cause of
-    /// the failure.
+    /// Returns whether a test plan that has just failed should be saved and shrunk.
     ///
-    /// - The first plan that fails for a cause always qualifies.
-    /// - A later plan qualifies if the best shrunk plan so far has more than [`SHRUNK_CALLS_GOAL`] calls. At most
+    /// - The first plan that fails for a cause always qualifies, and so does one whose failure is more severe than the
+    ///   stored example.
+    /// - A later plan with an equally severe failure qualifies if the best shrunk plan so far has more than [`SHRUNK_CALLS_GOAL`] calls. At most
     ///   [`SHRUNK_PLANS_MAX`] plans qualify for one cause.
-    pub(crate) fn needs_reproduction(&self, signature: &str) -> bool {
-        self.0.get(signature).is_some_and(|row| {
+    pub(crate) fn needs_reproduction(&self, failure: &PlanFailure) -> bool {
+        self.0.get(&failure.signature).is_some_and(|row| {
             let is_large = row.reproduction.calls() > Some(SHRUNK_CALLS_GOAL);
-            row.count == 1 || is_large && row.count <= SHRUNK_PLANS_MAX
+            failure.severity == row.impact
+                && (row.example_impact != Some(row.impact)
+                    || is_large && row.count <= SHRUNK_PLANS_MAX)
         })
     }
 
-    /// Stores the files and commands that reproduce a failure. `signature` identifies the cause of the failure. If a
-    /// shrunk plan is already stored for this cause, only a smaller shrunk plan replaces it.
-    pub(crate) fn set_reproduction(&mut self, signature: &str, reproduction: Reproduction) {
-        if let Some(row) = self.0.get_mut(signature)
-            && (row.reproduction.calls())
-                .is_none_or(|stored| reproduction.calls().is_some_and(|calls| calls < stored))
-        {
-            row.reproduction = reproduction;
+    /// Stores the files and commands that reproduce `failure`. If a shrunk plan is already stored for this cause, only a
+    /// smaller shrunk plan or a more severe failure replaces it. Returns the reproduction that is not kept.
+    pub(crate) fn set_reproduction(
+        &mut self,
+        failure: &PlanFailure,
+        reproduction: Reproduction,
+    ) -> Reproduction {
+        let Some(row) = self.0.get_mut(&failure.signature) else {
+            return reproduction;
+        };
+        let is_smaller = (row.reproduction.calls())
+            .is_none_or(|stored| reproduction.calls().is_some_and(|calls| calls < stored));
+        if !is_smaller && row.example_impact == Some(failure.severity) {
+            return reproduction;
         }
+        row.example_impact = Some(failure.severity);
+        row.headline
+            .clone_from(reproduction.headline.as_ref().unwrap_or(&failure.headline));
+        mem::replace(&mut row.reproduction, reproduction)
     }
 
     /// Returns the rows with the most severe first. Rows of equal severity are in the order in which they were found.
@@ -234,24 +260,33 @@ impl fmt::Display for FindingTable {
 impl FindingRow {
     fn cells(&self) -> [String; 5] {
         let shrunk_plan = self.reproduction.shrunk_plan;
+        let first_plan = format!("{} {}", self.scenario, self.seed);
+        let origin = match &self.reproduction.from_plan {
+            plan if plan.is_empty() || *plan == first_plan => String::new(),
+            plan => format!(" (from {plan})"),
+        };
         [
             self.impact.to_string(),
             self.signature.clone(),
             self.count.to_string(),
-            format!("{} {}", self.scenario, self.seed),
-            shrunk_plan.map_or("-".to_owned(), |figures| figures.to_string()),
+            first_plan,
+            shrunk_plan.map_or("-".to_owned(), |figures| figures.to_string()) + &origin,
         ]
     }
 }
 
 impl fmt::Display for ShrunkPlanStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let plural = |is_one| if is_one { "" } else { "s" };
-        write!(f, "{} call{}", self.calls, plural(self.calls == 1))?;
+        f.write_str(&counted(self.calls, "call"))?;
         if self.faults > 0 {
-            write!(f, " and {} fault{}", self.faults, plural(self.faults == 1))?;
+            write!(f, " and {}", counted(self.faults as u64, "fault"))?;
         }
-        write!(f, ", fails {} of {} runs", self.failures, self.runs)
+        let runs = counted(self.runs.into(), "run");
+        match (self.failures, self.runs) {
+            (_, 0) => f.write_str(", not run again"),
+            (0, _) => write!(f, ", not reproduced in {runs}"),
+            (failures, _) => write!(f, ", fails {failures} of {runs}"),
+        }
     }
 }
 
@@ -280,14 +315,51 @@ mod tests {
                     shrunk_plan,
                     ..Reproduction::default()
                 };
-                if table.needs_reproduction("a") {
-                    table.set_reproduction("a", reproduction);
+                if table.needs_reproduction(&failure) {
+                    table.set_reproduction(&failure, reproduction);
                 }
             }
             table.ranked()[0].reproduction.calls()
         };
         assert_eq!(kept_of(&[20, 8, 2]), Some(8));
         assert_eq!(kept_of(&[20, 30, 40, 2]), Some(20));
+    }
+
+    #[test]
+    fn more_severe_failure_replaces_the_example_of_a_finding() {
+        let mut table = FindingTable::default();
+        let mut superseded = Vec::new();
+        let (write, read) = (
+            ViolationImpact::UnauthorisedWrite,
+            ViolationImpact::DataDisclosed,
+        );
+        for (seed, impact, calls) in [(1, write, 2), (2, read, 20), (3, write, 1)] {
+            let failure = PlanFailure {
+                signature: "a".to_owned(),
+                severity: Severity::Violation(impact),
+                headline: String::new(),
+                verdict: Verdict::ok(),
+            };
+            table.count(&failure, ("live", seed), 0);
+            let reproduction = Reproduction {
+                from_plan: format!("live {seed}"),
+                shrunk_plan: Some(ShrunkPlanStats {
+                    calls,
+                    runs: 10,
+                    ..ShrunkPlanStats::default()
+                }),
+                ..Reproduction::default()
+            };
+            if table.needs_reproduction(&failure) {
+                superseded.push(table.set_reproduction(&failure, reproduction).from_plan);
+            }
+        }
+        assert_eq!(superseded, ["", "live 1"]);
+        let shrunk = "20 calls, not reproduced in 10 runs (from live 2)";
+        assert_eq!(
+            table.ranked()[0].cells(),
+            ["data disclosed", "a", "3", "live 1", shrunk]
+        );
     }
 
     #[test]

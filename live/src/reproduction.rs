@@ -4,18 +4,22 @@ use crate::args::Args;
 use crate::cluster::TestCluster;
 use crate::error::LiveError;
 use crate::etcdctl::{script, shell_quoted};
-use crate::findings::{PlanFailure, Reproduction, ShrunkPlanStats};
+use crate::findings::{PlanFailure, Reproduction, Severity, ShrunkPlanStats};
 use crate::results::{AccumulatedPlanResults, write_file};
 use crate::shrink::{FailedRun, ShrinkCandidateRunner, ShrunkPlan, make_loadable, shrink};
 use gatehouse_clients::plan::{self, Plan};
 use gatehouse_judge::history_file::save_history;
 use gatehouse_judge::record::History;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Value of `--plans` in the suggested `gatehouse-live` command that reproduces a failure. The command runs the failing
 /// plan up to this many times, and stops at the first violation.
 const REPEAT_RUNS: u32 = 20;
+
+/// Subdirectory of the report directory into which the suggested command writes its results.
+const REPEAT_DIRECTORY: &str = "repeat";
 
 /// A plan that has failed, with one of its failures.
 pub(crate) struct FailedPlan<'f> {
@@ -27,17 +31,20 @@ pub(crate) struct FailedPlan<'f> {
 }
 
 /// Runs the shrinker's candidate plans on the cluster under test. A run counts as failed only if it has a failure with
-/// the same signature (identifier of the cause) as the original failure.
+/// the same signature (identifier of the cause) as the original failure, and that failure is at least as severe.
 struct FindingReproducer<'t> {
     cluster: &'t mut TestCluster,
     signature: &'t str,
+    severity: Severity,
 }
 
 impl ShrinkCandidateRunner for FindingReproducer<'_> {
     async fn run(&mut self, plan: &Plan, seed: u64) -> Result<Option<FailedRun>, LiveError> {
         let run = self.cluster.run_plan(&Arc::new(plan.clone()), seed).await?;
         let mut failures = PlanFailure::all_of(&run).into_iter();
-        let same = failures.find(|failure| failure.signature == self.signature);
+        let same = failures.find(|failure| {
+            failure.signature == self.signature && failure.severity <= self.severity
+        });
         Ok(same.map(|failure| FailedRun {
             history: run.result.history,
             verdict: failure.verdict,
@@ -64,12 +71,14 @@ pub(crate) async fn prepare(
     let mut reproduction = Reproduction {
         plan: failed.scenario.map_or_else(|| file("toml"), Path::to_owned),
         history: results.history_file(header),
+        headline: headline_of(&failed.failure.verdict),
         ..Reproduction::default()
     };
     if failed.scenario.is_none() {
         let mut plan = failed.plan.clone();
         make_loadable(&mut plan, header.members);
         write_file(&reproduction.plan, &plan::text(&plan))?;
+        reproduction.own_files.push(file("toml"));
     }
     if let Some(budget) = args.shrink_budget()
         && !cluster.runner.interrupt.is_set()
@@ -79,7 +88,11 @@ pub(crate) async fn prepare(
             history: failed.history.clone(),
             verdict: failed.failure.verdict.clone(),
         };
-        let mut tester = FindingReproducer { cluster, signature };
+        let mut tester = FindingReproducer {
+            cluster,
+            signature,
+            severity: failed.failure.severity,
+        };
         let shrunk = shrink(&mut tester, failed.plan, run, budget).await?;
         reproduction = save_shrunk_plan(shrunk, failed.failure, &file, results)?;
     }
@@ -89,7 +102,12 @@ pub(crate) async fn prepare(
     let words = words.chain(flags.map(str::to_owned));
     let words: Vec<String> = words.map(|word| shell_quoted(&word)).collect();
     let plan = path_argument(&reproduction.plan);
-    reproduction.repeat = format!("gatehouse-live {} {plan}", words.join(" "));
+    let report = path_argument(&args.report.join(REPEAT_DIRECTORY));
+    reproduction.repeat = format!(
+        "gatehouse-live {} --report {report} {plan}",
+        words.join(" ")
+    );
+    reproduction.from_plan = format!("{} {}", header.scenario, header.seed);
     let history = path_argument(&reproduction.history);
     reproduction.page = format!("gatehouse-sim report {history}");
     Ok(reproduction)
@@ -113,6 +131,8 @@ fn save_shrunk_plan(
         plan: file("toml"),
         history: file("jsonl"),
         shrunk_plan: Some(figures),
+        headline: headline_of(&shrunk.run.verdict),
+        own_files: vec![file("toml"), file("jsonl")],
         ..Reproduction::default()
     };
     shrunk.plan.why = format!("Shrunk from a plan in which {}.", failure.headline);
@@ -130,12 +150,19 @@ fn save_shrunk_plan(
         Ok(script) => {
             write_file(&file("sh"), &script)?;
             reproduction.script = Some(file("sh"));
+            reproduction.own_files.push(file("sh"));
             text.extend(script.lines().map(|line| format!("    {line}\n")));
         }
         Err(reason) => reproduction.no_script_because = Some(reason),
     }
     results.print_text(&text)?;
     Ok(reproduction)
+}
+
+/// Returns the headline with which the sentence of a violation begins. It names the cause and the kind of call.
+fn headline_of(verdict: &Verdict) -> Option<String> {
+    let (headline, _) = verdict.sentence.split_once(": ")?;
+    (verdict.kind == VerdictKind::Violation).then(|| headline.to_owned())
 }
 
 /// Returns `path` as a quoted shell word that no program mistakes for a flag.

@@ -1,8 +1,10 @@
 //! Counts and prints the results of plans, and saves their histories and the table of findings.
 
-use crate::args::OutputFormat;
+use crate::args::{Args, OutputFormat};
+use crate::earlier_results::{self, FINDINGS_FILE};
 use crate::error::LiveError;
 use crate::findings::{FindingRow, FindingTable, PlanFailure, Reproduction};
+use crate::plural::counted;
 use crate::runner::PlanResult;
 use gatehouse_judge::history_file::{HistoryError, save_history};
 use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour};
@@ -11,9 +13,10 @@ use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -21,8 +24,8 @@ use std::time::{Duration, Instant};
 /// Refresh interval of the progress line on a terminal.
 const PROGRESS_REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Name of the file in the report directory that holds the final table as JSON.
-const FINDINGS_FILE: &str = "findings.json";
+/// Minimum time between two progress lines if stderr is not a terminal.
+const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Result of one plan in the JSON output.
 #[derive(Serialize)]
@@ -60,6 +63,10 @@ pub(crate) struct AccumulatedPlanResults {
     format: OutputFormat,
     directory: PathBuf,
     progress: ProgressBar,
+    /// The time of the last progress line that was printed because stderr is not a terminal.
+    last_progress_line: Cell<Instant>,
+    /// Whether the program runs the cluster itself.
+    has_server: bool,
     /// The time at which testing started, moved forward by the time spent on shrinking failed plans. As a result,
     /// `start.elapsed()` does not include the shrinking.
     start: Instant,
@@ -76,16 +83,29 @@ pub(crate) struct AccumulatedPlanResults {
 }
 
 impl AccumulatedPlanResults {
-    /// Creates empty results. Creates `directory` immediately, so that a bad path fails before any plan runs.
-    pub(crate) fn new(
-        format: OutputFormat,
-        directory: &Path,
-    ) -> Result<AccumulatedPlanResults, LiveError> {
+    /// Creates empty results. Creates the report directory immediately, so that a bad path fails before any plan runs,
+    /// and keeps the findings that an earlier run left there.
+    pub(crate) fn new(args: &Args) -> Result<AccumulatedPlanResults, LiveError> {
+        let (format, directory) = (args.format, args.report.as_path());
+        if directory.exists() && !directory.is_dir() {
+            let file = directory.display();
+            return Err(LiveError::Usage(format!(
+                "--report {file}: expected a directory, but this is a file"
+            )));
+        }
         let failed = |cause| HistoryError::Io {
             file: directory.to_owned(),
             cause,
         };
         fs::create_dir_all(directory).map_err(failed)?;
+        if !args.clean
+            && let Some(kept) = earlier_results::keep(directory)?
+        {
+            eprintln!(
+                "the findings of an earlier run are kept in {}",
+                kept.display()
+            );
+        }
         let progress = ProgressBar::new_spinner();
         progress.set_style(
             ProgressStyle::with_template("{spinner} {msg}").expect("the template is valid"),
@@ -95,6 +115,8 @@ impl AccumulatedPlanResults {
             format,
             directory: directory.to_owned(),
             progress,
+            last_progress_line: Cell::new(Instant::now()),
+            has_server: args.has_server(),
             start: Instant::now(),
             plans: 0,
             calls: 0,
@@ -115,9 +137,16 @@ impl AccumulatedPlanResults {
         !self.findings.ranked().is_empty()
     }
 
-    /// Shows the current activity on the progress line.
+    /// Shows the current activity on the progress line. Without a terminal, prints it about once a minute in text
+    /// format.
     pub(crate) fn show_progress(&self, activity: &str) {
         let message = format!("{activity}; {}", self.summary());
+        let is_due = self.last_progress_line.get().elapsed() >= PROGRESS_LINE_INTERVAL;
+        if is_due && self.format == OutputFormat::Text && !io::stderr().is_terminal() {
+            self.last_progress_line.set(Instant::now());
+            // A closed stderr is no reason to end the run.
+            let _ = writeln!(io::stderr(), "{message}");
+        }
         self.progress.set_message(message);
     }
 
@@ -171,22 +200,26 @@ impl AccumulatedPlanResults {
         if failures.is_empty() && verdict.kind != VerdictKind::Ok {
             self.print_verdict("", verdict, &result.history)?;
         }
-        let is_needed =
-            |failure: &&PlanFailure| self.findings.needs_reproduction(&failure.signature);
+        let is_needed = |failure: &&PlanFailure| self.findings.needs_reproduction(failure);
         Ok(failures.iter().filter(is_needed).collect())
     }
 
-    /// Stores the files and commands that reproduce the failure with this signature. `took` is the time spent on
-    /// shrinking the failing plan.
+    /// Stores the files and commands that reproduce `failure`, and removes the files of the example that the table
+    /// no longer needs. `took` is the time spent on shrinking the failing plan.
     pub(crate) fn add_reproduction(
         &mut self,
-        signature: &str,
+        failure: &PlanFailure,
         reproduction: Reproduction,
         took: Duration,
     ) -> Result<(), LiveError> {
         self.start += took;
-        self.findings.set_reproduction(signature, reproduction);
-        self.save_findings()
+        let superseded = self.findings.set_reproduction(failure, reproduction);
+        self.save_findings()?;
+        for file in superseded.own_files {
+            // A file that stays behind does no harm.
+            let _ = fs::remove_file(file);
+        }
+        Ok(())
     }
 
     /// Prints `text` above the progress line. Does nothing if the output format is JSON.
@@ -202,13 +235,20 @@ impl AccumulatedPlanResults {
     pub(crate) fn finish(&self) -> Result<(), LiveError> {
         self.progress.finish_and_clear();
         self.save_findings()?;
+        if self.plans == 0 {
+            eprintln!(
+                "gatehouse-live: interrupted before the first plan ended, so nothing was checked"
+            );
+        }
         let mut lines = Vec::new();
         if let Some(rules) = self.rules {
             lines.push(format!("checked by the rules of {rules}"));
         }
         let tolerated = self.tolerated.iter();
         lines.extend(
-            tolerated.map(|(what, count)| format!("    tolerated in {count} calls: {what}")),
+            tolerated.map(|(what, count)| {
+                format!("    tolerated in {}: {what}", counted(*count, "call"))
+            }),
         );
         lines.push(self.summary());
         self.print_text(&(lines.join("\n") + "\n"))?;
@@ -267,9 +307,9 @@ impl AccumulatedPlanResults {
         let [violations, stuck, undecided] = self.failed;
         let ok = self.plans - violations - stuck - undecided;
         let mut summary = format!(
-            "{} plans, {} calls in {} s: {ok} ok",
-            self.plans,
-            self.calls,
+            "{}, {} in {} s: {ok} ok",
+            counted(self.plans, "plan"),
+            counted(self.calls, "call"),
             self.elapsed().as_secs()
         );
         for (count, what) in [
@@ -287,6 +327,8 @@ impl AccumulatedPlanResults {
     /// Returns the exit code for the most severe verdict so far.
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self.failed {
+            // With `--endpoints`, scripts may rely on the exit code 0 after an early interrupt.
+            _ if self.plans == 0 && self.has_server => ExitCode::from(5),
             [0, 0, 0] => ExitCode::SUCCESS,
             [0, 0, _] => ExitCode::from(5),
             [0, ..] => ExitCode::from(3),

@@ -1,9 +1,11 @@
 //! Runs one test plan on a real cluster: the set-up, the clients and faults, and the check of the history.
 
 use crate::admin::InitialAuthState;
+use crate::agreement::Disagreement;
 use crate::error::LiveError;
 use crate::faults::{FaultInjector, inject};
 use crate::interrupt::InterruptFlag;
+use crate::key_writers;
 use crate::members::{AdminClient, RETRY_TIMEOUT};
 use crate::namespace::PlanNamespace;
 use crate::restarts;
@@ -86,13 +88,19 @@ impl PlanRunner {
             LiveClusterEnvironment::new((Arc::clone(&plan), seed), members, names.clone(), before);
         let site = Arc::new(site);
         let mut outcome = self.execute(&site).await;
-        if matches!(outcome, Ok(None))
-            && let Some(verdict) = self.members.find_disagreement(&names).await
-        {
+        let disagreement = match outcome {
+            Ok(None) => self.members.find_disagreement(&names).await,
+            _ => None,
+        };
+        let recorded = site.take_recorded();
+        if let Some(Disagreement { mut verdict, key }) = disagreement {
+            if let Some(key) = key {
+                let writers = key_writers::describe(&key, &recorded.events);
+                verdict.sentence = format!("{}; {writers}", verdict.sentence);
+            }
             let is_down = true;
             outcome = Ok(Some(RunFailure { verdict, is_down }));
         }
-        let recorded = site.take_recorded();
         let mut is_cluster_down = matches!(&outcome, Ok(Some(run_failure)) if run_failure.is_down);
         // Remove the plan's data even if the run failed.
         let revision_map = match &outcome {

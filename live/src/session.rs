@@ -26,7 +26,7 @@ pub(crate) async fn run(args: &Args) -> Result<AccumulatedPlanResults, LiveError
     let choice = args.cluster()?;
     let scenarios = load_scenarios(&args.scenarios, choice.cluster_use())?;
     let interrupt = InterruptFlag::listen();
-    let mut results = AccumulatedPlanResults::new(args.format, &args.report)?;
+    let mut results = AccumulatedPlanResults::new(args)?;
     let mut cluster = tokio::select! {
         biased;
         () = interrupt.wait() => {
@@ -89,7 +89,7 @@ async fn run_plans(
             };
             let start = Instant::now();
             let reproduction = reproduction::prepare(&failed, cluster, args, results).await?;
-            results.add_reproduction(&failure.signature, reproduction, start.elapsed())?;
+            results.add_reproduction(failure, reproduction, start.elapsed())?;
         }
         let is_violation = run.result.verdict.kind == VerdictKind::Violation;
         if !cluster.can_continue() || args.until_violation && is_violation {

@@ -62,10 +62,31 @@ pub(super) fn command(op: &Op, leases: &GrantedLeases) -> Result<EtcdctlCommand,
             with_texts("user passwd --interactive=false", &[user])
         }
         op if op.is_data() => key_value(op, leases)?,
-        op => (auth(op).or_else(|| lease_or_maintenance(op, leases)))
-            .ok_or_else(|| format!("the call `{}`", op_name(op)))?,
+        op => {
+            (auth(op).or_else(|| lease_or_maintenance(op, leases))).ok_or_else(|| unsendable(op))?
+        }
     };
     Ok(command)
+}
+
+/// Describes `op`, for which there is no command. If `etcdctl` has a similar command, says why that one does not do.
+fn unsendable(op: &Op) -> UnsendableCall {
+    let reason = match op {
+        Op::MoveLeader { .. } => {
+            " as the plan did: its command first looks for the leader, and sends the call only there"
+        }
+        Op::AlarmDisarm { .. } => {
+            " as the plan did: its command first lists the alarms, and disarms only those that are raised"
+        }
+        Op::MemberAdd { .. } => {
+            " as the plan did: the call needs the peer URL of an existing member, which a script does not know"
+        }
+        Op::Lock { .. } | Op::Campaign { .. } | Op::Observe { .. } => {
+            ": its `lock` and `elect` commands use key-value calls, not the Lock and Election services"
+        }
+        _ => "",
+    };
+    format!("the call `{}`{reason}", op_name(op))
 }
 
 fn fixed(words: &str) -> Vec<EtcdctlArgument> {

@@ -1,4 +1,4 @@
-//! Assembles the `etcdctl` script of a history: one command for each call, with comments on the calls that went wrong.
+//! Assembles the `etcdctl` script of a history: one command for each call, with the result that it gave in the test.
 
 use super::command::{GrantedLeases, UnsendableCall, command};
 use super::words::{EtcdctlArgument, as_arguments, shell_quoted};
@@ -37,14 +37,7 @@ pub(crate) fn script(run: &FailedRun, headline: &str) -> Result<String, String> 
         if matches!(call.op, Op::Login { .. }) && position < calls.len() {
             continue;
         }
-        if let Some(outcome) = call.outcome
-            && run.verdict.calls.contains(&call.number)
-        {
-            let outcome = words::outcome(outcome);
-            lines.push(comment(&format!(
-                "In the test, the next call was {outcome}"
-            )));
-        }
+        lines.push(result_line(call, run.verdict.calls.contains(&call.number)));
         let line = command_line(call, &calls, &mut leases);
         lines.push(line.map_err(|what| format!("etcdctl cannot send {what}"))?);
     }
@@ -76,6 +69,21 @@ fn state_listing(calls: &[RecordedCall<'_>], members: &BTreeSet<u64>) -> Vec<Str
         }
     }
     lines
+}
+
+/// Returns the line that says which result `call` gave in the test. The result of a call that failed is printed when
+/// the script runs, so that the error from `etcdctl` does not look like a fault of the script.
+fn result_line(call: &RecordedCall<'_>, is_in_finding: bool) -> String {
+    let result = match call.outcome {
+        None => "got no response".to_owned(),
+        Some(Outcome::Ok(_)) if !is_in_finding => "succeeded".to_owned(),
+        Some(outcome) => format!("was {}", words::outcome(outcome)),
+    };
+    let text = format!("In the test, the next call {result}");
+    match call.outcome {
+        Some(Outcome::Ok(_)) => comment(&text),
+        _ => format!("printf '%s\\n' {}", shell_quoted(&text)),
+    }
 }
 
 fn comment(text: &str) -> String {
@@ -212,6 +220,24 @@ mod tests {
     }
 
     #[test]
+    fn script_states_the_result_of_every_call() {
+        let mut run = run_of(&[json!({"do": "user-list"}), json!({"do": "role-list"})]);
+        run.verdict.calls.clear();
+        let (code, message) = ("Code".into(), "no".into());
+        let outcome = Outcome::Refused { code, message };
+        run.history.events[3].what = HistoryEventKind::Return { call: 2, outcome };
+        let text = script(&run, "").unwrap();
+        assert!(
+            text.contains("# In the test, the next call succeeded\n"),
+            "{text}"
+        );
+        assert!(
+            text.contains("' 'In the test, the next call was refused with Code \"no\"'\n"),
+            "{text}"
+        );
+    }
+
+    #[test]
     fn script_reads_every_member_if_the_members_have_diverged() {
         let mut run = run_of(&[json!({"do": "user-add", "user": "root", "password": "p"})]);
         run.history.header.members = 2;
@@ -229,8 +255,8 @@ mod tests {
                 "a nested transaction",
             ),
             (
-                json!({"do": "lock", "name": "a", "lease": 1}),
-                "the call `lock`",
+                json!({"do": "unlock", "name": "a", "lease": 1}),
+                "the call `unlock`",
             ),
             (
                 json!({"do": "get", "key": "a\0"}),
