@@ -1,5 +1,7 @@
 //! Clap definition of the command line.
 
+use crate::outcome::PROFILES;
+use clap::builder::PossibleValuesParser;
 use clap::{Args, Parser, Subcommand};
 use std::ffi::OsString;
 use std::num::{NonZeroU64, NonZeroUsize};
@@ -61,9 +63,12 @@ pub(crate) struct SearchArgs {
     /// Selects the samples
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) sample_seed: u64,
-    /// Number of generated plans, divided evenly among the five profiles
+    /// Number of generated plans, divided evenly among the profiles
     #[arg(long, value_name = "N", default_value = "2000")]
     pub(crate) plans: NonZeroUsize,
+    /// Generates plans of this profile only
+    #[arg(long, value_name = "P", value_parser = PossibleValuesParser::new(PROFILES))]
+    pub(crate) profile: Option<String>,
     /// Seed of the first plan of each profile
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) seed: u64,

@@ -1,14 +1,14 @@
-//! Reads the list of equivalent mutants: those that no client, peer or operator could tell from the correct server.
+//! Reads the lists of equivalent mutants: those with which the server still keeps every promise of its manual.
 
-use crate::catalogue::Mutant;
+use crate::catalogue::{Mutant, repository_files};
 use crate::error::MutantsError;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// Path of the list, relative to the repository.
-const FILE: &str = "sim/mutants/equivalent.toml";
+/// Folder of the lists, relative to the repository. It has one TOML file for each part of the server.
+const FOLDER: &str = "sim/mutants/equivalent/";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,9 +30,18 @@ struct EquivalentMutants {
 /// # Errors
 /// Returns an error if an entry has no reason, or names a mutant that is not in `mutants`.
 pub(crate) fn load(root: &Path, mutants: &[Mutant]) -> Result<BTreeSet<String>, MutantsError> {
-    let path = root.join(FILE);
-    let text = fs::read_to_string(&path).map_err(|error| MutantsError::file(&path, error))?;
-    parse(&text, mutants).map_err(|problem| MutantsError::file(&path, problem))
+    let mut names = BTreeSet::new();
+    for file in repository_files(root)? {
+        if file.starts_with(FOLDER) && file.ends_with(".toml") {
+            let path = root.join(file);
+            let text =
+                fs::read_to_string(&path).map_err(|error| MutantsError::file(&path, error))?;
+            names.extend(
+                parse(&text, mutants).map_err(|problem| MutantsError::file(&path, problem))?,
+            );
+        }
+    }
+    Ok(names)
 }
 
 fn parse(text: &str, mutants: &[Mutant]) -> Result<BTreeSet<String>, String> {

@@ -17,7 +17,7 @@ use args::{MutantsArgs, MutantsCommand, SearchArgs};
 use catalogue::{CodeArea, Mutant, id_of};
 use clap::Parser as _;
 use error::MutantsError;
-use outcome::MutantResult;
+use outcome::{MutantResult, PlanSequence};
 use report::SearchReport;
 use search::MutantSearch;
 use std::collections::BTreeSet;
@@ -167,7 +167,11 @@ fn run_search(
     let mut workers: Vec<_> = (0..args.jobs.map_or_else(cores, usize::from))
         .map(new_worker)
         .collect();
-    let mut search = MutantSearch::new(tested, args.seed, args.group.get());
+    let mut search = MutantSearch::new(
+        tested,
+        PlanSequence::new(args.seed, args.profile.as_deref()),
+        args.group.get(),
+    );
     let mut last_progress = Instant::now();
     loop {
         let mut mutants = [search.results.as_slice(), untested].concat();

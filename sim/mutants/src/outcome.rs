@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// The profiles of `gatehouse-sim fuzz`, in the order in which the plans use them.
-const PROFILES: [&str; 5] = ["default", "auth", "disk", "jwt", "v2"];
+pub(crate) const PROFILES: &[&str] = &["default", "auth", "disk", "jwt", "v2"];
 
 /// Profile and seed of a generated plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,12 +14,30 @@ pub(crate) struct GeneratedPlan {
     pub(crate) seed: u64,
 }
 
-impl GeneratedPlan {
-    /// Returns the plan at `index` in the sequence that runs each seed from `first_seed` with every profile.
-    pub(crate) fn nth(first_seed: u64, index: usize) -> Self {
-        let seed = first_seed.wrapping_add((index / PROFILES.len()) as u64);
+/// The plans of a search: each seed from the first on, with each profile.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PlanSequence {
+    pub(crate) first_seed: u64,
+    pub(crate) profiles: &'static [&'static str],
+}
+
+impl PlanSequence {
+    /// Returns the sequence that uses only the profile `only`, or all profiles.
+    pub(crate) fn new(first_seed: u64, only: Option<&str>) -> Self {
+        let found = PROFILES.iter().find(|profile| Some(**profile) == only);
+        PlanSequence {
+            first_seed,
+            profiles: found.map_or(PROFILES, std::slice::from_ref),
+        }
+    }
+
+    /// Returns the plan at `index`.
+    pub(crate) fn nth(self, index: usize) -> GeneratedPlan {
+        let seed = self
+            .first_seed
+            .wrapping_add((index / self.profiles.len()) as u64);
         GeneratedPlan {
-            profile: PROFILES[index % PROFILES.len()],
+            profile: self.profiles[index % self.profiles.len()],
             seed,
         }
     }

@@ -6,7 +6,9 @@
 //! another, so groups can only lower the score.
 
 use crate::error::MutantsError;
-use crate::outcome::{Detection, GeneratedPlan, MutantResult, RunOutcome, RunVerdict};
+use crate::outcome::{
+    Detection, GeneratedPlan, MutantResult, PlanSequence, RunOutcome, RunVerdict,
+};
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -28,7 +30,7 @@ pub(crate) struct MutantSearch {
     pub(crate) plans: usize,
     /// Descriptions of the plans that failed without any mutant.
     pub(crate) failures_without_mutants: Vec<String>,
-    first_seed: u64,
+    sequence: PlanSequence,
     group_max: usize,
 }
 
@@ -42,12 +44,16 @@ struct GroupRun {
 
 impl MutantSearch {
     /// Returns a search that switches on at most `group_max` mutants at once.
-    pub(crate) fn new(results: Vec<MutantResult>, first_seed: u64, group_max: usize) -> Self {
+    pub(crate) fn new(
+        results: Vec<MutantResult>,
+        sequence: PlanSequence,
+        group_max: usize,
+    ) -> Self {
         MutantSearch {
             results,
             plans: 0,
             failures_without_mutants: Vec::new(),
-            first_seed,
+            sequence,
             group_max,
         }
     }
@@ -70,13 +76,9 @@ impl MutantSearch {
         let size = (1 + self.plans / 10).min(BATCH_MAX);
         let batch = self.plans..(self.plans + size).min(plans_max);
         let groups = self.groups_of(runners, batch.clone())?;
-        let first_seed = self.first_seed;
+        let sequence = self.sequence;
         let outcomes = in_parallel(runners, &groups, |runner, group| {
-            run_group(
-                runner,
-                GeneratedPlan::nth(first_seed, group.plan_index),
-                &group.numbers,
-            )
+            run_group(runner, sequence.nth(group.plan_index), &group.numbers)
         })?;
         for (group, single_outcomes) in groups.iter().zip(outcomes) {
             self.record(group, &single_outcomes);
@@ -93,7 +95,7 @@ impl MutantSearch {
     ) -> Result<Vec<GroupRun>, MutantsError> {
         let plans: Vec<_> = batch
             .clone()
-            .map(|index| GeneratedPlan::nth(self.first_seed, index))
+            .map(|index| self.sequence.nth(index))
             .collect();
         let originals = in_parallel(runners, &plans, |runner, plan| runner.run(*plan, &[]))?;
         let mut groups = Vec::new();
@@ -142,7 +144,7 @@ impl MutantSearch {
     }
 
     fn record(&mut self, group: &GroupRun, single_outcomes: &[(usize, RunOutcome)]) {
-        let plan = GeneratedPlan::nth(self.first_seed, group.plan_index).to_string();
+        let plan = self.sequence.nth(group.plan_index).to_string();
         let members = self
             .results
             .iter_mut()
@@ -271,7 +273,7 @@ mod tests {
         .unwrap();
         let mut search = MutantSearch::new(
             mutants.iter().map(MutantResult::new).collect(),
-            1,
+            PlanSequence::new(1, None),
             group_max,
         );
         let mut runners = vec![FakeSimulator::default(); jobs];

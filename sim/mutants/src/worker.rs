@@ -139,7 +139,13 @@ mod tests {
         let mut worker = SimulatorWorker::new(program, Duration::from_secs(2));
         let verdicts = [1, 0, 2, 0].map(|mutant| {
             worker
-                .run(GeneratedPlan::nth(1, 0), &[mutant])
+                .run(
+                    GeneratedPlan {
+                        profile: "auth",
+                        seed: 1,
+                    },
+                    &[mutant],
+                )
                 .unwrap()
                 .verdict
         });

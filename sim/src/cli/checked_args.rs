@@ -111,6 +111,7 @@ impl ValidatedArgs {
             keep_trace: self.keep_trace,
             log: self.log.as_deref().map(log_lines::to_stderr),
             inspect_at: None,
+            loop_limit: None,
         }
     }
 }

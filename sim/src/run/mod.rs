@@ -17,6 +17,7 @@ mod health;
 mod liveness;
 pub mod log_lines;
 mod recorder;
+mod watchdog;
 
 pub use batch::{RunSpec, run_all, run_each};
 pub use credentials::password::PASSWORD_MARKER;
@@ -76,6 +77,8 @@ pub struct RunOptions {
     pub log: Option<Dispatch>,
     /// Virtual time at which to capture each member's state. The states are returned in [`RunDiagnostics::members`].
     pub inspect_at: Option<Duration>,
+    /// CPU time after which a run that records no event is reported as an endless loop. The default is one minute.
+    pub loop_limit: Option<Duration>,
 }
 
 /// Git commit from which this program was built. It is recorded in each history as [`Header::commit`].
@@ -169,7 +172,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         recorder.keep_messages();
     }
     recorder.prepare_notes(&plan.variation, options.inspect_at);
-    let (phase_results, mut marks) = simulate(plan, seed, bug, options.log.clone(), &recorder);
+    let (phase_results, mut marks) = simulate(plan, seed, bug, options, &recorder);
     let mut record = recorder.take();
     let trace = record.trace.take_lines();
     let mut header = Header::new(&plan.name, plan.cluster.machines());
@@ -222,11 +225,12 @@ fn simulate(
     plan: &Arc<Plan>,
     seed: u64,
     bug: Option<Bug>,
-    log: Option<Dispatch>,
+    options: &RunOptions,
     recorder: &HistoryRecorder,
 ) -> (thread::Result<SetupAndLivenessResults>, CoverageCounts) {
     let (tracker_sender, marks) = std::sync::mpsc::channel();
-    let (plan, recorder) = (Arc::clone(plan), recorder.clone());
+    let watched = recorder;
+    let (plan, recorder, log) = (Arc::clone(plan), recorder.clone(), options.log.clone());
     let simulation = move || {
         plant(bug);
         let tracker = InjectedDelayTracker::install(&plan, seed, recorder.clone());
@@ -250,12 +254,8 @@ fn simulate(
     let thread = thread::Builder::new()
         .name(format!("seed-{seed}"))
         .stack_size(SIMULATION_STACK);
-    let phase_results = match thread.spawn(simulation) {
-        Ok(running) => running.join(),
-        Err(error) => Err(
-            Box::new(format!("cannot start the simulation thread: {error}")) as Box<dyn Any + Send>,
-        ),
-    };
+    let limit = options.loop_limit.unwrap_or(watchdog::DEFAULT_LOOP_LIMIT);
+    let phase_results = watchdog::run_watched(thread, watched, limit, simulation);
     let marks = marks
         .try_recv()
         .map(|tracker| tracker.hit_counts())
@@ -441,7 +441,7 @@ fn unmet_step_expectation(options: &RunOptions, record: &RecordedRun) -> Option<
 
 /// Returns the verdict for a run that panicked:
 ///
-/// - "stuck" if madsim aborted the run because of its time limit or a deadlock;
+/// - "stuck" if madsim aborted the run because of its time limit or a deadlock, or if a task loops without yielding;
 /// - "violation" if the server or the simulator's own code panicked.
 fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
     let text = payload.downcast_ref::<String>().map(String::as_str);
@@ -454,6 +454,8 @@ fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
             plan.limit_ms
         );
         failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
+    } else if text.starts_with(watchdog::LOOP_MESSAGE) {
+        failure_verdict(VerdictKind::Stuck, PROGRESS, text.to_owned())
     } else if text.starts_with(DEADLOCK_PANIC) {
         failure_verdict(
             VerdictKind::Stuck,

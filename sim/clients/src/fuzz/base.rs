@@ -43,6 +43,7 @@ pub(super) enum GeneratedPlanPart {
     KeyRotation = 57,
     Audit = 67,
     WholeApi = 71,
+    SpecialFocus = 72,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {

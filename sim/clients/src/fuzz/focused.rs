@@ -8,8 +8,8 @@ use super::focused_builder::SingleFeaturePlanBuilder;
 use super::initial_state::InitialKeysAndPermissions;
 use super::profile::FuzzProfile;
 use super::topics::{
-    auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers, stale_reads, tokens,
-    watches,
+    auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers, stale_reads,
+    token_lifetime, tokens, watches,
 };
 use crate::plan::{Plan, RandomRange};
 use crate::rng::Rng;
@@ -28,6 +28,8 @@ enum FeatureUnderTest {
     Maintenance,
     KeepAlives,
     MaintenanceRoles,
+    Administration,
+    TokenLifetime,
 }
 
 const TOPIC_WEIGHTS: [(u64, FeatureUnderTest); 9] = [
@@ -55,6 +57,16 @@ pub(super) fn plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
 /// as `gatehouse:compact`, with which Gatehouse lets a non-admin make certain maintenance calls.
 pub(super) fn maintenance_roles_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
     plan_about(Some(FeatureUnderTest::MaintenanceRoles), profile, plan, rng)
+}
+
+/// Fills an empty plan with one random fault scenario and a workload of unusual users, roles and administrative requests.
+pub(super) fn administration_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
+    plan_about(Some(FeatureUnderTest::Administration), profile, plan, rng)
+}
+
+/// Fills an empty plan with one random fault scenario and a workload that outlasts the lifetime of its simple tokens.
+pub(super) fn token_lifetime_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
+    plan_about(Some(FeatureUnderTest::TokenLifetime), profile, plan, rng)
 }
 
 /// Fills an empty plan with one workload and one random fault scenario. `topic` selects the workload. If `topic` is
@@ -101,6 +113,8 @@ fn plan_about(
         FeatureUnderTest::Maintenance => maintenance::add_focused(&mut builder, rng),
         FeatureUnderTest::KeepAlives => leases::add_focused_keep_alives(&mut builder, rng),
         FeatureUnderTest::MaintenanceRoles => maintenance_roles::add_focused(&mut builder, rng),
+        FeatureUnderTest::Administration => auth::administration::add_focused(&mut builder, rng),
+        FeatureUnderTest::TokenLifetime => token_lifetime::add_focused(&mut builder, rng),
     }
     pollers::add_focused(&mut builder, rng);
     if builder.plan.cluster.members > 1
@@ -112,7 +126,7 @@ fn plan_about(
         stale_reads::add_dependent_calls(&mut builder, rng);
     }
     let mut plan = builder.plan;
-    if uses_jwt {
+    if uses_jwt && topic != FeatureUnderTest::TokenLifetime {
         jwt::add_focused(&mut plan, rng);
     }
     plan

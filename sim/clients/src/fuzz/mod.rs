@@ -107,6 +107,13 @@ fn v3_plan(profile: FuzzProfile, seed: u64) -> Plan {
     if roles_rng.chance(MAINTENANCE_ROLES_SHARE) {
         return focused::maintenance_roles_plan(profile, base_plan, roles_rng);
     }
+    let special_rng = &mut part_rng(profile, seed, GeneratedPlanPart::SpecialFocus);
+    if special_rng.chance(ADMINISTRATION_SHARE) {
+        return focused::administration_plan(profile, base_plan, special_rng);
+    }
+    if profile != FuzzProfile::Jwt && special_rng.chance(TOKEN_LIFETIME_SHARE) {
+        return focused::token_lifetime_plan(profile, base_plan, special_rng);
+    }
     focused::plan(profile, base_plan, rng)
 }
 
@@ -118,3 +125,9 @@ const FOCUSED_SHARE: f64 = 0.55;
 ///
 /// The choice has its own random number generator, so it does not affect the plans that are not chosen.
 const MAINTENANCE_ROLES_SHARE: f64 = 0.07;
+
+/// Fraction of the remaining focused plans that test unusual users, roles and administrative requests.
+const ADMINISTRATION_SHARE: f64 = 0.12;
+
+/// Fraction of the remaining focused plans that test the refresh and expiry of simple tokens.
+const TOKEN_LIFETIME_SHARE: f64 = 0.12;

@@ -9,6 +9,10 @@ use serde::Deserialize;
 use serde_json::json;
 use std::io::{self, Write};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// CPU time after which a run without new events counts as an endless loop. It is short because many mutants loop.
+const LOOP_LIMIT: Duration = Duration::from_secs(2);
 
 /// Environment variable with the number of a mutant to switch on, for any command.
 const MUTANT_VARIABLE: &str = "GATEHOUSE_MUTANT";
@@ -41,7 +45,12 @@ pub(crate) fn execute(out: &mut impl Write) -> Result<ExitStatus, CommandError> 
             .ok_or_else(|| CommandError::Usage(format!("unknown profile {}", request.profile)))?;
         let plan = Arc::new(fuzz::plan(profile, request.seed));
         mutant::activate(&request.mutants);
-        let finished = run(&plan, request.seed, &RunOptions::default());
+        let options = RunOptions {
+            brief: true,
+            loop_limit: Some(LOOP_LIMIT),
+            ..RunOptions::default()
+        };
+        let finished = run(&plan, request.seed, &options);
         let response = json!({
             "verdict": finished.verdict.kind,
             "property": finished.verdict.property,

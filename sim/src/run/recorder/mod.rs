@@ -103,6 +103,12 @@ impl HistoryRecorder {
         self.record().messages = Some(RaftMessageLog::default());
     }
 
+    /// Returns the number of recorded events, and the virtual time of the last one.
+    pub(crate) fn progress(&self) -> (usize, Duration) {
+        let record = self.record();
+        (record.events.len(), record.elapsed)
+    }
+
     /// Starts passing the raft messages of the simulation on the current thread to this recorder. If the recording of
     /// raft messages is not enabled, no messages are passed.
     pub(crate) fn observe_messages(&self) {

@@ -20,6 +20,7 @@ pub(super) mod maintenance_roles;
 pub(super) mod membership;
 pub(super) mod pollers;
 pub(super) mod stale_reads;
+pub(super) mod token_lifetime;
 pub(super) mod tokens;
 pub(super) mod v2;
 pub(super) mod watches;

@@ -1,6 +1,7 @@
 //! Workloads for users, roles and permissions. Each submodule adds one race or edge case to some broad plans. Focused
 //! plans get many different auth calls in a short time.
 
+pub(in crate::fuzz) mod administration;
 pub(in crate::fuzz) mod bursts;
 pub(in crate::fuzz) mod in_flight;
 pub(in crate::fuzz) mod request_options;
