@@ -1,6 +1,6 @@
 //! Error responses that reveal nothing about the replicated state.
 
-use crate::model::Refusal;
+use crate::model::{Refusal, sets_too_long_password};
 use crate::record::Op;
 
 /// gRPC codes of transient failures: the cluster could not serve the request at that moment.
@@ -45,6 +45,7 @@ pub(crate) fn is_inconclusive(op: &Op, code: &str, message: &str) -> bool {
         return matches!(op, Op::UserAdd { user, .. } if user.is_empty());
     }
     VALIDATION_ERRORS.contains(&text)
+        || (text == Refusal::PasswordTooLong.text() && sets_too_long_password(op))
         || text == LEARNER
         || QUEUE_ERRORS.contains(&text)
         // The other responses in a history do not reveal the cluster's membership, so they cannot contradict an error

@@ -15,6 +15,7 @@ mod maintenance;
 mod member;
 mod observe;
 mod outcome;
+mod password;
 mod pipeline;
 mod reply;
 mod request;

@@ -37,7 +37,12 @@ fn is_definite(status: &Status) -> bool {
     match status.code() {
         Code::Unknown => matches!(
             Refusal::from_message(status.message()),
-            Some(Refusal::VerifyOnly | Refusal::NobodyElected)
+            Some(
+                Refusal::VerifyOnly
+                    | Refusal::NobodyElected
+                    | Refusal::NoPasswordUser
+                    | Refusal::PasswordTooLong
+            )
         ),
         Code::InvalidArgument
         | Code::NotFound

@@ -13,9 +13,7 @@ impl CallContext<'_> {
     /// Sends `op` and waits for the response.
     pub(super) async fn send(self, op: &Op) -> SendResult {
         match op {
-            Op::Login { user, password: id } => {
-                self.login(user, self.environment.password(id)).await
-            }
+            Op::Login { user, password: id } => self.login(user, self.password_text(id)).await,
             Op::Put { .. }
             | Op::PutWith { .. }
             | Op::Get { .. }
@@ -91,11 +89,7 @@ impl CallContext<'_> {
         let mut auth = self.auth.clone();
         match op {
             Op::UserAdd { user, password: id } => {
-                let message = pb::AuthUserAddRequest {
-                    name: user.into(),
-                    password: self.environment.password(id),
-                    ..Default::default()
-                };
+                let message = self.user_add_request(user, id);
                 let response = self
                     .await_response(auth.user_add(self.request(message)))
                     .await?;
@@ -129,11 +123,7 @@ impl CallContext<'_> {
                 })
             }
             Op::ChangePassword { user, password: id } => {
-                let message = pb::AuthUserChangePasswordRequest {
-                    name: user.into(),
-                    password: self.environment.password(id),
-                    ..Default::default()
-                };
+                let message = self.change_password_request(user, id)?;
                 let response = self
                     .await_response(auth.user_change_password(self.request(message)))
                     .await?;

@@ -7,7 +7,8 @@
 //! Every `change` record must agree with the raft log, so that a reader can recognise a duplicate by its log index. The
 //! log indices of the records must increase, except after a restart or a failed write.
 
-use super::evidence::{AgreedLogEntry, IndexedHistory};
+use super::audit_calls::missing_call_record;
+use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory};
 use super::findings::CheckFindings;
 use crate::record::{Event, FORCE_NEW_CLUSTER_FAULT, HistoryEventKind, Op, V2Ask};
 use serde::Deserialize;
@@ -67,6 +68,8 @@ struct MemberAuditEvents<'h> {
     /// The increases of the member's applied index, oldest first. An increase that a crash undid is not listed.
     advances: Vec<AppliedEntryOrInstalledSnapshot>,
     has_had_disk_fault: bool,
+    /// Index of the history event that records the last start of the member.
+    last_start: usize,
     /// Ranges of log indices whose audit records are allowed to be missing. The member had suffered a disk fault, and
     /// reported that it made these entries durable without being able to sync their audit records.
     excused: Vec<RangeInclusive<u64>>,
@@ -122,6 +125,21 @@ pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
             let sentence = format!("the audit log of n{member} {problem}");
             findings.violation(event, PROPERTY, &sentence, calls.into_iter().collect());
         }
+        // A crash or a failing disk may lose the records of calls.
+        let is_due = |call: &&ClientCall<'_>| {
+            let due_us = call
+                .returned
+                .map(|(end, _)| end.at_us.saturating_add(WRITE_DELAY_US));
+            call.member == member
+                && !events.has_had_disk_fault
+                && call.invoked.event > events.last_start
+                && due_us.is_some_and(|due_us| due_us <= read_us)
+        };
+        let calls = evidence.run.calls.values().filter(is_due);
+        if let Some((problem, call)) = missing_call_record(evidence, &events.lines, calls) {
+            let sentence = format!("the audit log of n{member} {problem}");
+            findings.violation(event, PROPERTY, &sentence, vec![call]);
+        }
     }
 }
 
@@ -130,7 +148,9 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
     for (event, Event { at_us, what }) in events.iter().enumerate() {
         match what {
             HistoryEventKind::Started { member, index } => {
-                members.entry(*member).or_default().restart(*index, *at_us)
+                let member = members.entry(*member).or_default();
+                member.restart(*index, *at_us);
+                member.last_start = event;
             }
             HistoryEventKind::Applied(applied) => {
                 let member = members.entry(applied.member).or_default();

@@ -14,13 +14,15 @@
 //!    [`key_rotation`] checks JWTs against the keys that each member has loaded.
 //!    [`staleness`] measures how long revocations took to reach all members. [`retention`] checks automatic compaction.
 //!    If a serializable read does not match the state at its reported log index, [`serializable_reads`] looks for
-//!    another index that it matches. [`audit_log`] checks the members' audit logs.
+//!    another index that it matches. [`audit_log`] and [`audit_calls`] check the members' audit logs, and
+//!    [`login_timeouts`] the logins that a member gave up.
 //!
 //! [`attribution`] determines which property a wrong decision violates. All checks report to [`findings`], which keeps
 //! the problem that occurs first in the history. [`state_summary`] adds the expected state before and after a violation
 //! to the verdict.
 
 mod attribution;
+mod audit_calls;
 mod audit_log;
 mod disturbances;
 mod evidence;
@@ -28,6 +30,7 @@ mod findings;
 mod jwt_expiry;
 mod key_rotation;
 mod lease_expiry;
+mod login_timeouts;
 mod member_status;
 mod observers;
 mod pass;
@@ -114,6 +117,7 @@ impl<'h> ParsedHistory<'h> {
         let uses = pass.uses.iter().chain(&view_reads.uses);
         key_rotation::check(&evidence, uses, &mut findings);
         lease_expiry::check(&pass, &mut findings);
+        login_timeouts::check(&pass, &mut findings);
         retention::check(&pass, &mut findings);
         audit_log::check(&evidence, &mut findings);
         let staleness = staleness::measure(&evidence, &view_reads.stale, &mut findings);

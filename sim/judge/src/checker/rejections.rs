@@ -158,15 +158,13 @@ fn is_justified(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>, refusal: R
     let model = &pass.model;
     if let Op::Login { user, password } = call.op {
         return match refusal {
-            Refusal::AuthFailed => !model.accounts().is_password(user, password),
-            Refusal::NotEnabled => !model.accounts().is_enabled(),
             // This error is returned only if the password is correct.
             Refusal::VerifyOnly => {
                 let signed = pass.evidence.history.header.signed.as_ref();
                 signed.is_some_and(|signed| signed.verify_only.contains(&call.member))
                     && model.accounts().is_password(user, password)
             }
-            _ => false,
+            _ => model.accounts().login_error(user, password) == Some(refusal),
         };
     }
     match refusal {
@@ -241,7 +239,9 @@ fn report(
     };
     let text = describe::headline_with_call(pass.evidence.run, call, kind);
     let (property, sentence) = match (call.op, refusal) {
-        (Op::Login { user, password }, Refusal::AuthFailed) => {
+        (Op::Login { user, password }, Refusal::AuthFailed)
+            if pass.model.accounts().login_error(user, password).is_none() =>
+        {
             let sentence = format!(
                 "{text} was refused, but `{password}` was {user}'s password throughout the call"
             );
@@ -266,6 +266,11 @@ fn report(
         (_, refusal) => {
             let property = match refusal {
                 Refusal::PermissionDenied | Refusal::UserEmpty => "P3",
+                Refusal::AuthFailed | Refusal::NoPasswordUser
+                    if matches!(call.op, Op::Login { .. }) =>
+                {
+                    "P5"
+                }
                 _ => "P1",
             };
             let why = refusal.text();

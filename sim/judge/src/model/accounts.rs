@@ -4,7 +4,7 @@
 use super::fingerprint::FingerprintHasher;
 use super::refusal::Refusal;
 use super::span::{KeyRange, is_covered, may_be_granted};
-use crate::record::{Grant, GrantKind, Op};
+use crate::record::{Grant, GrantKind, Op, PasswordForm};
 use crate::text::Text;
 use imbl::OrdMap;
 use std::collections::BTreeSet;
@@ -13,6 +13,12 @@ use std::sync::Arc;
 /// The name `root`. It is the name of the role that has all permissions. It is also the name of the user that must have
 /// this role while auth is enabled.
 const ROOT: &str = "root";
+
+/// Password of a user who was created with the option `no_password`. No login can present this id.
+const CREATED_WITHOUT_PASSWORD: &str = "@no-password:";
+
+/// Password of a user after a change to neither a password nor a hash. No login can present this id.
+const REMOVED_PASSWORD: &str = "@hash:";
 
 /// A user in the reference model. It stores the user's password, the user's roles, and the auth revision at which the
 /// password was set.
@@ -107,6 +113,21 @@ impl AuthAccounts {
     pub(crate) fn is_password(&self, name: &str, password: &str) -> bool {
         self.user(name)
             .is_some_and(|user| user.password == password)
+    }
+
+    /// Returns the error for a login of the user `name` with `password`, or `None` if the login is correct.
+    pub(crate) fn login_error(&self, name: &str, password: &str) -> Option<Refusal> {
+        if !self.enabled {
+            Some(Refusal::NotEnabled)
+        } else if self.is_created_without_password(name) {
+            Some(Refusal::NoPasswordUser)
+        } else {
+            (!self.is_password(name, password)).then_some(Refusal::AuthFailed)
+        }
+    }
+
+    fn is_created_without_password(&self, name: &str) -> bool {
+        self.is_password(name, CREATED_WITHOUT_PASSWORD)
     }
 
     /// Returns the user's current credential epoch, or `None` if the user does not exist.
@@ -205,6 +226,7 @@ impl AuthAccounts {
     /// Returns the error for the first precondition that fails.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
         let protected = |name: &str| self.enabled && name == ROOT;
+        refuse_if(sets_too_long_password(op), Refusal::PasswordTooLong)?;
         match op {
             Op::AuthEnable {} => self.check_enable(),
             Op::UserAdd { user, .. } => {
@@ -215,7 +237,13 @@ impl AuthAccounts {
                 refuse_if(protected(user), Refusal::InvalidManagement)?;
                 self.check_user(user)
             }
-            Op::UserGet { user } | Op::ChangePassword { user, .. } => self.check_user(user),
+            Op::UserGet { user } => self.check_user(user),
+            Op::ChangePassword { user, password } => {
+                self.check_user(user)?;
+                let is_malformed = PasswordForm::of(password) == PasswordForm::MalformedHash;
+                let is_ignored = self.is_created_without_password(user);
+                refuse_if(is_malformed && !is_ignored, Refusal::NoPasswordUser)
+            }
             Op::GrantRole { user, role } => {
                 self.check_user(user)?;
                 if role == ROOT {
@@ -291,7 +319,10 @@ impl AuthAccounts {
             Op::GrantRole { user, role } if self.holds(user, role) => {}
             Op::UserAdd { user, password } => {
                 let added = UserAccount {
-                    password: password.clone(),
+                    password: match PasswordForm::of(password) {
+                        PasswordForm::NoPassword(_) => CREATED_WITHOUT_PASSWORD.into(),
+                        _ => password.clone(),
+                    },
                     roles: BTreeSet::new(),
                     password_revision: self.advance(),
                 };
@@ -303,8 +334,14 @@ impl AuthAccounts {
             }
             Op::ChangePassword { user, password } => {
                 let password_revision = self.advance();
+                let password = match PasswordForm::of(password) {
+                    _ if self.is_created_without_password(user) => CREATED_WITHOUT_PASSWORD,
+                    PasswordForm::Empty => REMOVED_PASSWORD,
+                    PasswordForm::Hash(id) => id,
+                    _ => password.as_str(),
+                };
                 self.change_user(user, |user| {
-                    user.password.clone_from(password);
+                    user.password = password.into();
                     user.password_revision = password_revision;
                 });
             }
@@ -415,6 +452,12 @@ impl AuthAccounts {
         self.revision += 1;
         self.revision
     }
+}
+
+/// Whether `op` tries to give a user a password of more than 72 bytes.
+pub(crate) fn sets_too_long_password(op: &Op) -> bool {
+    matches!(op, Op::UserAdd { password, .. } | Op::ChangePassword { password, .. }
+        if matches!(PasswordForm::of(password), PasswordForm::TooLong(_)))
 }
 
 fn refuse_if(condition: bool, refusal: Refusal) -> Result<(), Refusal> {

@@ -18,7 +18,7 @@ mod tokens;
 mod transaction;
 mod watcher;
 
-pub(crate) use accounts::AuthAccounts;
+pub(crate) use accounts::{AuthAccounts, sets_too_long_password};
 pub(crate) use fingerprint::FingerprintHasher;
 pub(crate) use keyspace::Keyspace;
 pub(crate) use passwords::PasswordHistory;

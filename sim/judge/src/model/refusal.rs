@@ -77,11 +77,16 @@ pub enum Refusal {
     KeyNotFound,
     /// The Leader call of etcd's Election service named an election that has no candidates.
     NobodyElected,
+    /// A login named a user that was created without a password. A password change with a malformed hash gets this error
+    /// too, unless its user was created without a password.
+    NoPasswordUser,
+    /// UserAdd or UserChangePassword presented a password of more than 72 bytes.
+    PasswordTooLong,
 }
 
 impl Refusal {
     /// All variants of this enum.
-    pub const ALL: [Refusal; 34] = [
+    pub const ALL: [Refusal; 36] = [
         Refusal::UserEmpty,
         Refusal::InvalidToken,
         Refusal::OldRevision,
@@ -116,6 +121,8 @@ impl Refusal {
         Refusal::VerifyOnly,
         Refusal::KeyNotFound,
         Refusal::NobodyElected,
+        Refusal::NoPasswordUser,
+        Refusal::PasswordTooLong,
     ];
 
     /// Returns whether the error is caused only by the state of the cluster's members. That state consists of the
@@ -179,6 +186,10 @@ impl Refusal {
             }
             Refusal::KeyNotFound => "key not found",
             Refusal::NobodyElected => "election: no leader",
+            Refusal::NoPasswordUser => {
+                "authentication failed, password was given for no password user"
+            }
+            Refusal::PasswordTooLong => "bcrypt: password length exceeds 72 bytes",
             Refusal::NotLeader => "not leader",
             Refusal::BadTransferee => "bad leader transferee",
             Refusal::VerifyOnly => "token signing attempted with verify-only key",

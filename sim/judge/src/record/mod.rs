@@ -9,6 +9,7 @@ mod compare;
 mod message;
 mod op;
 mod options;
+mod password;
 mod response;
 mod rule_set;
 mod v2;
@@ -17,6 +18,7 @@ pub use compare::{Compare, CompareOperatorKind, CompareTargetValue, RangeOrInequ
 pub use message::{RaftMessageDeliveryOutcome, RaftMessageGroup};
 pub use op::{HealthProbe, Op, place_key};
 pub use options::{GetOptions, PutOptions, SortBy, WatchOptions};
+pub use password::PasswordForm;
 pub use response::{
     AuthStatus, Grant, GrantKind, Outcome, ReceivedWatchEvent, Reply, ReturnedKeyValue,
     WatchCallResult,

@@ -175,7 +175,7 @@ impl SearchState {
             return match refusal {
                 Refusal::NotEnabled => !accounts.is_enabled(),
                 Refusal::AuthFailed => !self.model.accounts().is_password(user, password),
-                _ => false,
+                _ => accounts.login_error(user, password) == Some(refusal),
             };
         }
         let binding = call.token.and_then(|login| self.tokens.get(&login));
@@ -250,13 +250,8 @@ impl SearchState {
         scope: CallsToLinearize<'_, '_>,
     ) -> Result<(), Refusal> {
         if let Op::Login { user, password } = call.op {
-            return if !self.model.accounts().is_enabled() {
-                Err(Refusal::NotEnabled)
-            } else if self.model.accounts().is_password(user, password) {
-                Ok(())
-            } else {
-                Err(Refusal::AuthFailed)
-            };
+            let error = self.model.accounts().login_error(user, password);
+            return error.map_or(Ok(()), Err);
         }
         match scope {
             CallsToLinearize::Slice(slice) if !slice.tracks_caller(call) => {}

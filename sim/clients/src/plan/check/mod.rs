@@ -6,6 +6,7 @@ mod clock;
 mod cost;
 mod credentials;
 mod disk;
+mod passwords;
 mod race;
 mod recovery;
 mod retention;
@@ -384,6 +385,7 @@ impl Plan {
         }
         self.check_target_member(field, &step.op)?;
         self.check_external_jwt(field, step)?;
+        passwords::check(field, &step.op)?;
         transaction::check(field, &step.op, 1)
     }
 

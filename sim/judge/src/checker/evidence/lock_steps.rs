@@ -15,6 +15,11 @@ impl<'h> ClientCall<'h> {
         self.client.rsplit_once(" by n").map(|(client, _)| client)
     }
 
+    /// Whether this call is an internal request that a member made to execute a client's Lock or Election call.
+    pub(crate) fn is_lock_step(&self) -> bool {
+        self.step_client().is_some()
+    }
+
     /// Returns the key that this call deletes, if the call is the cleanup after an abandoned Lock or Campaign call. In
     /// such a cleanup, a member deletes the client's key from the queue of waiters.
     ///

@@ -57,6 +57,10 @@ pub(super) fn apply_login(
                 "P1",
                 "was refused for too many tokens, although the limit was not reached".to_owned(),
             )),
+            Some(Refusal::AuthFailed) if !enabled => Some((
+                "P1",
+                "was refused for its credentials, but auth was disabled".to_owned(),
+            )),
             Some(Refusal::AuthFailed) => {
                 check_rejected_password(pass, user, password, index, window)
             }

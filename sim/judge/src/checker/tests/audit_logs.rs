@@ -102,3 +102,27 @@ fn audit_record_may_be_lost_only_after_a_disk_fault() {
         }
     }
 }
+
+#[test]
+fn audit_log_must_record_each_call_with_its_target_decision_and_index() {
+    let history = |level: &str, record: &str| {
+        let mut script = TestHistoryBuilder::new();
+        script.execute("client", 3, None, put("k", "v"));
+        let start = format!(r#"{{"event":"start","level":"{level}"}}"#);
+        with_log(script, &[&start, record])
+    };
+    let record = r#"{"event":"call","credential":"none","call":"Put","keys":[{"access":"readwrite","key":"k"}],
+        "decision":"allowed","index":2,"auth_revision":1}"#;
+    assert_passes(&history("writes", record));
+    assert_passes(&history("auth", ""));
+    for (from, to) in [
+        (record, ""),
+        ("\"k\"", "\"other\""),
+        ("\"none\"", "\"jwt\""),
+        ("\"allowed\"", "\"denied\""),
+        ("\"index\":2", "\"index\":3"),
+    ] {
+        let history = history("writes", &record.replace(from, to));
+        assert_violates(&history, "P24", &[1], &["has no record of call 1"]);
+    }
+}

@@ -9,6 +9,7 @@ mod generated;
 mod leases;
 mod logins;
 mod mutations;
+mod passwords;
 mod properties;
 mod reads;
 mod retention;

@@ -1,0 +1,39 @@
+//! Checks that a member gives up on a login only if it has a reason (P17).
+//!
+//! A timeout leaves the outcome unknown, so no other check notices a member that times out instead of rejecting a wrong
+//! password.
+
+use super::evidence::describe;
+use super::findings::CheckFindings;
+use super::pass::RaftLogReplayState;
+use crate::record::{Op, Outcome};
+
+/// Lower bound on a member's request timeout, in microseconds. The real timeout is several times as long, which leaves
+/// room for clock drift.
+const REQUEST_TIMEOUT_US_MIN: u64 = 1_000_000;
+
+/// Reports each login that was never proposed and timed out before its deadline, unless the user's credentials changed
+/// during the call. A member that sees repeated changes stops retrying, and returns the same error.
+pub(super) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+    for call in pass.evidence.run.calls.values() {
+        let (Op::Login { user, .. }, Some((end, Outcome::Unknown { message, .. }))) =
+            (call.op, call.returned)
+        else {
+            continue;
+        };
+        let is_early = end.at_us.saturating_sub(call.invoked.at_us) < REQUEST_TIMEOUT_US_MIN;
+        if message != "etcdserver: request timed out" || call.proposed || !is_early {
+            continue;
+        }
+        let window = pass.evidence.bounds.of_call(call.number);
+        let is_replayed = pass.stop_index > pass.evidence.log.end;
+        let change = pass.first_epoch_change(user, window.local_low, window.high);
+        if is_replayed && change.is_none() {
+            let sentence = format!(
+                "{} timed out before its deadline, although no auth change had affected {user}'s credentials",
+                describe::call(call)
+            );
+            findings.violation(end.event, "P17", &sentence, vec![call.number]);
+        }
+    }
+}
