@@ -31,6 +31,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Default)]
 struct LoginSession {
     token: Option<ClientToken>,
+    /// The token from the session's last successful login. It differs from `token` after a step has forged a token.
+    issued: Option<ClientToken>,
     login: Option<Op>,
     /// The member that the plan's login step was addressed to, or `None` if the step named no member.
     ///
@@ -246,6 +248,11 @@ impl ClientRunner {
             session.relogin_is_futile = false;
             if completed.token.is_some() {
                 session.token.clone_from(&completed.token);
+                session.issued.clone_from(&completed.token);
+            } else if let Some((forgery, issued)) = when.forge_token.zip(session.issued.as_ref())
+                && is_permanent_rejection(&completed.outcome)
+            {
+                session.token = issued.forge(forgery, completed.number);
             }
         }
         completed

@@ -83,6 +83,8 @@ fn plan_about(
     let nemesis = match topic {
         // Use no faults: if the call that disarms an alarm were lost, the alarm would stay active forever.
         FeatureUnderTest::Maintenance => Nemesis::None,
+        // This workload schedules its own faults, relative to the lifetime of its tokens.
+        FeatureUnderTest::TokenLifetime => Nemesis::None,
         FeatureUnderTest::KeepAlives => {
             rng.one_of(&[Nemesis::None, Nemesis::None, Nemesis::Elections])
         }

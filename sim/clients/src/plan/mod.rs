@@ -25,7 +25,7 @@ pub use cost::NetworkAndDiskLoadEstimate;
 pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
 pub use jwt::{ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX};
 pub use read::{PlanReadError, read};
-pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS};
+pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS, TokenForgery};
 pub use suggestions::{bug_names, no_such_bug};
 pub use variation::{DelayExplorationSettings, RngReseedPoint, RunVariation};
 pub use write::text;

@@ -81,10 +81,35 @@ pub struct StepOptions {
     /// Whether to send the call through the JSON gateway.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub json: bool,
+    /// Forgery with which the client replaces its session's simple token if this login is rejected. The history
+    /// attributes the forged token to the rejected login, so the checker knows that the cluster never issued it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub forge_token: Option<TokenForgery>,
+}
+
+/// A way to turn a simple token, `<letters>.<index>`, into one that no login has issued.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum TokenForgery {
+    /// Keeps the index and replaces the letters.
+    OtherLetters,
+    /// Keeps the letters and lowers the index by one.
+    PreviousIndex,
+    /// Keeps the letters and raises the index by one.
+    NextIndex,
+    /// Keeps the letters and uses an index that the log never reaches.
+    FutureIndex,
+    /// Keeps the letters and uses an index that does not fit in 64 bits.
+    OverflowingIndex,
+    /// Puts a plus sign before the index.
+    SignedIndex,
+    /// Leaves out the dot and the index.
+    NoIndex,
 }
 
 /// Names of all fields of [`StepOptions`]. A test checks that this list is complete.
-const OPTION_FIELDS: [&str; 15] = [
+const OPTION_FIELDS: [&str; 16] = [
     "after_ms",
     "label",
     "wait_for",
@@ -100,6 +125,7 @@ const OPTION_FIELDS: [&str; 15] = [
     "in_flight",
     "resume",
     "json",
+    "forge_token",
 ];
 
 /// The outcome that a scenario expects of a step.
@@ -251,6 +277,7 @@ mod tests {
             in_flight: Some(5),
             resume: true,
             json: true,
+            forge_token: Some(TokenForgery::FutureIndex),
         }
     }
 

@@ -44,6 +44,7 @@ mod state_summary;
 #[cfg(test)]
 mod statistics;
 mod token_lifetimes;
+mod token_traffic;
 mod view_reads;
 mod watches;
 

@@ -1,8 +1,8 @@
 //! Checks the lifetimes of simple tokens in virtual time.
 //!
-//! A token must not expire too early (P7), each use of it must be followed in time by a `token-refresh` log entry (P7),
-//! and an unused token must expire (P17). All limits allow for clock drift. The deadlines do not apply while the
-//! cluster is unstable, for example during a fault.
+//! A token must not expire too early after its last refresh, its last use or a leader change (P7). Each use of it must
+//! be followed in time by a `token-refresh` log entry (P7), and an unused token must expire (P17). All limits allow for
+//! clock drift. The deadlines do not apply while the cluster is unstable, for example during a fault.
 
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{
@@ -10,8 +10,9 @@ use super::evidence::{
 };
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{RaftLogReplayState, TokenUse};
-use crate::model::IssuedToken;
-use crate::record::{RefreshedOrExpiredToken, SimpleTokenSettings};
+use super::token_traffic;
+use crate::model::{IssuedToken, TokenInvalidationCause};
+use crate::record::{HistoryEventKind, RefreshedOrExpiredToken, SimpleTokenSettings};
 use std::collections::BTreeMap;
 
 /// Tolerance for rounding errors, in microseconds. The members' clocks count whole milliseconds, so a member may reach
@@ -89,8 +90,39 @@ pub(super) fn expired_early(
     })
 }
 
+/// Returns a violation if the token from the call `login` expired too soon after the election of the leader that
+/// appended the expiry. `elections` has the time of each term's election, in microseconds.
+fn expired_early_in_term(
+    pass: &RaftLogReplayState<'_>,
+    elections: &BTreeMap<u64, u64>,
+    login: u64,
+) -> Option<PropertyViolation> {
+    let entry = expiry_entry(pass, login)?;
+    let term = entry.applied.term;
+    let elected_us = *elections.get(&term)?;
+    let led_us = entry.first_applied.at_us.saturating_sub(elected_us);
+    let least_us = TokenTimeLimits::of(pass.evidence.token_rules()).min_idle_us;
+    if led_us.saturating_add(ROUNDING_US) >= least_us {
+        return None;
+    }
+    let sentence = format!(
+        "the token from login call {login} expired too early: it expired at index {} (time {}), only {} ms after the \
+         leader of term {term} was elected; expected at least {} ms (1¼ TTLs)",
+        entry.applied.index,
+        describe::time(entry.first_applied),
+        led_us / 1000,
+        least_us / 1000
+    );
+    Some(PropertyViolation {
+        event: entry.first_applied.event,
+        property: "P7",
+        sentence,
+        calls: vec![login],
+    })
+}
+
 /// Checks each use of a simple token in `uses`. The token must not have been overdue for expiry when it was used, and a
-/// log entry must refresh the token soon after the use.
+/// log entry must refresh the token soon after the use. Also checks that every new leader restarts the tokens' lifetimes.
 pub(super) fn check<'u>(
     pass: &RaftLogReplayState<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,
@@ -101,10 +133,19 @@ pub(super) fn check<'u>(
         limits: TokenTimeLimits::of(pass.evidence.token_rules()),
         refreshes: refresh_times(pass),
         presented: presentation_times(pass.evidence),
+        starts: start_times(pass.evidence),
     };
+    let elections = election_times(pass.evidence);
+    for login in timeline.refreshes.keys() {
+        if let Some(violation) = expired_early_in_term(pass, &elections, *login) {
+            findings.record(violation);
+        }
+    }
+    token_traffic::check(pass, &timeline.disturbances, &timeline.refreshes, findings);
     for TokenUse { call, index } in uses {
         let call = pass.evidence.run.call(*call);
         let missing_refresh = timeline.check_refreshed(pass, call);
+        let missing_refresh = missing_refresh.or_else(|| timeline.check_survives(pass, call));
         let overdue = timeline.check_not_overdue(pass, call, *index);
         for violation in missing_refresh.into_iter().chain(overdue) {
             findings.record(violation);
@@ -125,6 +166,8 @@ struct TokenTimeline {
     /// The value holds the send time and the return time of every call that presented the token, sorted by send time.
     /// The return time is `u64::MAX` if the call never returned.
     presented: BTreeMap<u64, Vec<(u64, u64)>>,
+    /// Every start of a member, as `(member, time in microseconds)`.
+    starts: Vec<(u64, u64)>,
 }
 
 impl TokenTimeline {
@@ -137,11 +180,19 @@ impl TokenTimeline {
         let login = call.token?;
         let (end, _) = call.known_outcome()?;
         let within_us = self.limits.max_refresh_delay_us.saturating_add(SLACK_US);
-        let due_us = end.at_us.checked_add(within_us)?;
         // A refresh shortly before the call also counts as the refresh for this use of the token.
         let since_us = call.invoked.at_us.checked_sub(within_us)?;
+        let mut due_us = end.at_us.checked_add(within_us)?;
         if !self.disturbances.is_stable_between(since_us, due_us) {
-            return None;
+            // The report may have been lost. The member must repeat it once it has reconnected to the leader, unless it
+            // has restarted and so no longer knows of the use.
+            let repeat_us = within_us.saturating_add(SLACK_US);
+            due_us = self.disturbances.first_stable_for(end.at_us, repeat_us)?;
+            let mut starts = self.starts.iter();
+            if starts.any(|(member, at)| *member == call.member && (since_us..=due_us).contains(at))
+            {
+                return None;
+            }
         }
         let refreshes = self.refreshes.get(&login)?;
         let is_refreshed = refreshes.iter().any(|at| (since_us..=due_us).contains(at));
@@ -163,6 +214,39 @@ impl TokenTimeline {
             })
         );
         Some(violation_at(end, "P7", sentence, call, login))
+    }
+
+    /// Returns a violation if the call used a simple token, and that token expired less than one TTL later. The check
+    /// applies only if the member had the time to report the use.
+    fn check_survives(
+        &self,
+        pass: &RaftLogReplayState<'_>,
+        call: &ClientCall<'_>,
+    ) -> Option<PropertyViolation> {
+        let login = call.token?;
+        let (end, _) = call.known_outcome()?;
+        let expiry = expiry_entry(pass, login)?;
+        let expired = expiry.first_applied;
+        // A refresh up to a quarter of the TTL before the use stands for that use.
+        let covered_us = self.limits.max_refresh_delay_us;
+        let least_us = self.limits.min_idle_us.saturating_sub(covered_us);
+        let idle_us = expired.at_us.checked_sub(call.invoked.at_us)?;
+        let since_us = call.invoked.at_us.saturating_sub(covered_us + SLACK_US);
+        if idle_us.saturating_add(ROUNDING_US) >= least_us
+            || expired.at_us <= end.at_us.saturating_add(SLACK_US)
+            || !self.disturbances.is_stable_between(since_us, expired.at_us)
+        {
+            return None;
+        }
+        let sentence = format!(
+            "the token from login call {login} expired while in use: it expired at index {}, only {} ms after {} \
+             used it; expected at least {} ms (one TTL)",
+            expiry.applied.index,
+            idle_us / 1000,
+            describe::call(call),
+            least_us / 1000
+        );
+        Some(violation_at(expired, "P7", sentence, call, login))
     }
 
     /// Returns a violation if the call was accepted with a token that should have expired.
@@ -262,4 +346,35 @@ fn presentation_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, Vec<(u64, 
         times.sort_unstable();
     }
     presented
+}
+
+/// Returns the log entry at which the token from the call `login` expired, if it did.
+fn expiry_entry<'e>(pass: &RaftLogReplayState<'e>, login: u64) -> Option<&'e AgreedLogEntry<'e>> {
+    let invalidation = pass.model.token(login)?.invalidation?;
+    let entry = pass.evidence.log.entry(invalidation.index)?;
+    (invalidation.cause == TokenInvalidationCause::Expired).then_some(entry)
+}
+
+/// Returns the time at which the leader of each term was elected, in microseconds. The map's key is the term.
+fn election_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, u64> {
+    let mut elections = BTreeMap::new();
+    for event in &evidence.history.events {
+        if let HistoryEventKind::Role {
+            term, leader: true, ..
+        } = event.what
+        {
+            elections.entry(term).or_insert(event.at_us);
+        }
+    }
+    elections
+}
+
+/// Returns every start of a member, as `(member, time in microseconds)`.
+fn start_times(evidence: &IndexedHistory<'_>) -> Vec<(u64, u64)> {
+    let events = evidence.history.events.iter();
+    let starts = events.filter_map(|event| match event.what {
+        HistoryEventKind::Started { member, .. } => Some((member, event.at_us)),
+        _ => None,
+    });
+    starts.collect()
 }

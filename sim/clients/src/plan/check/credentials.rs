@@ -75,9 +75,30 @@ impl Plan {
         Ok(())
     }
 
+    /// Validates the fields with which a step makes a token on the client side: `issue` and `forge_token`.
+    pub(super) fn check_client_made_token(&self, field: &str, step: &PlanStep) -> CheckResult {
+        self.check_external_jwt(field, step)?;
+        self.check_token_forgery(field, step)
+    }
+
+    /// Validates a step's `forge_token` field. The step must be a login, and the cluster must use simple tokens.
+    fn check_token_forgery(&self, field: &str, step: &PlanStep) -> CheckResult {
+        if step.when.forge_token.is_none() {
+            return Ok(());
+        }
+        let field = format!("{field}, forge_token");
+        if !matches!(step.op, Op::Login { .. }) {
+            return invalid(field, "only allowed on a login step");
+        }
+        if self.cluster.signed_tokens.is_some() {
+            return invalid(field, "cannot be used with cluster.signed_tokens");
+        }
+        Ok(())
+    }
+
     /// Validates a step's `issue` field, which makes the client sign a JWT itself. The step must be an `auth-status`
     /// call, and the cluster must use JWTs.
-    pub(super) fn check_external_jwt(&self, field: &str, step: &PlanStep) -> CheckResult {
+    fn check_external_jwt(&self, field: &str, step: &PlanStep) -> CheckResult {
         let Some(issue) = &step.when.issue else {
             return Ok(());
         };

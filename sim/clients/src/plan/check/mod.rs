@@ -384,7 +384,7 @@ impl Plan {
             return invalid(format!("{field}, use_token_of"), problem);
         }
         self.check_target_member(field, &step.op)?;
-        self.check_external_jwt(field, step)?;
+        self.check_client_made_token(field, step)?;
         passwords::check(field, &step.op)?;
         transaction::check(field, &step.op, 1)
     }

@@ -200,6 +200,11 @@ fn plan_step_with_invalid_options_is_rejected() {
         ),
         (
             "wait_for = \"in\"",
+            "forge_token = \"no-index\"",
+            "client \"alice\", step 2, forge_token: only allowed on a login step",
+        ),
+        (
+            "wait_for = \"in\"",
             "use_token_of = \"in\", session = \"s\"",
             "client \"alice\", step 2, use_token_of: cannot be combined with `session` in one step",
         ),

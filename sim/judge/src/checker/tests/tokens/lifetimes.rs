@@ -260,3 +260,108 @@ fn unknown_result_of_a_token_refresh_gives_an_undecided_verdict() {
     }
     assert_undecided(&history, "the `token-refresh` entry");
 }
+
+#[test]
+fn token_must_not_expire_within_one_ttl_of_a_use() {
+    let used = |before_expiry_ms| {
+        let (mut script, _, alice) = logged_in(rules());
+        script.wait_ms(TTL_MS * 5 / 4 - before_expiry_ms);
+        let call = script.execute("alice", 2, Some(alice), put("/app/x", "1"));
+        script.wait_ms(before_expiry_ms);
+        script.expire(alice, 0);
+        (script.history(), [call, alice])
+    };
+    let (history, calls) = used(10_000);
+    assert_violates(&history, "P7", &calls, &["expired while in use"]);
+    // The expiry may precede the report of a last-moment use in the log.
+    assert_passes(&used(1_000).0);
+}
+
+#[test]
+fn new_leader_must_restart_the_lifetime_of_tokens() {
+    let expired = |after_election_ms| {
+        let (mut script, _) = TestHistoryBuilder::with_auth_and_rules(rules());
+        let alice = script.log_in("alice", 1, "alice", "old");
+        script.wait_ms(TTL_MS);
+        script.push(HistoryEventKind::Role {
+            member: 1,
+            term: 1,
+            leader: true,
+        });
+        script.wait_ms(after_election_ms);
+        script.expire(alice, 0);
+        (script.history(), alice)
+    };
+    assert_passes(&expired(75_000).0);
+    let (history, alice) = expired(74_000);
+    assert_violates(&history, "P7", &[alice], &["leader of term 1 was elected"]);
+}
+
+#[test]
+fn use_during_a_fault_must_be_reported_afterwards_unless_the_member_restarts() {
+    let used = |after: &dyn Fn(&mut TestHistoryBuilder, u64)| {
+        let fault = |what: &str| HistoryEventKind::Fault { what: what.into() };
+        let (mut script, root, alice) = logged_in(rules());
+        script.wait_ms(20_000);
+        let call = script.execute("alice", 2, Some(alice), put("/app/x", "1"));
+        script.push(fault("isolate n2"));
+        script.wait_ms(20_000);
+        script.push(fault("rejoin n2"));
+        after(&mut script, alice);
+        script.wait_ms(20_000);
+        script.execute("root", 1, Some(root), Op::AuthStatus {});
+        (script.history(), [call, alice])
+    };
+    let (history, calls) = used(&|_, _| {});
+    assert_violates(&history, "P7", &calls, &["no refresh was in the log"]);
+    let refresh = |script: &mut TestHistoryBuilder, alice: u64| {
+        script.refresh(&[alice]);
+    };
+    assert_passes(&used(&refresh).0);
+    assert_passes(&used(&|script, _| script.restart(2, script.index())).0);
+}
+
+#[test]
+fn each_member_may_refresh_a_token_once_in_a_quarter_of_its_ttl() {
+    let refreshed_twice = |members: [u64; 2], gap_ms| {
+        let (mut script, _, alice) = logged_in(rules());
+        script.wait_ms(20_000);
+        for member in members {
+            script.execute("alice", member, Some(alice), put("/app/x", "1"));
+            script.refresh(&[alice]);
+            script.wait_ms(gap_ms);
+        }
+        (script.history(), alice)
+    };
+    assert_passes(&refreshed_twice([2, 2], 15_000).0);
+    assert_passes(&refreshed_twice([2, 3], 1_000).0);
+    let (history, alice) = refreshed_twice([2, 2], 1_000);
+    assert_violates(&history, "P17", &[alice], &["was refreshed 2 times"]);
+}
+
+#[test]
+fn token_refresh_must_name_a_token() {
+    let (mut script, ..) = logged_in(rules());
+    script.refresh(&[]);
+    assert_violates(&script.history(), "P17", &[], &["names no token"]);
+}
+
+#[test]
+fn forged_token_must_be_rejected_without_delay() {
+    let forged = || {
+        let (mut script, ..) = logged_in(rules());
+        script.wait_ms(5_000);
+        let rejected = script.invoke("alice", 1, None, login("alice", "wrong"));
+        script.respond(rejected, Err(Refusal::AuthFailed));
+        let call = script.invoke("alice", 2, Some(rejected), get("/app/x"));
+        (script, [call, rejected])
+    };
+    let (mut script, [call, _]) = forged();
+    script.respond(call, Err(Refusal::InvalidToken));
+    assert_passes(&script.history());
+
+    let (mut script, calls) = forged();
+    script.wait_ms(3_000);
+    script.time_out(calls[0]);
+    assert_violates(&script.history(), "P17", &calls, &["got no response"]);
+}
