@@ -4,6 +4,7 @@
 //! A client without `retry` never resends a call. After a lost response, a hidden retry could execute the call twice,
 //! and the checker would not know.
 
+mod forgery;
 mod resume;
 mod retry;
 
