@@ -41,6 +41,8 @@ pub enum RngPurpose {
     Processors,
     /// Random numbers that decide when each member's JWT key files change.
     KeyRotation,
+    /// Random numbers that decide the formats of JWT keys and tokens.
+    KeyFormats,
 }
 
 impl RngPurpose {
@@ -52,6 +54,7 @@ impl RngPurpose {
             RngPurpose::Windows => 0x0077_696e_646f_7773,
             RngPurpose::Processors => 0x6370_7573,
             RngPurpose::KeyRotation => 0x6b65_7973,
+            RngPurpose::KeyFormats => 0x666f_726d,
             RngPurpose::Links => 0x006c_696e_6b73,
             RngPurpose::Messages => 0x006d_6573_7361_6765,
             RngPurpose::Disk(member) => mix(0x6469_736b ^ mix(member)),

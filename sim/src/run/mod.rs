@@ -143,6 +143,7 @@ impl FinishedRun {
 /// correctness property, such as `P6`. A panic has no such id, because the simulator detects it, not the checker.
 const PANIC: &str = "panic";
 const PROGRESS: &str = "P17";
+const JWT_KEYS: &str = "P7";
 const DURABILITY: &str = "P11";
 const SCENARIO: &str = "scenario";
 const COVERAGE: &str = "coverage";
@@ -152,6 +153,8 @@ const COVERAGE: &str = "coverage";
 struct SetupAndLivenessResults {
     setup: Result<(), SetupFailure>,
     liveness: Result<(), liveness::LivenessFailure>,
+    /// First violation of the promises about loading JWT keys, in any phase.
+    jwt_key_violation: Option<String>,
 }
 
 /// Simulates `plan` with `seed`, checks the history, and returns the result.
@@ -301,7 +304,11 @@ async fn run_phases(
         .add_to_trace(&context.cluster.io_counters());
     context.recorder.add_to_trace(&[madsim::rand::random()]);
     context.cluster.shut_down().await;
-    SetupAndLivenessResults { setup, liveness }
+    SetupAndLivenessResults {
+        setup,
+        liveness,
+        jwt_key_violation: context.cluster.jwt_keys().violation(),
+    }
 }
 
 /// Runs the first phase of a run, in which clients make calls while faults are injected. Returns when every client has
@@ -368,6 +375,9 @@ fn simulator_failure(
                 failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
             }
         });
+    }
+    if let Some(sentence) = phase_results.jwt_key_violation.clone() {
+        return Some(failure_verdict(VerdictKind::Violation, JWT_KEYS, sentence));
     }
     if let Some(violation) = health::check(plan, &record.events) {
         return Some(violation);

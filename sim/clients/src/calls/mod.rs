@@ -13,6 +13,7 @@ mod lease;
 mod lock;
 mod maintenance;
 mod member;
+mod metrics;
 mod observe;
 mod outcome;
 mod password;
@@ -23,6 +24,7 @@ mod v2;
 mod watch;
 
 use election_revisions::ElectionLeaderKeyCreateRevisions;
+pub use metrics::fetch_metrics;
 pub use outcome::code_name;
 
 use crate::environment::ClientEnvironment;

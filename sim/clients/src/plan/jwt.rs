@@ -5,9 +5,9 @@ use gatehouse_judge::record::ClusterJwtSettings;
 use serde::{Deserialize, Serialize};
 
 /// All signing methods that a member supports.
-pub(super) const METHODS: [&str; 12] = [
+pub(super) const METHODS: [&str; 13] = [
     "HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256",
-    "ES384", "EdDSA",
+    "ES384", "ES512", "EdDSA",
 ];
 
 /// Settings of a cluster whose logins return JWTs. The signing keys are built into the simulator, so that a seed always
@@ -27,6 +27,10 @@ pub struct JwtConfig {
     /// rewrites during the run. They then also accept JWTs from a simulated external identity provider.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_files: Option<JwtKeyRotationSchedule>,
+    /// Whether keys, key files and the identity provider's tokens take random forms from all that the manual allows. A
+    /// key file that is made invalid may then have any defect, and each member first tries to start with invalid keys.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub varied_formats: bool,
 }
 
 /// Maximum number of JWT key rotations in one run.
@@ -48,7 +52,8 @@ pub struct JwtKeyRotationSchedule {
     /// key, in milliseconds.
     pub keep_old_ms: RandomRange,
     /// Probability, in percent, that the simulator leaves one of a member's JWT key files half-written for a short time
-    /// while it updates them. This is decided separately for each member in each step of a key rotation.
+    /// while it updates them. This is decided separately for each member in each step of a key rotation. With
+    /// [`JwtConfig::varied_formats`], the file may also be invalid in another way.
     pub half_written_percent: u64,
 }
 
@@ -72,6 +77,7 @@ impl Default for JwtConfig {
             ttl_s: 300,
             verify_only: Vec::new(),
             key_files: None,
+            varied_formats: false,
         }
     }
 }
@@ -116,6 +122,56 @@ pub struct ExternalJwt {
     /// Applies only if `provider` is set.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub wrong_audience: bool,
+    /// Defect of the JWT. Applies only if `provider` is set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub flaw: Option<ProviderTokenFlaw>,
+}
+
+/// Defect of a token from the identity provider, for which members must reject it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ProviderTokenFlaw {
+    /// The claim `iss` is not the configured issuer.
+    WrongIssuer,
+    /// The issuer, the audience or the user is missing.
+    MissingClaim,
+    /// The claim `exp` is missing.
+    NoExpiry,
+    /// A time, the auth revision or the user has an invalid JSON value.
+    MalformedClaim,
+    /// The claim `nbf` is far in the future.
+    NotYetValid,
+    /// The claim `email_verified` is not `true`. The token is still valid unless `email` holds the user name.
+    UnverifiedEmail,
+    /// The header requires an extension (`crit`).
+    CriticalExtension,
+    /// The header's `kid` names no key. The token is still valid if the provider's keys have no ids.
+    WrongKeyId,
+    /// The header's `alg` is a method for another type of key than the one that signed.
+    WrongMethod,
+    /// The header's `alg` is `none`, and the signature is empty.
+    NoSignature,
+    /// The signature is an HMAC with the provider's public key as the secret.
+    PublicKeyAsSecret,
+    /// The signing key is at most listed in JWKS entries that cannot verify tokens, such as an encryption key.
+    UnusableKey,
+}
+
+impl ProviderTokenFlaw {
+    pub(crate) const ALL: [ProviderTokenFlaw; 12] = [
+        ProviderTokenFlaw::WrongIssuer,
+        ProviderTokenFlaw::MissingClaim,
+        ProviderTokenFlaw::NoExpiry,
+        ProviderTokenFlaw::MalformedClaim,
+        ProviderTokenFlaw::NotYetValid,
+        ProviderTokenFlaw::UnverifiedEmail,
+        ProviderTokenFlaw::CriticalExtension,
+        ProviderTokenFlaw::WrongKeyId,
+        ProviderTokenFlaw::WrongMethod,
+        ProviderTokenFlaw::NoSignature,
+        ProviderTokenFlaw::PublicKeyAsSecret,
+        ProviderTokenFlaw::UnusableKey,
+    ];
 }
 
 #[expect(

@@ -23,7 +23,9 @@ pub use audit::AuditLevel;
 pub use check::{MEMBERS_MAX, PlanError};
 pub use cost::NetworkAndDiskLoadEstimate;
 pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
-pub use jwt::{ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX};
+pub use jwt::{
+    ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, ProviderTokenFlaw,
+};
 pub use read::{PlanReadError, read};
 pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS, TokenForgery};
 pub use suggestions::{bug_names, no_such_bug};

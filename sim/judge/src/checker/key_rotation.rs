@@ -7,10 +7,11 @@
 //! If the key files change in the documented order, these rules give two guarantees. No member rejects a valid token.
 //! Once all members have reloaded their files, no member accepts a JWT that was signed with a removed key.
 
+use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::TokenUse;
-use crate::record::{Op, Outcome};
+use crate::record::{HistoryEventKind, Op, Outcome};
 use crate::words;
 
 /// Whether the member that handled `call` may have been unable to verify the call's JWT. This is the case if, at some
@@ -25,10 +26,11 @@ pub(super) fn may_be_untrusted(evidence: &IndexedHistory<'_>, call: &ClientCall<
     loads.iter().any(|load| !load.trusted.contains(&key))
 }
 
-/// Checks three rules of JWT key rotation:
+/// Checks four rules of JWT key rotation:
 /// - A member accepts a JWT only if it trusts the key that signed the JWT.
 /// - A member signs new JWTs with the signing key that it has currently loaded.
 /// - A watch receives no new changes once its member has stopped trusting the key that signed the watch's JWT.
+/// - Such a watch ends, even if its keys do not change.
 pub(super) fn check<'u>(
     evidence: &IndexedHistory<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,
@@ -41,7 +43,9 @@ pub(super) fn check<'u>(
     let calls = evidence.run.calls.values();
     let others = calls
         .filter_map(|call| check_login(evidence, call).or_else(|| check_watch(evidence, call)));
-    for violation in accepted.chain(others) {
+    let calls = evidence.run.calls.values();
+    let open_watches = calls.filter_map(|call| check_watch_ends(evidence, call));
+    for violation in accepted.chain(others).chain(open_watches) {
         findings.record(violation);
     }
 }
@@ -128,6 +132,47 @@ fn check_watch(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<P
             "{} received {}, which was written after n{} had removed key {key}, the key of its JWT (from call {token})",
             describe::call(call),
             words::change(last),
+            call.member
+        ),
+        calls: vec![call.number, token],
+    })
+}
+
+/// Returns a violation if `call` is a watch that stayed open long after its member had removed the key of its JWT,
+/// although the cluster was stable. `docs/jwt.md`: "A watch stream that was opened with such a token ends with
+/// `Unavailable`".
+fn check_watch_ends(
+    evidence: &IndexedHistory<'_>,
+    call: &ClientCall<'_>,
+) -> Option<PropertyViolation> {
+    let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
+    let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {
+        return None;
+    };
+    reply.watched.as_ref().filter(|watched| watched.left)?;
+    // While auth is disabled, a member ignores a JWT that it cannot verify, and the caller may watch anonymously.
+    let opened = evidence.log.entry(evidence.view_index(call)?);
+    opened.filter(|entry| entry.applied.auth_enabled)?;
+    let loads = evidence
+        .jwt_keys
+        .during(call.member, call.invoked.event..=end.event);
+    let last_trusting = loads.iter().rposition(|load| load.trusted.contains(&key))?;
+    let removed_us = loads.get(last_trusting + 1)?.at_us;
+    // A member that lost its power cannot end the streams that it had.
+    let mut events = evidence.history.events[call.invoked.event..end.event].iter();
+    if events.any(|event| matches!(event.what, HistoryEventKind::Started { member, .. } if member == call.member)) {
+        return None;
+    }
+    let since_us = removed_us.saturating_sub(SLACK_US);
+    let due_us =
+        ClusterInstabilityPeriods::of(evidence.history).first_stable_for(since_us, 2 * SLACK_US)?;
+    (due_us <= end.at_us).then(|| PropertyViolation {
+        event: end.event,
+        property: "P13",
+        sentence: format!(
+            "{} was still open {} ms after n{} had removed key {key}, the key of its JWT (from call {token})",
+            describe::call(call),
+            end.at_us.saturating_sub(removed_us) / 1_000,
             call.member
         ),
         calls: vec![call.number, token],

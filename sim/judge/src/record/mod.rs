@@ -511,8 +511,8 @@ pub struct IssuedJwt {
     /// clock, not on a member's drifting clock. It is negative if the JWT expired before the run began.
     pub expires_us: i64,
     /// Whether members must reject the JWT, regardless of its expiry. This is true if it was signed with a key that the
-    /// members do not trust. For a JWT from an identity provider, it is also true if the JWT has the wrong audience or
-    /// names the user `root`.
+    /// members do not trust. For a JWT from an identity provider, it is also true if the JWT has an invalid claim or
+    /// header, or names the user `root`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forged: bool,
 }

@@ -72,7 +72,7 @@ impl SimulatedCluster {
         let addresses: Vec<IpAddr> = (1..=plan.cluster.machines()).map(address).collect();
         costs::install(plan, seed, &addresses);
         let (config, events) = (plan.cluster.signed_tokens.clone(), recorder.clone());
-        let jwt_keys = SimulatedJwtKeys::new(config, move |what| events.event(what));
+        let jwt_keys = SimulatedJwtKeys::new(config, seed, move |what| events.event(what));
         let servers: Vec<SimulatedMember> = (1..=plan.cluster.machines())
             .map(|member| boot_member(&handle, plan, seed, member, recorder, jwt_keys.clone()))
             .collect();
@@ -126,9 +126,9 @@ impl SimulatedCluster {
         &self.jwt_keys
     }
 
-    /// Whether the server of `member` is running or paused.
-    pub(crate) fn has_process(&self, member: u64) -> bool {
-        self.machine(member).condition() != MachineRunState::Down && !self.is_out_of_service(member)
+    /// Returns the state of the machine of `member`, or `None` if the member is out of service.
+    pub(crate) fn run_state(&self, member: u64) -> Option<MachineRunState> {
+        (!self.is_out_of_service(member)).then(|| self.machine(member).condition())
     }
 
     /// Returns the machine on which all clients run.

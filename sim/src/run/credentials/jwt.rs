@@ -1,21 +1,18 @@
-//! JWTs in a simulation: the members' keys, and an external issuer that signs tokens outside the cluster. The keys are
-//! test data compiled into the binary and protect nothing.
+//! JWTs in etcd's format: the keys of members that have no key files, and an external issuer that signs tokens outside
+//! the cluster.
 
+use super::jwt_key::{
+    FormatChooser, JwtKey, KEYS_ARE_VALID, UNTRUSTED_KEY, encode_jwt, sign_with_secret,
+};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use gatehouse::credential::jwt::Jwt;
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig};
 use gatehouse_judge::record::{AuthStatus, IssuedJwt};
-use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use madsim::time::TimeHandle;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use std::time::{Duration, SystemTime};
-
-macro_rules! key {
-    ($name:literal) => {
-        include_bytes!(concat!("../../../../src/credential/testdata/", $name))
-    };
-}
 
 /// Shared secret for the HMAC methods (`HS256`, `HS384`, `HS512`).
 const HMAC_SECRET: &[u8] = b"everybody who verifies has it";
@@ -23,29 +20,50 @@ const HMAC_SECRET: &[u8] = b"everybody who verifies has it";
 /// Secret that no member trusts, used to sign forged tokens.
 const UNTRUSTED_SECRET: &[u8] = b"an untrusted secret";
 
-/// Message for the `expect` calls that load a JWT signing key or sign with one. These operations cannot fail, because
-/// the keys are constants and plan validation accepts only supported signing methods.
-const KEYS_ARE_VALID: &str =
-    "the built-in JWT keys support every signing method that a plan may name";
-
-/// Returns the private and the public key for a signing method. HMAC methods have no public key.
-fn keys(method: &str) -> (&'static [u8], Option<&'static [u8]>) {
-    match method {
-        "ES256" => (key!("p256.key"), Some(key!("p256.pub"))),
-        "ES384" => (key!("p384.key"), Some(key!("p384.pub"))),
-        "EdDSA" => (key!("ed25519.key"), Some(key!("ed25519.pub"))),
-        method if method.starts_with("HS") => (HMAC_SECRET, None),
-        _ => (key!("rsa.key"), Some(key!("rsa.pub"))),
-    }
-}
-
 /// Returns the JWT configuration of `member`. A member that the plan lists as `verify_only` gets no private key, so it
 /// cannot sign JWTs.
-pub(crate) fn for_member(config: &JwtConfig, member: u64) -> Jwt {
-    let (private, public) = keys(&config.method);
+pub(super) fn for_member(config: &JwtConfig, member: u64, formats: &mut FormatChooser) -> Jwt {
+    let (method, ttl) = (config.method.as_str(), Duration::from_secs(config.ttl_s));
+    if method.starts_with("HS") {
+        return Jwt::new(method, Some(HMAC_SECRET), None, ttl).expect(KEYS_ARE_VALID);
+    }
+    let key = JwtKey::of(method, 1);
     let signs = !config.verify_only.contains(&member);
-    let ttl = Duration::from_secs(config.ttl_s);
-    Jwt::new(&config.method, signs.then_some(private), public, ttl).expect(KEYS_ARE_VALID)
+    let private = signs.then(|| formats.one_of(&key.private_pems()));
+    let mut public: Vec<_> = key.public_pems().into_iter().map(Some).collect();
+    public.extend(key.certificate().map(|text| Some(text.to_owned())));
+    if signs {
+        // The member derives the public key from the private key.
+        public.push(None);
+    }
+    let public = formats.one_of(&public);
+    let [private, public] = [&private, &public].map(|text| text.as_deref().map(str::as_bytes));
+    Jwt::new(method, private, public, ttl).expect(KEYS_ARE_VALID)
+}
+
+/// Configures a member for `method` with one of several invalid combinations of keys, which `docs/behaviours.md` says
+/// "keep a member from starting".
+///
+/// # Errors
+/// Returns a description of the violation if the member accepts the keys.
+pub(super) fn try_invalid_keys(method: &str, formats: &mut FormatChooser) -> Result<(), String> {
+    let other = JwtKey::of(if method == "EdDSA" { "ES256" } else { "EdDSA" }, 1);
+    let other = other.public_pems().swap_remove(0);
+    let (problem, private, public) = formats.one_of(&[
+        ("no key", None, None),
+        ("an empty private key", Some(&b""[..]), None),
+        (
+            "only a public key of another type",
+            None,
+            Some(other.as_bytes()),
+        ),
+    ]);
+    match Jwt::new(method, private, public, Duration::from_secs(1)) {
+        Ok(_) => Err(format!(
+            "accepted the signing method {method} with {problem}"
+        )),
+        Err(_) => Ok(()),
+    }
 }
 
 /// JWT claims that members check.
@@ -53,7 +71,7 @@ pub(crate) fn for_member(config: &JwtConfig, member: u64) -> Jwt {
 pub(super) struct JwtClaims {
     username: String,
     revision: u64,
-    exp: u64,
+    pub(super) exp: u64,
 }
 
 /// Returns the claims of the JWT that `issue` describes. Its auth revision is the cluster's revision, taken from
@@ -68,32 +86,33 @@ pub(super) fn claims(status: AuthStatus, issue: &ExternalJwt) -> JwtClaims {
     }
 }
 
-/// Signs a JWT outside the cluster, as an external token issuer would.
-pub(crate) fn issue(config: &JwtConfig, status: AuthStatus, issue: &ExternalJwt) -> String {
-    let claims = claims(status, issue);
-    let (private, _) = keys(&config.method);
-    let (method, key) = if issue.forged {
-        let key = EncodingKey::from_secret(UNTRUSTED_SECRET);
-        (Algorithm::HS256, Ok(key))
-    } else {
-        let method = config.method.parse().expect(KEYS_ARE_VALID);
-        let key = match method {
-            Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512 => {
-                Ok(EncodingKey::from_secret(private))
-            }
-            Algorithm::ES256 | Algorithm::ES384 => EncodingKey::from_ec_pem(private),
-            Algorithm::EdDSA => EncodingKey::from_ed_pem(private),
-            _ => EncodingKey::from_rsa_pem(private),
-        };
-        (method, key)
+/// Signs a JWT in etcd's format outside the cluster, as an external token issuer would. `key` is the number of the
+/// cluster's signing key.
+pub(super) fn issue(
+    config: &JwtConfig,
+    key: u64,
+    status: AuthStatus,
+    issue: &ExternalJwt,
+) -> String {
+    let (method, secret) = match issue.forged && config.key_files.is_none() {
+        true => ("HS256", UNTRUSTED_SECRET),
+        false => (config.method.as_str(), HMAC_SECRET),
     };
-    let token = jsonwebtoken::encode(&Header::new(method), &claims, &key.expect(KEYS_ARE_VALID));
-    token.expect(KEYS_ARE_VALID)
+    let key = if issue.forged { UNTRUSTED_KEY } else { key };
+    let header = json!({ "typ": "JWT", "alg": method });
+    encode_jwt(
+        &header,
+        &json!(claims(status, issue)),
+        |message| match method.starts_with("HS") {
+            true => sign_with_secret(method, secret, message),
+            false => JwtKey::of(method, key).sign(method, message),
+        },
+    )
 }
 
 /// Decodes the claims of `token` without verifying its signature. `call` is the number of the call that returned the
 /// token. Returns `None` if the token is not a JWT.
-pub(crate) fn decode(call: u64, token: &str, forged: bool) -> Option<IssuedJwt> {
+pub(super) fn decode(call: u64, token: &str, forged: bool) -> Option<IssuedJwt> {
     let mut parts = token.split('.');
     let (_, body, _) = (parts.next()?, parts.next()?, parts.next()?);
     let body = URL_SAFE_NO_PAD.decode(body).ok()?;

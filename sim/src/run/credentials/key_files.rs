@@ -1,306 +1,357 @@
-//! Simulated JWT key files, for plans with `signed_tokens.key_files`.
+//! The JWT keys of a run, and the simulated key files of plans with `signed_tokens.key_files`.
 //!
-//! Keys are numbered from 1. Each number stands for two Ed25519 keys that are rotated together. One is the cluster's
-//! own key, in PEM files. The other is the key of an identity provider, in a JWKS file. The history records what the
-//! files contained when a member loaded them. It does not record which keys the member parsed from them.
+//! Keys are numbered from 1. Each number stands for two keys that are rotated together. One is the cluster's own key,
+//! in PEM files. The other is the key of an identity provider, in a JWKS file. The history records what the files
+//! contained when a member loaded them. It does not record which keys the member parsed from them.
 
 use super::jwt;
+use super::jwt_key::{FormatChooser, JwtKey};
+use super::key_file_contents::{
+    InvalidKeyFile, JWKS_FILE, KeyFileContents, MemberJwtKeyIds, PRIVATE_FILE, PUBLIC_FILE,
+};
+use super::provider::IdentityProvider;
+use super::reload_monitor::{ExpectedKeyMetrics, KeyReloadMonitor};
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use gatehouse::credential::jwt::{Jwt, JwtSettings, KeyFileReader};
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig, KEY_ROTATIONS_MAX};
+use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt};
-use jsonwebtoken::{Algorithm, EncodingKey, Header};
-use ring::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-const ISSUER: &str = "https://provider.example";
-const AUDIENCE: &str = "gatehouse";
+/// Keys in the files at the start of a run.
+const FIRST_KEYS: MemberJwtKeyIds = MemberJwtKeyIds {
+    oldest: 1,
+    newest: 1,
+    signing: 1,
+};
 
-/// Names of a member's JWT key files: its private key, the trusted public keys, and the identity provider's key set.
-pub(crate) const FILE_NAMES: [&str; 3] = ["jwt.key", "jwt.pub", "provider.jwks"];
-
-/// Start of the DER encoding of an Ed25519 private key (RFC 8410). The 32 bytes of the key follow.
-const PRIVATE_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
-
-/// Start of the DER encoding of an Ed25519 public key. The 32 bytes of the key follow.
-const PUBLIC_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
-
-/// Id of a JWT signing key that no member trusts. It is used to sign forged tokens.
-const UNTRUSTED_KEY: u64 = 0;
-
-/// Owner of a JWT signing key: the cluster itself, or an external identity provider.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum JwtKeyOwner {
-    Cluster,
-    Provider,
+/// State of one member's JWT key files.
+struct MemberJwtKeyFiles {
+    written: KeyFileContents,
+    /// File that currently replaces its valid version in `written`, if any.
+    invalid: Option<InvalidKeyFile>,
+    monitor: KeyReloadMonitor,
+    /// Reference to the reader of the member's current process. It is dead once the server has exited.
+    reader: Weak<()>,
 }
 
-fn private_der(owner: JwtKeyOwner, key: u64) -> Vec<u8> {
-    let seed = [key, owner as u64, 0, 0].map(u64::to_le_bytes);
-    [PRIVATE_PREFIX, seed.as_flattened()].concat()
+struct JwtKeyState {
+    config: JwtConfig,
+    formats: FormatChooser,
+    provider: IdentityProvider,
+    members: BTreeMap<u64, MemberJwtKeyFiles>,
+    /// Number of the key with which the simulator signs JWTs when it acts as an issuer outside the cluster.
+    external_key: u64,
+    /// Tokens that were signed outside the cluster with key files. Each has the number of its key and, if it is from the
+    /// identity provider, its description for the history.
+    external_tokens: BTreeMap<String, (u64, Option<IssuedJwt>)>,
+    /// First violation of the promises about loading keys.
+    violation: Option<String>,
 }
 
-/// Public keys of all JWT signing keys that a plan can use, by owner and key id.
-static PUBLIC_KEYS: LazyLock<BTreeMap<(JwtKeyOwner, u64), Vec<u8>>> = LazyLock::new(|| {
-    let public = |(owner, key)| {
-        let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(&private_der(owner, key));
-        let pair = pair.expect("any 32 bytes are an Ed25519 key");
-        ((owner, key), pair.public_key().as_ref().to_vec())
-    };
-    let keys = 1..=KEY_ROTATIONS_MAX + 1;
-    let keys = keys.flat_map(|key| [(JwtKeyOwner::Cluster, key), (JwtKeyOwner::Provider, key)]);
-    keys.map(public).collect()
-});
+impl JwtKeyState {
+    fn contents(&mut self, member: u64, ids: MemberJwtKeyIds) -> KeyFileContents {
+        KeyFileContents::new(
+            (&self.config, &self.provider),
+            member,
+            ids,
+            &mut self.formats,
+        )
+    }
 
-fn pem(label: &str, der: &[u8]) -> String {
-    let body = STANDARD.encode(der);
-    format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----\n")
-}
+    fn member(&mut self, member: u64) -> &mut MemberJwtKeyFiles {
+        let (settings, formats) = ((&self.config, &self.provider), &mut self.formats);
+        self.members
+            .entry(member)
+            .or_insert_with(|| MemberJwtKeyFiles {
+                written: KeyFileContents::new(settings, member, FIRST_KEYS, formats),
+                invalid: None,
+                monitor: KeyReloadMonitor::default(),
+                reader: Weak::new(),
+            })
+    }
 
-/// Ids of the JWT keys in one member's key files. The member trusts the keys from `oldest` to `newest`, and signs with
-/// the key `signing`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct MemberJwtKeyIds {
-    pub(crate) oldest: u64,
-    pub(crate) newest: u64,
-    pub(crate) signing: u64,
-}
-
-impl MemberJwtKeyIds {
-    const FIRST: MemberJwtKeyIds = MemberJwtKeyIds {
-        oldest: 1,
-        newest: 1,
-        signing: 1,
-    };
-
-    /// Returns the contents of the file `name`, one of [`FILE_NAMES`].
-    fn file(self, name: &str) -> String {
-        let trusted = self.oldest..=self.newest;
-        let public_pem = |key| {
-            let public = &PUBLIC_KEYS[&(JwtKeyOwner::Cluster, key)];
-            pem("PUBLIC KEY", &[PUBLIC_PREFIX, public].concat())
-        };
-        let jwk = |key: u64| {
-            let x = URL_SAFE_NO_PAD.encode(&PUBLIC_KEYS[&(JwtKeyOwner::Provider, key)]);
-            json!({ "kty": "OKP", "crv": "Ed25519", "kid": key.to_string(), "x": x })
-        };
-        match name {
-            "jwt.key" => pem(
-                "PRIVATE KEY",
-                &private_der(JwtKeyOwner::Cluster, self.signing),
-            ),
-            "jwt.pub" => trusted.rev().map(public_pem).collect(),
-            _ => json!({ "keys": trusted.map(jwk).collect::<Vec<_>>() }).to_string(),
+    /// Keeps the first violation. An error in `checked` is a sentence about `member`, without its subject.
+    fn report(&mut self, member: u64, checked: Result<(), String>) {
+        if let Err(problem) = checked {
+            self.violation.get_or_insert(format!("n{member} {problem}"));
         }
     }
-}
 
-/// State of one member's JWT key files: the keys that were last written to them, and the keys that the member last
-/// loaded from them.
-#[derive(Clone, Copy)]
-struct MemberJwtKeyFiles {
-    written: MemberJwtKeyIds,
-    loaded: MemberJwtKeyIds,
-    /// Name of the key file that is currently truncated to simulate an unfinished write, if any.
-    half_written: Option<&'static str>,
-}
-
-struct SimulatedKeyFiles {
-    members: BTreeMap<u64, MemberJwtKeyFiles>,
-    /// Id of the key with which the simulator signs JWTs when it acts as an issuer outside the cluster.
-    external_key: u64,
+    /// Returns the number of the cluster's key that signed `token`, which the login `call` returned. Also checks the
+    /// token's key id: "Logins name the `kid` of their signing key if `jwks` lists that key" (`docs/jwt.md`).
+    fn login_signer(&mut self, call: u64, token: &str) -> Option<u64> {
+        let (message, signature) = token.rsplit_once('.')?;
+        let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+        let has_signed =
+            |key: &u64| JwtKey::of(&self.config.method, *key).has_signed(message, &signature);
+        let key = (1..=KEY_ROTATIONS_MAX + 1).find(has_signed)?;
+        let header = URL_SAFE_NO_PAD.decode(message.split_once('.')?.0).ok()?;
+        let header: Value = serde_json::from_slice(&header).ok()?;
+        let (named, listed) = (
+            &header["kid"],
+            Value::from(self.provider.cluster_key_id(key)),
+        );
+        if *named != listed {
+            self.violation.get_or_insert(format!(
+                "the JWT from call {call} has the kid {named}, but the kid of its key in the JWKS file is {listed}"
+            ));
+        }
+        Some(key)
+    }
 }
 
 /// The JWT keys of a run: those of every member, and those that sign tokens outside the cluster.
 #[derive(Clone)]
 pub(crate) struct SimulatedJwtKeys {
-    config: Option<JwtConfig>,
-    files: Arc<Mutex<SimulatedKeyFiles>>,
+    /// The state, or `None` if the plan uses simple tokens.
+    state: Option<Arc<Mutex<JwtKeyState>>>,
     /// Callback that adds an event to the run's history, for example when a member loads its key files.
     record: Arc<dyn Fn(HistoryEventKind) + Send + Sync>,
 }
 
 impl SimulatedJwtKeys {
-    /// Creates the simulated JWT keys for a plan whose JWT settings are `config`. `record` is a callback that adds an
-    /// event to the run's history.
+    /// Creates the simulated JWT keys for a run with `seed`, whose JWT settings are `config`. `record` is a callback
+    /// that adds an event to the run's history.
     pub(crate) fn new(
         config: Option<JwtConfig>,
+        seed: u64,
         record: impl Fn(HistoryEventKind) + Send + Sync + 'static,
     ) -> SimulatedJwtKeys {
-        let files = SimulatedKeyFiles {
-            members: BTreeMap::new(),
-            external_key: 1,
-        };
+        let state = config.map(|config| {
+            let rng = config
+                .varied_formats
+                .then(|| Rng::new(seed, RngPurpose::KeyFormats));
+            let mut formats = FormatChooser(rng);
+            Arc::new(Mutex::new(JwtKeyState {
+                config,
+                provider: IdentityProvider::new(&mut formats),
+                formats,
+                members: BTreeMap::new(),
+                external_key: 1,
+                external_tokens: BTreeMap::new(),
+                violation: None,
+            }))
+        });
         SimulatedJwtKeys {
-            config,
-            files: Arc::new(Mutex::new(files)),
+            state,
             record: Arc::new(record),
         }
     }
 
-    fn files(&self) -> MutexGuard<'_, SimulatedKeyFiles> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> Option<MutexGuard<'_, JwtKeyState>> {
+        Some(
+            self.state
+                .as_ref()?
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner),
+        )
     }
 
-    fn with_member<T>(&self, member: u64, access: impl FnOnce(&mut MemberJwtKeyFiles) -> T) -> T {
-        access(
-            self.files()
-                .members
-                .entry(member)
-                .or_insert(MemberJwtKeyFiles {
-                    written: MemberJwtKeyIds::FIRST,
-                    loaded: MemberJwtKeyIds::FIRST,
-                    half_written: None,
-                }),
-        )
+    fn key_files(&self) -> MutexGuard<'_, JwtKeyState> {
+        self.state().expect("a plan with key files uses JWTs")
     }
 
     /// Returns the signer and verifier with which `member` boots, or `None` if the plan uses simple tokens.
     pub(crate) fn for_member(&self, member: u64) -> Option<Jwt> {
-        let config = self.config.as_ref()?;
-        if config.key_files.is_none() {
-            return Some(jwt::for_member(config, member));
+        let mut guard = self.state()?;
+        let state = &mut *guard;
+        if state.config.varied_formats {
+            let checked = jwt::try_invalid_keys(&state.config.method, &mut state.formats);
+            state.report(member, checked);
         }
-        // A member does not start with a broken key file, so its operator restores the file first.
-        self.with_member(member, |files| files.half_written = None);
-        let [private, public, jwks] = FILE_NAMES;
+        if state.config.key_files.is_none() {
+            return Some(jwt::for_member(&state.config, member, &mut state.formats));
+        }
         let mut settings = JwtSettings::default();
-        settings.method.clone_from(&config.method);
-        settings.ttl = Some(Duration::from_secs(config.ttl_s));
-        settings.private = (!config.verify_only.contains(&member)).then(|| private.into());
-        settings.public = vec![public.into()];
-        settings.jwks = Some(jwks.into());
-        settings.claims.issuers = vec![ISSUER.to_owned()];
-        settings.claims.audiences = vec![AUDIENCE.to_owned()];
-        settings.claims.user_claim = Some("sub".to_owned());
-        settings.claims.revision_optional = true;
-        let reader = MemberJwtKeyFileReader(self.clone(), member);
-        Some(Jwt::load(&settings, reader).expect("the simulated key files are valid"))
+        settings.method.clone_from(&state.config.method);
+        settings.ttl = Some(Duration::from_secs(state.config.ttl_s));
+        settings.private =
+            (!state.config.verify_only.contains(&member)).then(|| PRIVATE_FILE.into());
+        settings.public = vec![PUBLIC_FILE.into()];
+        settings.jwks = Some(JWKS_FILE.into());
+        settings.claims = state.provider.claim_requirements();
+        let has_invalid_file = state.member(member).invalid.is_some();
+        drop(guard);
+        if has_invalid_file {
+            // The member must not start with this file, and the monitor reports it if it does. The operator then
+            // restores the file.
+            drop(Jwt::load(&settings, self.reader(member)));
+        }
+        let mut state = self.key_files();
+        let files = state.member(member);
+        files.invalid = None;
+        files.monitor.boot(files.written.trusted_keys);
+        drop(state);
+        Some(Jwt::load(&settings, self.reader(member)).expect("the simulated key files are valid"))
     }
 
-    /// Simulates an unfinished write by truncating the key file `name` of `member`. The file stays truncated until the
-    /// next call of [`SimulatedJwtKeys::write`], or until the member boots.
-    pub(crate) fn half_write(&self, member: u64, name: &'static str) {
-        self.with_member(member, |files| files.half_written = Some(name));
+    fn reader(&self, member: u64) -> MemberJwtKeyFileReader {
+        let alive = Arc::new(());
+        self.key_files().member(member).reader = Arc::downgrade(&alive);
+        MemberJwtKeyFileReader {
+            keys: self.clone(),
+            member,
+            _alive: alive,
+        }
     }
 
-    /// Overwrites the JWT key files of `member`, so that they hold the keys with the ids in `keys`.
-    pub(crate) fn write(&self, member: u64, keys: MemberJwtKeyIds) {
-        self.with_member(member, |files| {
-            (files.written, files.half_written) = (keys, None);
-        });
+    /// Makes one key file of `member` invalid, until the next call of [`SimulatedJwtKeys::write`] or until the member
+    /// boots. `choice` is a random number that selects the file.
+    pub(crate) fn damage(&self, member: u64, choice: u64) {
+        let state = &mut *self.key_files();
+        // A machine that has never booted has no files yet.
+        let Some(files) = state.members.get_mut(&member) else {
+            return;
+        };
+        let invalid = files
+            .written
+            .damage(choice, &state.config.method, &mut state.formats);
+        files
+            .monitor
+            .write_invalid(format!("{} {}", invalid.name, invalid.problem));
+        files.invalid = Some(invalid);
     }
 
-    /// Whether `member` has loaded the current contents of its JWT key files.
-    pub(crate) fn has_reloaded(&self, member: u64) -> bool {
-        let MemberJwtKeyFiles {
-            written, loaded, ..
-        } = self.with_member(member, |files| *files);
-        // A member that only verifies does not read the private key.
-        let mut verifiers = self.config.iter().flat_map(|config| &config.verify_only);
-        (written.oldest, written.newest) == (loaded.oldest, loaded.newest)
-            && (written.signing == loaded.signing || verifiers.any(|other| *other == member))
+    /// Overwrites the JWT key files of `member`, so that they hold the keys `ids`.
+    pub(crate) fn write(&self, member: u64, ids: MemberJwtKeyIds) {
+        let mut state = self.key_files();
+        let contents = state.contents(member, ids);
+        let files = state.member(member);
+        // A new signing key changes nothing for a member that only verifies.
+        if files.invalid.take().is_some() || contents.files != files.written.files {
+            files.monitor.write_valid(contents.trusted_keys);
+        }
+        files.written = contents;
     }
 
-    /// Selects, by its id, the key with which the simulator signs JWTs when it acts as an issuer outside the cluster.
+    /// Whether the server of `member` has started and has not exited.
+    pub(crate) fn has_reader(&self, member: u64) -> bool {
+        self.key_files().member(member).reader.strong_count() > 0
+    }
+
+    /// Notes that `elapsed` has passed, and checks that `member` is not late with a reload if it `is_running`.
+    pub(crate) fn advance(&self, member: u64, elapsed: Duration, is_running: bool) {
+        let mut state = self.key_files();
+        let checked = state.member(member).monitor.advance(elapsed, is_running);
+        state.report(member, checked);
+    }
+
+    /// Returns the values that the JWT metrics of `member` must have, or `None` if it may not have reacted to the
+    /// current contents of its key files yet.
+    pub(crate) fn expected_metrics(&self, member: u64) -> Option<ExpectedKeyMetrics> {
+        self.key_files().member(member).monitor.expected_metrics()
+    }
+
+    /// Checks `page`, a response of `member` to `/metrics`, against the values that were `expected` when it was
+    /// requested. Does nothing if these values have changed since.
+    pub(crate) fn check_metrics(&self, member: u64, expected: ExpectedKeyMetrics, page: &str) {
+        if self.expected_metrics(member) == Some(expected) {
+            self.key_files().report(member, expected.compare(page));
+        }
+    }
+
+    /// Returns the first violation of the promises about loading JWT keys, as a sentence.
+    pub(crate) fn violation(&self) -> Option<String> {
+        self.state()?.violation.clone()
+    }
+
+    /// Selects, by its number, the key with which the simulator signs JWTs when it acts as an issuer outside the cluster.
     pub(crate) fn sign_externally_with(&self, key: u64) {
-        self.files().external_key = key;
+        self.key_files().external_key = key;
     }
 
     /// Creates and signs a JWT as an issuer outside the cluster would. `issue` describes the token. Returns `None` if
     /// the plan uses simple tokens instead of JWTs.
     pub(crate) fn issue(&self, status: AuthStatus, issue: &ExternalJwt) -> Option<String> {
-        let config = self.config.as_ref()?;
-        if config.key_files.is_none() {
-            return Some(jwt::issue(config, status, issue));
-        }
-        let key = match issue.forged {
-            true => UNTRUSTED_KEY,
-            false => self.files().external_key,
+        let state = &mut *self.state()?;
+        let key = state.external_key;
+        let (token, described) = if issue.provider {
+            let expiry = jwt::claims(status, issue).exp;
+            let (token, forged) = state
+                .provider
+                .issue(issue, (key, expiry), &mut state.formats);
+            let described = IssuedJwt {
+                call: 0,
+                user: issue.user.as_str().into(),
+                revision: IssuedJwt::NO_REVISION,
+                expires_us: jwt::run_time_us(expiry)?,
+                forged,
+            };
+            (token, Some(described))
+        } else {
+            (jwt::issue(&state.config, key, status, issue), None)
         };
-        let mut header = Header::new(Algorithm::EdDSA);
-        let mut claims = json!(jwt::claims(status, issue));
-        let mut owner = JwtKeyOwner::Cluster;
-        if issue.provider {
-            let mut audiences = vec!["other-service"];
-            audiences.extend((!issue.wrong_audience).then_some(AUDIENCE));
-            let exp = &claims["exp"];
-            claims = json!({ "iss": ISSUER, "aud": audiences, "sub": issue.user, "exp": exp });
-            header.kid = Some(self.files().external_key.to_string());
-            owner = JwtKeyOwner::Provider;
+        if state.config.key_files.is_some() {
+            state
+                .external_tokens
+                .insert(token.clone(), (key, described));
         }
-        let key = EncodingKey::from_ed_der(&private_der(owner, key));
-        let token = jsonwebtoken::encode(&header, &claims, &key);
-        Some(token.expect("the simulated keys are valid"))
+        Some(token)
     }
 
-    /// Decodes the claims of the JWT `token`. `call` is the number of the call that returned the token. If the plan
+    /// Describes the JWT `token` for the history. `call` is the number of the call that returned the token. If the plan
     /// uses key files, also records in the history which key signed the token. Returns `None` if the token is not a
     /// JWT.
     pub(crate) fn decode(&self, call: u64, token: &str, forged: bool) -> Option<IssuedJwt> {
-        if self.config.as_ref()?.key_files.is_none() {
+        let mut state = self.state()?;
+        if state.config.key_files.is_none() {
             return jwt::decode(call, token, forged);
         }
-        let (message, signature) = token.rsplit_once('.')?;
-        let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
-        let signer = PUBLIC_KEYS.iter().find(|(_, public)| {
-            let public = UnparsedPublicKey::new(&ED25519, public);
-            public.verify(message.as_bytes(), &signature).is_ok()
-        });
-        if let Some((&(_, signing_key), _)) = signer {
+        let (signer, described) = match state.external_tokens.remove(token) {
+            Some((key, described)) => ((!forged).then_some(key), described),
+            None => (state.login_signer(call, token), None),
+        };
+        drop(state);
+        if let Some(signing_key) = signer {
             (self.record)(HistoryEventKind::SignedWith { call, signing_key });
         }
-        jwt::decode(call, token, forged).or_else(|| decode_provider_token(call, message, forged))
+        let described = described.map(|described| IssuedJwt { call, ..described });
+        described.or_else(|| jwt::decode(call, token, forged))
     }
 }
 
-/// Decodes the claims of a JWT from the simulated external identity provider. `message` is the JWT without its
-/// signature, and `call` is the number of the call that produced it.
-fn decode_provider_token(call: u64, message: &str, forged: bool) -> Option<IssuedJwt> {
-    let body = URL_SAFE_NO_PAD.decode(message.split_once('.')?.1).ok()?;
-    let claims: Value = serde_json::from_slice(&body).ok()?;
-    let user = claims["sub"].as_str()?;
-    let is_for_cluster = claims["aud"].as_array()?.contains(&AUDIENCE.into());
-    Some(IssuedJwt {
-        call,
-        user: user.into(),
-        revision: IssuedJwt::NO_REVISION,
-        expires_us: jwt::run_time_us(claims["exp"].as_u64()?)?,
-        forged: forged || !is_for_cluster || user == "root",
-    })
+/// Reader through which one member reads its simulated JWT key files.
+struct MemberJwtKeyFileReader {
+    keys: SimulatedJwtKeys,
+    member: u64,
+    _alive: Arc<()>,
 }
-
-/// Reader through which one member reads its simulated JWT key files. The second field is the member's number.
-struct MemberJwtKeyFileReader(SimulatedJwtKeys, u64);
 
 impl KeyFileReader for MemberJwtKeyFileReader {
     fn read(&mut self, path: &Path) -> io::Result<Vec<u8>> {
         let name = path.to_str().unwrap_or_default();
-        let files = self.0.with_member(self.1, |files| *files);
-        let mut contents = files.written.file(name).into_bytes();
-        if files.half_written == Some(name) {
-            contents.truncate(contents.len() - 40);
-        }
-        Ok(contents)
+        let mut state = self.keys.key_files();
+        let files = state.member(self.member);
+        let bytes = match &files.invalid {
+            Some(invalid) if invalid.name == name => invalid.bytes.clone(),
+            _ => files
+                .written
+                .files
+                .get(name)
+                .cloned()
+                .map(String::into_bytes),
+        };
+        bytes.ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
     fn loaded(&mut self) {
-        let MemberJwtKeyFileReader(keys, member) = self;
-        let loaded = keys.with_member(*member, |files| {
-            files.loaded = files.written;
-            files.loaded
-        });
-        (keys.record)(HistoryEventKind::KeysLoaded {
-            member: *member,
-            oldest_key: loaded.oldest,
-            newest_key: loaded.newest,
-            signing_key: loaded.signing,
+        let mut state = self.keys.key_files();
+        let files = state.member(self.member);
+        let (ids, checked) = (files.written.ids, files.monitor.load());
+        state.report(self.member, checked);
+        drop(state);
+        (self.keys.record)(HistoryEventKind::KeysLoaded {
+            member: self.member,
+            oldest_key: ids.oldest,
+            newest_key: ids.newest,
+            signing_key: ids.signing,
         });
     }
 }

@@ -1,6 +1,12 @@
 //! Credentials of simulated members and clients: passwords, JWT keys and TLS certificates. All are fixed at build time.
 
-pub(crate) mod jwt;
+mod jwt;
+mod jwt_key;
+mod key_file_contents;
 pub(crate) mod key_files;
 pub(crate) mod password;
+mod provider;
+pub(crate) mod reload_monitor;
 pub(crate) mod tls;
+
+pub(crate) use key_file_contents::MemberJwtKeyIds;

@@ -1,20 +1,22 @@
 //! Rotates the JWT keys of a run in the order that `docs/jwt.md` gives, as an operator would.
 
 use crate::run::context::RunContext;
-use crate::run::credentials::key_files::{FILE_NAMES, MemberJwtKeyIds};
+use crate::run::credentials::MemberJwtKeyIds;
+use gatehouse_clients::calls::fetch_metrics;
+use gatehouse_clients::environment::ClientEnvironment as _;
 use gatehouse_clients::plan::{JwtKeyRotationSchedule, RandomRange};
 use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_madsim::MachineRunState;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-/// Time for which a JWT key file stays truncated when the simulator imitates an unfinished write. It is long enough
-/// that the member tries to reload the truncated file.
-const HALF_WRITTEN: Duration = Duration::from_millis(1_200);
-
-/// Interval at which the key rotation task checks whether a member has reloaded its JWT key files.
+/// Interval at which the key rotation task checks whether the members have reloaded their JWT key files.
 const RELOAD_POLL: Duration = Duration::from_millis(50);
+
+/// Time after which the key rotation task stops waiting for a member's metrics.
+const METRICS_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Starts the task that rotates the JWT keys. Returns `None` if the plan does not use key files.
 ///
@@ -55,30 +57,88 @@ impl JwtKeyRotator {
     }
 
     async fn pause(&mut self, range: RandomRange) {
-        let pause_ms = self.rng.between(range.low, range.high);
-        sleep(Duration::from_millis(pause_ms)).await;
+        let mut left = Duration::from_millis(self.rng.between(range.low, range.high));
+        while !left.is_zero() {
+            let step = left.min(RELOAD_POLL);
+            self.advance(step).await;
+            left -= step;
+        }
     }
 
-    /// Writes `keys` to the JWT key files of each member, one member at a time. Then waits until every running member
-    /// has reloaded its files.
+    /// Sleeps for `duration`, then checks that no running member is late with a reload.
+    async fn advance(&self, duration: Duration) {
+        sleep(duration).await;
+        let cluster = &self.context.cluster;
+        for member in 1..=cluster.size() {
+            let is_running = self.server_state(member) == MachineRunState::Up;
+            cluster.jwt_keys().advance(member, duration, is_running);
+        }
+    }
+
+    /// Returns whether the server of `member` is running, paused or down.
+    fn server_state(&self, member: u64) -> MachineRunState {
+        let cluster = &self.context.cluster;
+        let state = cluster.run_state(member);
+        let state = state.filter(|_| cluster.jwt_keys().has_reader(member));
+        state.unwrap_or(MachineRunState::Down)
+    }
+
+    /// Makes a key file of some members invalid for a while. Then writes `keys` to the files of each member, one member
+    /// at a time, and waits until every running member has reloaded them.
     async fn install(&mut self, keys: MemberJwtKeyIds) {
         let context = Arc::clone(&self.context);
         let (cluster, files) = (&context.cluster, context.cluster.jwt_keys());
+        let mut damaged = Vec::new();
         for member in 1..=cluster.size() {
-            if self.rng.between(1, 100) <= self.plan.half_written_percent
-                && let Some(name) = self.rng.pick(&FILE_NAMES)
-            {
-                files.half_write(member, name);
-                sleep(HALF_WRITTEN).await;
+            if self.rng.between(1, 100) <= self.plan.half_written_percent {
+                files.damage(member, self.rng.draw());
+                damaged.push(member);
             }
+        }
+        self.wait_for_reloads().await;
+        if let Some(member) = self.rng.pick(&damaged) {
+            self.check_metrics(*member).await;
+        }
+        for member in 1..=cluster.size() {
             files.write(member, keys);
             self.pause(self.plan.gap_ms).await;
         }
-        for member in 1..=cluster.size() {
-            // A member that is down reads its files when it boots.
-            while !files.has_reloaded(member) && cluster.has_process(member) {
-                sleep(RELOAD_POLL).await;
-            }
+        self.wait_for_reloads().await;
+        let member = self.rng.between(1, cluster.size());
+        self.check_metrics(member).await;
+    }
+
+    /// Waits until every member has loaded its key files, or has had the time to reject them. A member that is down
+    /// reads its files when it boots.
+    async fn wait_for_reloads(&self) {
+        let cluster = &self.context.cluster;
+        let is_pending = |member| {
+            self.server_state(member) != MachineRunState::Down
+                && cluster.jwt_keys().expected_metrics(member).is_none()
+        };
+        while (1..=cluster.size()).any(is_pending) {
+            self.advance(RELOAD_POLL).await;
+        }
+    }
+
+    /// Checks the JWT metrics of `member`, if it is running and responds in time.
+    async fn check_metrics(&self, member: u64) {
+        let cluster = &self.context.cluster;
+        let expected = cluster.jwt_keys().expected_metrics(member);
+        let Some(expected) = expected.filter(|_| self.server_state(member) == MachineRunState::Up)
+        else {
+            return;
+        };
+        let context = Arc::clone(&self.context);
+        let request = async move {
+            timeout(
+                METRICS_TIMEOUT,
+                fetch_metrics(context.connect(member, None)),
+            )
+            .await
+        };
+        if let Ok(Ok(Some(page))) = cluster.clients().spawn(request).await {
+            cluster.jwt_keys().check_metrics(member, expected, &page);
         }
     }
 }

@@ -8,9 +8,12 @@ use crate::plan::{
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// JWT signing methods from which a generated plan picks one. The fast methods are listed twice, so that they are
+/// JWT signing methods from which a generated plan picks one. Fast methods are listed several times, so that they are
 /// picked more often.
-const METHODS: [&str; 6] = ["EdDSA", "EdDSA", "ES256", "ES256", "HS256", "RS256"];
+const METHODS: [&str; 20] = [
+    "EdDSA", "EdDSA", "EdDSA", "EdDSA", "ES256", "ES256", "ES256", "ES256", "ES256", "ES384",
+    "ES512", "HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512",
+];
 
 /// Token TTLs from which a generated plan picks one, in seconds. With the short TTLs, tokens expire during the run.
 const TTLS_S: [u64; 5] = [2, 4, 10, 60, 300];
@@ -47,7 +50,7 @@ fn random_config(cluster: &ClusterSpec, rng: &mut Rng) -> JwtConfig {
     // Member 1 can always sign, so that logins are possible.
     let others = (2..=cluster.members).filter(|_| rng.chance(0.3));
     let mut verify_only: Vec<u64> = others.collect();
-    if method == "HS256" {
+    if method.starts_with("HS") {
         verify_only.clear();
     }
     JwtConfig {
@@ -55,6 +58,7 @@ fn random_config(cluster: &ClusterSpec, rng: &mut Rng) -> JwtConfig {
         ttl_s,
         verify_only,
         key_files: None,
+        varied_formats: true,
     }
 }
 
@@ -103,7 +107,7 @@ fn replace_login_with_external_token(step: &mut PlanStep, user: String, rng: &mu
     step.when.issue = Some(ExternalJwt {
         user,
         ttl_s: rng.one_of(&TTLS_S),
-        revision_off: rng.one_of(&[0, 0, 0, 0, 0, 0, -1, 1]),
+        revision_off: rng.one_of(&[0, 0, 0, 0, 0, 0, 0, 0, 0, -1, 1, 1_000]),
         forged: rng.chance(0.05),
         ..ExternalJwt::default()
     });

@@ -38,8 +38,11 @@ impl Plan {
             return invalid(field("verify_only"), problem);
         }
         if let Some(files) = &signed.key_files {
-            if signed.method != "EdDSA" {
-                return invalid(field("key_files"), "requires method = \"EdDSA\"");
+            if !["EdDSA", "ES512"].contains(&signed.method.as_str()) {
+                return invalid(
+                    field("key_files"),
+                    "requires method = \"EdDSA\" or \"ES512\"",
+                );
             }
             check_key_files(&field("key_files"), files)?;
         }
@@ -121,6 +124,9 @@ impl Plan {
         }
         if issue.wrong_audience && !issue.provider {
             return invalid(field, "wrong_audience requires provider = true");
+        }
+        if issue.flaw.is_some() && !issue.provider {
+            return invalid(field, "flaw requires provider = true");
         }
         if issue.ttl_s > TTL_S_MAX {
             let problem = format!("ttl_s must be at most {TTL_S_MAX}, not {}", issue.ttl_s);

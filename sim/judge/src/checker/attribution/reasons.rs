@@ -60,7 +60,9 @@ fn invalid_jwt(pass: &RaftLogReplayState<'_>, login: u64, index: u64) -> Violati
     let (user, claim) = (&signed.user, signed.revision);
     if claim == IssuedJwt::NO_REVISION {
         let problem = match signed.forged {
-            true => "is for another audience, names root or was signed with an untrusted key",
+            true => {
+                "has an invalid claim or header, names root or was signed with an untrusted key"
+            }
             false => "names a user who did not exist",
         };
         let text = format!("its token from the identity provider (call {login}) {problem}");

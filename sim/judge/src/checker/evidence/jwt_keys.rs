@@ -10,6 +10,8 @@ use std::ops::RangeInclusive;
 #[derive(Clone, Debug)]
 pub(crate) struct LoadedJwtKeys {
     event: usize,
+    /// Time of that event, in microseconds since the start of the run.
+    pub(crate) at_us: u64,
     pub(crate) trusted: RangeInclusive<u64>,
     pub(crate) signing: u64,
 }
@@ -38,6 +40,7 @@ impl JwtKeyTimeline {
                     let loads = timeline.loads.entry(member).or_default();
                     loads.push(LoadedJwtKeys {
                         event,
+                        at_us: recorded.at_us,
                         trusted: oldest_key..=newest_key,
                         signing: signing_key,
                     });

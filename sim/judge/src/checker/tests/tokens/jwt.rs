@@ -4,7 +4,9 @@
 use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
-use crate::record::{ClusterJwtSettings, HistoryEventKind, IssuedJwt, Op, Outcome};
+use crate::record::{
+    ClusterJwtSettings, HistoryEventKind, IssuedJwt, Op, Outcome, WatchCallResult,
+};
 
 /// JWT TTL in these tests, in milliseconds.
 const TTL_MS: i64 = 10_000;
@@ -346,5 +348,55 @@ fn expired_jwt_must_fail_with_invalid_token_rather_than_empty_user_name() {
         "P1",
         &[write],
         &["but returned `etcdserver: user name is empty`"],
+    );
+}
+
+#[test]
+fn idle_watch_must_end_when_the_key_of_its_jwt_is_removed() {
+    let watch_after_removal = |open_ms, left| {
+        let (mut script, _, alice) = logged_in();
+        let load = |key| HistoryEventKind::KeysLoaded {
+            member: 2,
+            oldest_key: key,
+            newest_key: key,
+            signing_key: key,
+        };
+        script.push(HistoryEventKind::Role {
+            member: 1,
+            term: 1,
+            leader: true,
+        });
+        script.push(load(1));
+        script.push(HistoryEventKind::SignedWith {
+            call: alice,
+            signing_key: 1,
+        });
+        let op = Op::Watch {
+            key: "/app/x".into(),
+            range_end: "".into(),
+            start_revision: 0,
+            for_ms: 9_000,
+        };
+        let watch = script.invoke("alice", 2, Some(alice), op);
+        let index = script.applied(2);
+        let mut reply = script.serve(watch, index).unwrap();
+        script.wait_ms(3_000);
+        script.push(load(2));
+        script.wait_ms(open_ms);
+        reply.watched = Some(Box::new(WatchCallResult {
+            left,
+            ..WatchCallResult::default()
+        }));
+        script.respond(watch, Ok(reply));
+        (script.history(), [watch, alice])
+    };
+    assert_passes(&watch_after_removal(1_000, true).0);
+    assert_passes(&watch_after_removal(3_000, false).0);
+    let (history, calls) = watch_after_removal(3_000, true);
+    assert_violates(
+        &history,
+        "P13",
+        &calls,
+        &["was still open", "removed key 1"],
     );
 }
