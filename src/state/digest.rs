@@ -1,5 +1,6 @@
 //! Hashes that detect divergence between members. They cover each applied log entry with its outcome, the auth store,
-//! and the keys. Every value is length-prefixed or of fixed size, so two different states never have the same encoding.
+//! and the keys. Every value except a member's list of alarms is length-prefixed or of fixed size, which keeps the
+//! encodings of different states apart.
 
 use super::command::{
     Alarm, KeyAndRangeEnd, LeaseGrant, Permission, PermissionKind, SimpleTokenId,

@@ -10,12 +10,12 @@ use keys::ConcatenatedKeys;
 use std::sync::Arc;
 
 /// Maximum number of keys in a leaf. The limit keeps changes cheap, because each change copies one leaf and the branch
-/// nodes above that leaf.
-const LEAF_MAX: usize = 64;
+/// nodes above that leaf. In a simulation, nodes are so small that a few keys split and merge them on several levels.
+const LEAF_MAX: usize = if cfg!(simulated) { 3 } else { 64 };
 
 /// Maximum number of children of a branch node. It is kept small because copying a branch updates the reference count
 /// of every child.
-const BRANCH_MAX: usize = 32;
+const BRANCH_MAX: usize = if cfg!(simulated) { 4 } else { 32 };
 
 /// Maximum total size of a node's keys in bytes. A larger node is split, unless it has only one key.
 const KEY_BYTES_MAX: usize = 16 << 10;
