@@ -13,6 +13,7 @@
 use super::jwt::Jwt;
 use super::passwords::{PasswordHasher, PasswordHashingError, PlainPassword};
 use super::simple_token::SimpleTokenSecret;
+use crate::audit::CallAuditRecorder;
 use crate::node::{Node, NodeError, ProposalOutcome, ReadView};
 use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
@@ -69,6 +70,8 @@ pub(crate) struct PendingLogin<'a> {
     pub(crate) jwt: Option<&'a Jwt>,
     /// Wall clock, used to set the expiry of a JWT.
     pub(crate) clock: &'a Clock,
+    /// Audit record of the call, which gets the log entry or the state that decides the login.
+    pub(crate) audit: &'a CallAuditRecorder,
     /// Name of the user who logs in.
     pub(crate) user: &'a UserName,
     /// Password that the client presented.
@@ -165,6 +168,7 @@ impl PendingLogin<'_> {
             request_id,
         });
         let outcome = self.node.propose(command, self.deadline).await?;
+        outcome.note_in(self.audit);
         match &outcome.result {
             Ok(ApplyResponse::AuthenticateAgain) => Ok(None),
             Ok(ApplyResponse::Authenticated(key)) => {
@@ -207,6 +211,7 @@ impl PendingLogin<'_> {
     /// Rejects the login by wrapping `error` in a `LoginError`. `view` is the state on which the rejection is based.
     /// Its applied index is reported to the observer (the simulator's event hook).
     fn reject(&self, view: &ReadView, error: ApplyError) -> LoginError {
+        self.audit.decided_in(&view.state);
         let index = view.state.meta().applied_index;
         self.node.observer().observe(ObservedEvent::Served {
             call: self.client_request_id,

@@ -188,13 +188,13 @@ impl Api {
             passwords: &self.passwords,
             jwt: self.jwt.as_ref(),
             clock: &self.clock,
+            audit: call.audit(),
             user: &user,
             password: PlainPassword::new(message.password),
             client_request_id: call.id(),
             deadline: call.deadline(),
         };
         let SuccessfulLogin { token, outcome } = attempt.run().await?;
-        outcome.note_in(call.audit());
         Ok(pb::AuthenticateResponse {
             header: Some(self.header(outcome.revision, outcome.term)),
             token,

@@ -143,7 +143,9 @@ const SERVER: &ModuleLayerTable = &[
     ),
     (
         "credential",
-        &["node", "observer", "planted", "platform", "state", "window"],
+        &[
+            "audit", "node", "observer", "planted", "platform", "state", "window",
+        ],
     ),
     (
         "api",

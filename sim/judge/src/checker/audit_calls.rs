@@ -87,9 +87,8 @@ fn expected_fields(
     fields.extend(caller_fields(evidence, call, refusal));
     fields.extend(target_fields(call.op));
     let index = match evidence.log.deciding_entry(call.number) {
-        // The record of a rejected login has the member's applied index at the end of the call.
-        _ if refusal.is_some() && matches!(call.op, Op::Login { .. }) => None,
         Some(entry) => Some(entry.applied.index),
+        None if matches!(call.op, Op::Login { .. }) => call.served.map(|served| served.index),
         None => evidence.view_index(call),
     };
     if let Some(entry) = index.and_then(|index| evidence.log.entry(index)) {
