@@ -20,6 +20,7 @@ pub(super) fn explain<M: Model>(
     part: &HistoryPartition<'_, M>,
     blocked: usize,
     budget: Budget,
+    minimiser_steps: u64,
 ) -> Verdict {
     let id = part.calls[blocked].id;
     let call = &history.calls[id];
@@ -37,7 +38,7 @@ pub(super) fn explain<M: Model>(
     };
     let ids = part.calls.iter().map(|entry| entry.id);
     let ids: Vec<usize> = ids.filter(|id| history.calls[*id].sent < end).collect();
-    let counterexample = minimise(model, history, &ids, id);
+    let counterexample = minimise(model, history, &ids, id, minimiser_steps);
     let of_part = part.name_suffix(model);
     let sentence = format!(
         "no order of the calls{of_part} explains the responses: {}",

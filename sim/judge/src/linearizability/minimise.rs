@@ -12,15 +12,16 @@ use super::partition::HistoryPartition;
 use super::search::{HistoryPartitionSearch, HistoryPartitionSearchResult};
 use std::collections::BTreeSet;
 
-/// Work limits for one trial of the minimiser. A trial tests whether a subset of the calls can be linearized. The
-/// limits are small, because a contradiction among a few responses is either found quickly or not worth the time.
-const TRIAL_BUDGET: Budget = Budget {
-    steps: 200_000,
-    states: 200_000,
-};
+/// Default for the total number of search steps spent on minimising one counterexample.
+pub(super) const STEPS_MAX: u64 = 5_000_000;
 
-/// Maximum total number of search steps spent on minimising one counterexample.
-const STEPS_MAX: u64 = 5_000_000;
+/// Number of trials that the total number of steps is at least enough for. A trial tests whether a subset of the calls
+/// can be linearized. Its share is small, because a contradiction among a few responses is either found quickly or not
+/// worth the time.
+const TRIALS_MIN: u64 = 25;
+
+/// Maximum number of states that one trial stores.
+const TRIAL_STATES_MAX: usize = 200_000;
 
 /// Largest counterexample, in calls, from which the minimiser removes one call at a time. From a larger counterexample,
 /// it first tries to remove several calls at once.
@@ -38,14 +39,15 @@ pub(super) struct Counterexample {
 /// Finds a small counterexample: a subset of the calls `ids` that cannot be linearized.
 ///
 /// The caller must already know that the calls `ids` cannot be linearized. `blocked` must be the call that the search
-/// could not put anywhere in the order.
+/// could not put anywhere in the order. `steps` limits the search steps of all trials together.
 pub(super) fn minimise<M: Model>(
     model: &M,
     history: &History<M>,
     ids: &[usize],
     blocked: usize,
+    steps: u64,
 ) -> Counterexample {
-    let mut minimiser = HistoryMinimiser::new(model, history, ids);
+    let mut minimiser = HistoryMinimiser::new(model, history, ids, steps);
     if minimiser.trial(&BTreeSet::from([blocked])) == CallSubsetLinearizability::NotLinearizable {
         let (ids, is_minimal) = (vec![blocked], true);
         return Counterexample { ids, is_minimal };
@@ -72,7 +74,7 @@ pub(super) fn find_impossible_response<M: Model>(
     history: &History<M>,
     ids: &[usize],
 ) -> Option<usize> {
-    let mut minimiser = HistoryMinimiser::new(model, history, ids);
+    let mut minimiser = HistoryMinimiser::new(model, history, ids, STEPS_MAX);
     // Check each distinct call and response only once: a response that was possible earlier is also possible later.
     let mut seen = BTreeSet::new();
     for id in ids {
@@ -106,15 +108,22 @@ struct HistoryMinimiser<'h, M: Model> {
     history: &'h History<M>,
     ids: &'h [usize],
     steps_left: u64,
+    trial_steps: u64,
 }
 
 impl<'h, M: Model> HistoryMinimiser<'h, M> {
-    fn new(model: &'h M, history: &'h History<M>, ids: &'h [usize]) -> HistoryMinimiser<'h, M> {
+    fn new(
+        model: &'h M,
+        history: &'h History<M>,
+        ids: &'h [usize],
+        steps: u64,
+    ) -> HistoryMinimiser<'h, M> {
         HistoryMinimiser {
             model,
             history,
             ids,
-            steps_left: STEPS_MAX,
+            steps_left: steps,
+            trial_steps: steps / TRIALS_MIN,
         }
     }
 
@@ -200,13 +209,13 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
     fn trial(&mut self, set: &BTreeSet<usize>) -> CallSubsetLinearizability {
         let part =
             HistoryPartition::new(self.model, self.history, self.ids, |id| set.contains(&id));
-        let steps = TRIAL_BUDGET.steps.min(self.steps_left);
+        let steps = self.trial_steps.min(self.steps_left);
         let mut search = HistoryPartitionSearch::new(
             self.model,
             &part,
             Budget {
                 steps,
-                ..TRIAL_BUDGET
+                states: TRIAL_STATES_MAX,
             },
         );
         let result = search.run();

@@ -32,7 +32,7 @@ pub(crate) use undecided::NO_RESPONSES;
 
 use crate::verdict::{Verdict, VerdictKind};
 use explain::explain;
-use minimise::find_impossible_response;
+use minimise::{STEPS_MAX, find_impossible_response};
 use partition::{HistoryPartition, group_by_part};
 use schedule::{NonLinearizablePartition, search_in_rounds};
 
@@ -53,17 +53,47 @@ pub fn check<M: Model>(model: &M, history: &History<M>) -> Verdict {
 
 /// Checks a history like [`check`], but with the given limits on search steps and memory.
 pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -> Verdict {
+    check_and_explain(model, history, budget, STEPS_MAX)
+}
+
+/// Checks a history like [`check`], but spends at most `minimiser_steps` search steps on minimising a counterexample.
+pub(crate) fn check_with_minimiser_limit<M: Model>(
+    model: &M,
+    history: &History<M>,
+    minimiser_steps: u64,
+) -> Verdict {
+    check_and_explain(model, history, BUDGET, minimiser_steps)
+}
+
+fn check_and_explain<M: Model>(
+    model: &M,
+    history: &History<M>,
+    budget: Budget,
+    minimiser_steps: u64,
+) -> Verdict {
     let parts = partitions(model, history);
     match search_partitions(model, history, &parts, budget) {
         LinearizabilityOutcome::Linearizable => Verdict::ok(),
         LinearizabilityOutcome::ImpossibleResponse { ids, id } => {
             let part = HistoryPartition::new(model, history, &ids, |other| other == id);
             let blocked = ids.iter().position(|other| *other == id);
-            explain(model, history, &part, blocked.unwrap_or_default(), budget)
+            explain(
+                model,
+                history,
+                &part,
+                blocked.unwrap_or_default(),
+                budget,
+                minimiser_steps,
+            )
         }
-        LinearizabilityOutcome::NotLinearizable(found) => {
-            explain(model, history, found.part, found.blocked, found.budget)
-        }
+        LinearizabilityOutcome::NotLinearizable(found) => explain(
+            model,
+            history,
+            found.part,
+            found.blocked,
+            found.budget,
+            minimiser_steps,
+        ),
         LinearizabilityOutcome::NoResponses => undecided::no_responses(history),
         LinearizabilityOutcome::OverBudget(left) => {
             undecided::over_budget(model, left[0], parts.len() - left.len(), parts.len())
