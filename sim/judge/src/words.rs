@@ -66,6 +66,7 @@ pub fn op_name(op: &Op) -> &'static str {
         Op::Defragment {} => "defragment",
         Op::Watch { .. } => "watch",
         Op::V2 { .. } => "v2",
+        Op::V2Extended(_) => "v2-extended",
         Op::PutWith { .. } => "put-with",
         Op::GetWith { .. } => "get-with",
         Op::WatchWith { .. } => "watch-with",
@@ -173,6 +174,7 @@ fn describe_without_options(op: &Op) -> String {
         Op::V2 { user, ask, .. } => {
             format!("{kind} {}{}", describe_v2_request(ask), user_suffix(user))
         }
+        Op::V2Extended(call) => format!("v2 {}{}", call.ask.describe(), user_suffix(&call.user)),
         Op::Compact { revision } => format!("{kind} below revision {revision}"),
         Op::AuthEnable {}
         | Op::AuthDisable {}

@@ -62,7 +62,7 @@ impl CallContext<'_> {
             Op::Watch { .. } | Op::WatchWith { .. } => {
                 self.watch(op).await.map(|reply| (reply, None))
             }
-            Op::V2 { .. } => self.v2(op).await.map(|reply| (reply, None)),
+            Op::V2 { .. } | Op::V2Extended(_) => self.v2(op).await.map(|reply| (reply, None)),
             Op::Observe { name, for_ms } => {
                 self.observe(name, *for_ms).await.map(|reply| (reply, None))
             }

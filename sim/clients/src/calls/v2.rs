@@ -4,7 +4,9 @@ use super::CallContext;
 use super::request::unsupported_op;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use gatehouse_judge::record::{Op, Reply, ReturnedKeyValue, V2Ask};
+use gatehouse_judge::record::{
+    Grant, GrantKind, Op, Reply, ReturnedKeyValue, V2Ask, V2ExtendedAsk,
+};
 use gatehouse_judge::text::Text;
 use http::{Method, Request, StatusCode, header};
 use serde_json::{Value, json};
@@ -17,15 +19,17 @@ const FORM: &str = "application/x-www-form-urlencoded";
 
 impl CallContext<'_> {
     pub(super) async fn v2(&self, op: &Op) -> Result<Reply, Status> {
-        let Op::V2 {
-            user,
-            password,
-            ask: v2_request,
-        } = op
-        else {
-            return Err(unsupported_op(op));
+        let (user, password, http_request) = match op {
+            Op::V2 {
+                user,
+                password,
+                ask,
+            } => (user, password, Some(self.v2_http_request(ask))),
+            Op::V2Extended(call) => (&call.user, &call.password, extended_http_request(&call.ask)),
+            _ => return Err(unsupported_op(op)),
         };
-        let (method, path, body) = self.v2_http_request(v2_request);
+        let (method, path, body) = http_request.ok_or_else(|| unsupported_op(op))?;
+        let is_read = method == Method::GET;
         let mut request = Request::builder()
             .method(method)
             .uri(format!("http://member/v2/{path}"))
@@ -36,7 +40,15 @@ impl CallContext<'_> {
             request = request.header(header::AUTHORIZATION, format!("Basic {credentials}"));
         }
         let (status, body) = self.exchange(request, body).await?;
-        parse_response(status, v2_request, &body)
+        check_status(status, &body)?;
+        match is_read && path.starts_with("keys") {
+            // The event of a deleted directory is not a listing.
+            true if body["action"] == "delete" => {
+                Err(Status::unavailable("the watch reports a deletion"))
+            }
+            true => keys_reply(&body["node"]),
+            false => Ok(auth_reply(&body)),
+        }
     }
 
     fn v2_http_request(&self, v2_request: &V2Ask) -> V2HttpRequest {
@@ -106,9 +118,51 @@ impl CallContext<'_> {
     }
 }
 
-/// Converts a response of etcd's v2 API to a reply or an error. If the response reports a server error, the returned
-/// error leaves open whether the request was executed.
-fn parse_response(status: StatusCode, v2_request: &V2Ask, body: &Value) -> Result<Reply, Status> {
+fn extended_http_request(v2_request: &V2ExtendedAsk) -> Option<V2HttpRequest> {
+    let get = |path: String| (Method::GET, path, Value::Null);
+    let (method, path, body) = match v2_request {
+        V2ExtendedAsk::GetRecursive { key } => get(format!("keys{key}?recursive=true")),
+        V2ExtendedAsk::WatchRecursive { key } => get(format!("keys{key}?recursive=true&wait=true")),
+        V2ExtendedAsk::Delete { key, recursive } => (
+            Method::DELETE,
+            format!("keys{key}?recursive={recursive}"),
+            Value::Null,
+        ),
+        V2ExtendedAsk::UserGet { name } => get(format!("auth/users/{name}")),
+        V2ExtendedAsk::UserList {} => get("auth/users".to_owned()),
+        V2ExtendedAsk::UserUpdate {
+            name,
+            grant,
+            revoke,
+        } => {
+            let body = json!({ "user": name, "grant": grant, "revoke": revoke });
+            (Method::PUT, format!("auth/users/{name}"), body)
+        }
+        V2ExtendedAsk::RoleGet { role } => get(format!("auth/roles/{role}")),
+        V2ExtendedAsk::RoleList {} => get("auth/roles".to_owned()),
+        V2ExtendedAsk::RoleUpdate {
+            role,
+            grant_read,
+            grant_write,
+            revoke_read,
+            revoke_write,
+        } => {
+            let body = json!({
+                "role": role,
+                "permissions": { "kv": { "read": [], "write": [] } },
+                "grant": { "kv": { "read": grant_read, "write": grant_write } },
+                "revoke": { "kv": { "read": revoke_read, "write": revoke_write } },
+            });
+            (Method::PUT, format!("auth/roles/{role}"), body)
+        }
+        _ => return None,
+    };
+    Some((method, path, body.to_string()))
+}
+
+/// Converts an error response of etcd's v2 API to a status. If the response reports a server error, the status leaves
+/// open whether the request was executed.
+fn check_status(status: StatusCode, body: &Value) -> Result<(), Status> {
     let message =
         [&body["message"], &body["cause"]].map(|message| message.as_str().unwrap_or_default());
     let message = format!("{status}: {}", message.join(" "));
@@ -121,20 +175,59 @@ fn parse_response(status: StatusCode, v2_request: &V2Ask, body: &Value) -> Resul
     if !status.is_success() {
         return Err(Status::unavailable(message));
     }
-    let (V2Ask::Get { key, .. } | V2Ask::Watch { key }) = v2_request else {
-        return Ok(Reply::default());
+    Ok(())
+}
+
+/// Converts the `node` of a get or a watch to a reply. Keys go into `kvs`, and directories into `names`, each with a
+/// trailing slash.
+fn keys_reply(node: &Value) -> Result<Reply, Status> {
+    let mut reply = Reply::default();
+    let mut nodes = vec![node];
+    while let Some(node) = nodes.pop() {
+        // The root directory has no key.
+        let key = node["key"].as_str().unwrap_or_default();
+        if let Some(value) = node["value"].as_str() {
+            reply.kvs.push(ReturnedKeyValue {
+                key: key.into(),
+                value: value.into(),
+                ..ReturnedKeyValue::default()
+            });
+        } else if node["dir"] == true {
+            reply.names.push(format!("{key}/").into());
+            nodes.extend(items(&node["nodes"]));
+        } else {
+            // A watch that ends without a change returns no value, so its outcome is unknown.
+            return Err(Status::unavailable("the response contains no value"));
+        }
+    }
+    Ok(reply)
+}
+
+/// Converts the users and roles in a response to a reply. `names` gets the name of the user followed by its roles, the
+/// name of the role, or the names in a list. `permissions` gets the patterns of a role.
+fn auth_reply(body: &Value) -> Reply {
+    let listed = items(&body["users"]).chain(items(&body["roles"]));
+    let names = [body].into_iter().chain(listed).filter_map(|record| {
+        let candidates = [record, &record["user"], &record["role"]];
+        candidates.into_iter().find_map(Value::as_str)
+    });
+    let patterns = |kind: GrantKind, field: &str| {
+        let patterns = items(&body["permissions"]["kv"][field]).filter_map(Value::as_str);
+        patterns.map(move |pattern| Grant {
+            kind,
+            key: pattern.into(),
+            range_end: Text::default(),
+        })
     };
-    // A watch that ends without a change returns no value, so its outcome is unknown.
-    let Some(value) = body["node"]["value"].as_str() else {
-        return Err(Status::unavailable("the response contains no value"));
-    };
-    let pair = ReturnedKeyValue {
-        key: key.clone(),
-        value: value.into(),
-        ..ReturnedKeyValue::default()
-    };
-    Ok(Reply {
-        kvs: vec![pair],
+    let read = patterns(GrantKind::Read, "read");
+    Reply {
+        names: names.map(Text::from).collect(),
+        permissions: read.chain(patterns(GrantKind::Write, "write")).collect(),
         ..Reply::default()
-    })
+    }
+}
+
+/// Iterates over a JSON array. Any other value has no items.
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
 }

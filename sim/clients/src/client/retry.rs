@@ -67,6 +67,7 @@ fn is_idempotent(op: &Op) -> bool {
         | Op::Watch { .. }
         | Op::WatchWith { .. } => true,
         Op::V2 { ask, .. } => ask.is_read(),
+        Op::V2Extended(call) => call.ask.is_read(),
         _ => false,
     }
 }

@@ -37,6 +37,7 @@ pub(super) enum GeneratedPlanPart {
     Focus = 24,
     Pollers = 25,
     Transports = 26,
+    V2WholeApi = 29,
     Costs = 40,
     Recovery = 44,
     MaintenanceRoles = 47,

@@ -7,10 +7,11 @@ use super::initial_state::InitialKeysAndPermissions;
 use super::profile::FuzzProfile;
 use super::topics::auth::{bursts, in_flight, request_options, revocations, single_checks};
 use super::topics::v2::races::V2PermissionRaceBuilder;
+use super::topics::v2::whole_api;
 use super::topics::v2::workload::workload;
 use super::topics::{jwt, keys, leases, locks, maintenance, membership, tokens, watches};
 use super::{clients, config};
-use crate::plan::Plan;
+use crate::plan::{NetworkSpec, Plan};
 
 /// Generates a broad plan: many kinds of clients run for about ten seconds, with faults at random times.
 pub(super) fn broad_plan(profile: FuzzProfile, seed: u64) -> Plan {
@@ -73,6 +74,11 @@ pub(super) fn v2_plan(seed: u64) -> Plan {
     let profile = FuzzProfile::V2;
     let rng = |part| part_rng(profile, seed, part);
     let cluster = config::cluster(profile, &mut rng(Part::Config));
+    let api_rng = &mut rng(Part::V2WholeApi);
+    if api_rng.chance(whole_api::PLAN_SHARE) {
+        let plan = empty_plan(profile, seed, cluster, NetworkSpec::default());
+        return whole_api::plan(plan, api_rng);
+    }
     let mut values = 0;
     let (mut setup, mut clients, auth_enabled) = workload(&mut values, &mut rng(Part::V2));
     let mut faults = schedule::generate(profile, &cluster, &mut rng(Part::Faults));

@@ -223,6 +223,7 @@ fn make_checkable(op: &mut Op) -> bool {
         | Op::Compact { .. }
         | Op::Watch { .. }
         | Op::V2 { .. }
+        | Op::V2Extended(_)
         | Op::MemberAdd { .. }
         | Op::MemberPromote { .. }
         | Op::MemberRemove { .. }

@@ -175,6 +175,9 @@ pub struct ClusterSpec {
     /// Level of the audit log that every member writes to its disk. `None` disables the audit log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub audit: Option<AuditLevel>,
+    /// Whether the member that receives a v2 request checks its permission, as with `--v2-auth=receiver`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub v2_checked_by_receiver: bool,
 }
 
 #[expect(
@@ -212,6 +215,7 @@ impl Default for ClusterSpec {
             retention: None,
             signed_tokens: None,
             audit: None,
+            v2_checked_by_receiver: false,
         }
     }
 }

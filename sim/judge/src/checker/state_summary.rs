@@ -88,6 +88,7 @@ impl<'h> UsersRolesAndKeysToShow<'h> {
             | Op::Hash {}
             | Op::HashKv {}
             | Op::V2 { .. }
+            | Op::V2Extended(_)
             | Op::Leases {}
             | Op::Observe { .. }
             | Op::Status {}

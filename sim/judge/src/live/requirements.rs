@@ -54,9 +54,11 @@ impl CallAuthorisationCategory {
             Op::Defragment {} | Op::Hash {} | Op::HashKv {} | Op::MoveLeader { .. } => {
                 CallAuthorisationCategory::Administration(causes::MAINTENANCE)
             }
-            Op::Login { .. } | Op::AuthStatus {} | Op::Health { .. } | Op::V2 { .. } => {
-                CallAuthorisationCategory::Unauthenticated
-            }
+            Op::Login { .. }
+            | Op::AuthStatus {}
+            | Op::Health { .. }
+            | Op::V2 { .. }
+            | Op::V2Extended(_) => CallAuthorisationCategory::Unauthenticated,
             _ => CallAuthorisationCategory::Auth,
         }
     }

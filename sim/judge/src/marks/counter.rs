@@ -449,6 +449,7 @@ fn is_protected_read(op: &Op) -> bool {
             | Op::Hash {}
             | Op::HashKv {}
             | Op::V2 { .. }
+            | Op::V2Extended(_)
     );
     !is_write(op) && !is_other
 }
@@ -507,6 +508,7 @@ fn changes_auth(op: &Op) -> bool {
         | Op::Hash {}
         | Op::HashKv {}
         | Op::V2 { .. }
+        | Op::V2Extended(_)
         | Op::Watch { .. }
         | Op::WatchWith { .. } => false,
     }

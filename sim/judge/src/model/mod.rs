@@ -274,6 +274,7 @@ impl ReferenceModel {
             | Op::Hash {}
             | Op::HashKv {}
             | Op::V2 { .. }
+            | Op::V2Extended(_)
             | Op::Observe { .. }
             | Op::Status {}
             | Op::Snapshot {}

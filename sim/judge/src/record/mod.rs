@@ -13,6 +13,7 @@ mod password;
 mod response;
 mod rule_set;
 mod v2;
+mod v2_extended;
 
 pub use compare::{Compare, CompareOperatorKind, CompareTargetValue, RangeOrInequalityCompare};
 pub use message::{RaftMessageDeliveryOutcome, RaftMessageGroup};
@@ -25,6 +26,7 @@ pub use response::{
 };
 pub use rule_set::RuleSet;
 pub use v2::V2Ask;
+pub use v2_extended::{V2ExtendedAsk, V2ExtendedCall};
 
 pub use crate::deprecated::record_aliases::*;
 

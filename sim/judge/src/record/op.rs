@@ -3,7 +3,7 @@
 use super::compare::{Compare, CompareTargetValue};
 use super::options::{GetOptions, PutOptions, WatchOptions};
 use super::response::{Grant, is_zero};
-use super::v2::V2Ask;
+use super::{v2::V2Ask, v2_extended::V2ExtendedCall};
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
@@ -316,6 +316,8 @@ pub enum Op {
         /// The v2 request.
         ask: V2Ask,
     },
+    /// A request to etcd's v2 API that [`Op::V2`] cannot express.
+    V2Extended(V2ExtendedCall),
     /// A put that can use etcd's options `ignore_value` and `ignore_lease`.
     PutWith {
         /// Key to write.

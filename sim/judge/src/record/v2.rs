@@ -94,11 +94,6 @@ pub enum V2Ask {
 }
 
 impl V2Ask {
-    /// Returns whether the request is a watch.
-    pub(crate) fn is_watch(&self) -> bool {
-        matches!(self, V2Ask::Watch { .. })
-    }
-
     /// Returns whether the request is read-only: a get or a watch.
     pub fn is_read(&self) -> bool {
         matches!(self, V2Ask::Get { .. } | V2Ask::Watch { .. })

@@ -3,8 +3,8 @@
 
 use super::auth::V2AuthState;
 use super::call::{V2Call, V2Response};
+use super::request::V2Request;
 use super::state::V2State;
-use crate::record::V2Ask;
 use std::collections::BTreeSet;
 
 /// A known cause of wrong responses from the v2 API.
@@ -93,10 +93,10 @@ impl ToleratedAnomalies {
         }
         let refuses = |auth: &V2AuthState| {
             let mut stale_state = V2State {
-                auth: auth.clone(),
+                auth: auth.clone().into(),
                 ..V2State::default()
             };
-            stale_state.execute(&call.request).is_none()
+            stale_state.execute(&call.request).is_err()
         };
         let refused =
             self.0.contains(&V2Anomaly::StaleRefusal) && answer == Some(&V2Response::Refused);
@@ -135,7 +135,7 @@ impl ToleratedAnomalies {
             return Some(cause);
         }
         let is_torn = || {
-            let newer = |at: usize| stale_views[at..].iter().copied().chain([&state.auth]);
+            let newer = |at: usize| stale_views[at..].iter().copied().chain([&*state.auth]);
             let mut steps = stale_views.iter().enumerate();
             steps.any(|(at, auth)| {
                 let access = auth.access_of(call);
@@ -165,8 +165,8 @@ fn classify_staleness(before: &V2AuthState, now: &V2AuthState, call: &V2Call) ->
         V2Anomaly::OldPassword
     } else {
         match call.request {
-            V2Ask::Get { .. } => V2Anomaly::StaleReadPermission,
-            V2Ask::Watch { .. } => V2Anomaly::WatchAfterRevocation,
+            V2Request::Get(_) => V2Anomaly::StaleReadPermission,
+            V2Request::Watch(_) => V2Anomaly::WatchAfterRevocation,
             _ => V2Anomaly::StaleWritePermission,
         }
     }
@@ -184,14 +184,13 @@ fn execute_permitted(
     is_stale: bool,
 ) -> Option<V2State> {
     let mut after = state.clone();
-    let done = after.execute(&call.request);
+    let done = after.execute(&call.request).ok();
     let is_possible = match (answer, &call.request) {
         (None, _) => done.is_some(),
-        (Some(V2Response::Value(value)), V2Ask::Watch { key } | V2Ask::Get { key, .. }) => {
-            let values = state.keys.get(key);
-            let is_old = is_stale || call.request.is_watch();
+        (Some(V2Response::Value(value)), V2Request::Watch(scope) | V2Request::Get(scope)) => {
+            let is_old = is_stale || matches!(call.request, V2Request::Watch(_));
             done.as_ref() == answer
-                || (is_old && values.is_some_and(|values| values.contains(value)))
+                || (is_old && state.keys.keys_written_with(scope, value).next().is_some())
         }
         (Some(V2Response::Refused), _) => done.is_none(),
         _ => done.as_ref() == answer,

@@ -1,9 +1,15 @@
-//! Model of the users and roles of the v2 API, according to its documentation.
+//! Model of the users and roles of the v2 API and of the access that they give, according to its documentation.
 
 use super::call::V2Call;
-use crate::record::V2Ask;
+use super::request::{V2Request, V2Scope};
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Name of both the user and the role that may do everything.
+pub(super) const ROOT: &str = "root";
+
+/// Name of the role of anonymous callers.
+pub(super) const GUEST: &str = "guest";
 
 /// A role of the v2 API. It holds the patterns of the keys that the role may read, and of the keys that it may write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -37,110 +43,87 @@ pub(super) enum V2CallerAccessLevel {
     Unauthenticated,
 }
 
+/// The access that a caller has to the path of a request.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum V2PathAccess {
+    None,
+    /// The patterns cover the path only with its trailing slash, so they give no access to a plain key of that name.
+    DirectoryOnly,
+    Full,
+}
+
 impl V2AuthState {
-    /// Returns the access level of the user who makes `call`. A call without a user name gets the access of the role
-    /// `guest`.
+    /// Returns the access level of the user who makes `call`. A call without a user name is made by the user in the
+    /// client's certificate, or by a guest if there is no such user.
     pub(super) fn access_of(&self, call: &V2Call) -> V2CallerAccessLevel {
         if !self.enabled {
             return V2CallerAccessLevel::Admin;
         }
-        if call.user.is_empty() {
-            return V2CallerAccessLevel::Roles(BTreeSet::from(["guest".into()]));
-        }
-        match self.users.get(&call.user) {
-            Some(user) if user.password == call.password => {
-                let is_admin = call.user.as_str() == "root" || user.roles.contains("root");
-                match is_admin {
-                    true => V2CallerAccessLevel::Admin,
-                    false => V2CallerAccessLevel::Roles(user.roles.clone()),
-                }
+        let user = match call.user.is_empty() {
+            true => call
+                .certificate
+                .as_ref()
+                .and_then(|name| self.users.get(name)),
+            false => self
+                .users
+                .get(&call.user)
+                .filter(|user| user.password == call.password),
+        };
+        match user {
+            Some(user) if user.roles.contains(ROOT) => V2CallerAccessLevel::Admin,
+            Some(user) => V2CallerAccessLevel::Roles(user.roles.clone()),
+            None if call.user.is_empty() => {
+                V2CallerAccessLevel::Roles(BTreeSet::from([GUEST.into()]))
             }
-            _ => V2CallerAccessLevel::Unauthenticated,
+            None => V2CallerAccessLevel::Unauthenticated,
         }
     }
 
-    /// Returns whether an access level is sufficient for a request.
-    pub(super) fn allows(&self, access: &V2CallerAccessLevel, request: &V2Ask) -> bool {
+    /// Returns the access to `scope` that a caller has for reading or, if `is_read` is false, for writing.
+    pub(super) fn path_access(
+        &self,
+        access: &V2CallerAccessLevel,
+        scope: &V2Scope,
+        is_read: bool,
+    ) -> V2PathAccess {
         let names = match access {
-            V2CallerAccessLevel::Admin => return true,
-            V2CallerAccessLevel::Unauthenticated => return false,
+            V2CallerAccessLevel::Admin => return V2PathAccess::Full,
+            V2CallerAccessLevel::Unauthenticated => return V2PathAccess::None,
             V2CallerAccessLevel::Roles(names) => names,
         };
-        let (key, writes) = match request {
-            V2Ask::Put { key, .. } => (key, true),
-            V2Ask::Get { key, .. } | V2Ask::Watch { key } => (key, false),
-            _ => return false,
+        let is_covered = |name: &str| {
+            let roles = names.iter().filter_map(|name| self.roles.get(name));
+            let mut patterns =
+                roles.flat_map(|role| if is_read { &role.read } else { &role.write });
+            patterns.any(|pattern| match pattern.strip_suffix('*') {
+                Some(start) => name.starts_with(start),
+                None => !scope.recursive && pattern == name,
+            })
         };
-        let roles = names.iter().filter_map(|name| self.roles.get(name));
-        let mut patterns = roles.flat_map(|role| if writes { &role.write } else { &role.read });
-        patterns.any(|pattern| match pattern.strip_suffix('*') {
-            Some(start) => key.starts_with(start),
-            None => pattern == key,
-        })
+        if is_covered(&scope.path) {
+            V2PathAccess::Full
+        } else if scope.slash && is_covered(&format!("{}/", scope.path)) {
+            V2PathAccess::DirectoryOnly
+        } else {
+            V2PathAccess::None
+        }
     }
 
-    /// Returns whether the user who makes `call` has the permission for it.
+    /// Returns whether an access level is sufficient for a request, provided that its path is not a plain key.
+    pub(super) fn allows(&self, access: &V2CallerAccessLevel, request: &V2Request) -> bool {
+        let Some(scope) = request.scope() else {
+            return matches!(access, V2CallerAccessLevel::Admin);
+        };
+        // A put makes its path a plain key. The root directory is the exception, because it cannot be written.
+        let needed = match request {
+            V2Request::Put(..) if !scope.path.is_empty() => V2PathAccess::Full,
+            _ => V2PathAccess::DirectoryOnly,
+        };
+        self.path_access(access, scope, request.is_read()) >= needed
+    }
+
+    /// Returns whether the user who makes `call` has the permission for it, provided that its path is not a plain key.
     pub(super) fn permits(&self, call: &V2Call) -> bool {
         self.allows(&self.access_of(call), &call.request)
-    }
-}
-
-impl V2AuthState {
-    /// Creates, changes or deletes a user. Returns `None` if the request is invalid in this state.
-    pub(super) fn change_user(&mut self, request: &V2Ask) -> Option<()> {
-        match request {
-            V2Ask::User {
-                name,
-                password,
-                roles,
-            } => {
-                let roles: BTreeSet<Text> = roles.iter().cloned().collect();
-                let password = password.clone();
-                match self.users.get_mut(name) {
-                    Some(user) if roles.is_empty() => user.password = password,
-                    Some(_) => return None,
-                    None => drop(self.users.insert(name.clone(), V2User { password, roles })),
-                }
-                Some(())
-            }
-            V2Ask::UserDelete { name } if self.enabled && name.as_str() == "root" => None,
-            V2Ask::UserDelete { name } => self.users.remove(name).map(drop),
-            V2Ask::Grant { name, role } => {
-                let roles = &mut self.users.get_mut(name)?.roles;
-                roles.insert(role.clone()).then_some(())
-            }
-            V2Ask::Revoke { name, role } => {
-                let roles = &mut self.users.get_mut(name)?.roles;
-                roles.remove(role).then_some(())
-            }
-            _ => None,
-        }
-    }
-
-    /// Creates, changes or deletes a role. Returns `None` if the request is invalid in this state.
-    pub(super) fn change_role(&mut self, request: &V2Ask) -> Option<()> {
-        match request {
-            V2Ask::Role { role, read, write } => {
-                let made = V2Role {
-                    read: read.iter().cloned().collect(),
-                    write: write.iter().cloned().collect(),
-                };
-                let is_new = !self.roles.contains_key(role);
-                is_new.then(|| drop(self.roles.insert(role.clone(), made)))
-            }
-            V2Ask::RoleDelete { role } => self.roles.remove(role).map(drop),
-            V2Ask::Allow { role, pattern } => {
-                let role = self.roles.get_mut(role)?;
-                let (reads, writes) = (&mut role.read, &mut role.write);
-                (reads.insert(pattern.clone()) && writes.insert(pattern.clone())).then_some(())
-            }
-            V2Ask::Forbid { role, pattern } => {
-                let role = self.roles.get_mut(role)?;
-                let read = role.read.remove(pattern);
-                let written = role.write.remove(pattern);
-                (read || written).then_some(())
-            }
-            _ => None,
-        }
     }
 }

@@ -1,6 +1,6 @@
 //! Calls and responses of the v2 model.
 
-use crate::record::V2Ask;
+use super::request::V2Request;
 use crate::text::Text;
 use std::collections::BTreeSet;
 
@@ -9,7 +9,11 @@ use std::collections::BTreeSet;
 pub(super) struct V2Call {
     pub(super) user: Text,
     pub(super) password: Text,
-    pub(super) request: V2Ask,
+    /// The common name (CN) in the client's certificate, if it has one.
+    pub(super) certificate: Option<Text>,
+    pub(super) request: V2Request,
+    /// Description of the request for a verdict.
+    pub(super) description: String,
     /// The auth changes that had completed before this call was sent. This is set only while the checker looks for the
     /// cause of a violation.
     pub(super) context: Option<AuthChangesCompletedBeforeCall>,
@@ -29,6 +33,14 @@ pub(super) struct AuthChangesCompletedBeforeCall {
     pub(super) anywhere: BTreeSet<u64>,
 }
 
+/// A response of the v2 API with its details.
+pub(super) struct V2DetailedResponse {
+    pub(super) response: V2Response,
+    /// The HTTP status and message of a refusal, or the sorted contents of a user, a role, a list or a directory. The
+    /// list is empty if the history does not record them, and while the checker looks for the cause of a violation.
+    pub(super) details: Vec<String>,
+}
+
 /// A response of the v2 API.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum V2Response {
@@ -36,6 +48,8 @@ pub(super) enum V2Response {
     Done,
     /// The request returned this value.
     Value(Text),
+    /// The request returns a value that no response of the history contains. Only the model gives this response.
+    UnreturnedValue,
     /// Permission was denied.
     Denied,
     /// The request was refused because it is invalid in the current state. For example, it creates a role that already

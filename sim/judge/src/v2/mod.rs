@@ -3,26 +3,40 @@
 //!
 //! The check uses only the clients' events, because clients can see the error whenever a member decides on stale data.
 
+mod accounts;
 mod anomaly;
+mod audit;
 mod auth;
 mod auth_history;
 mod call;
 mod diagnosis;
+mod keys;
 mod model;
+mod refusal;
+mod request;
 mod state;
 
 #[cfg(test)]
+mod response_tests;
+#[cfg(test)]
 mod tests;
 
-use crate::linearizability::{History as Calls, PendingCallHandle, check};
-use crate::record::{Event, History, HistoryEventKind, Op, Outcome, V2Ask};
+use crate::linearizability::{History as Calls, PendingCallHandle, check_with_minimiser_limit};
+use crate::record::{Event, GrantKind, History, HistoryEventKind, Op, Outcome, Reply};
+use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
-use call::{AuthChangesCompletedBeforeCall, V2Call, V2Response};
+use crate::words::describe_v2_request;
+use call::{AuthChangesCompletedBeforeCall, V2Call, V2DetailedResponse, V2Response};
 use model::V2Model;
-use std::collections::BTreeMap;
+use request::V2Request;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Id of the correctness property that a wrong response of the v2 API violates. The checker's verdict reports this id.
 const PROPERTY: &str = "P20";
+
+/// Maximum number of search steps spent on minimising a counterexample. It is far below the default, because the
+/// minimiser ignores most responses, and the calls that set up users and roles can then be ordered in very many ways.
+const MINIMISER_STEPS_MAX: u64 = 150_000;
 
 /// A history that has been split into two parts: the calls to etcd's v2 API, and all other events.
 pub(crate) struct HistorySplitByApiVersion {
@@ -32,6 +46,8 @@ pub(crate) struct HistorySplitByApiVersion {
     calls_with_context: Calls<V2Model>,
     /// The number of the member to which each v2 call was sent, keyed by call number.
     members: BTreeMap<u64, u64>,
+    /// The violation in the audit records of the v2 calls, if there is one.
+    audit_violation: Option<Verdict>,
     /// The history without the v2 calls, or `None` if it has no other calls.
     pub(crate) rest: Option<History>,
 }
@@ -39,7 +55,7 @@ pub(crate) struct HistorySplitByApiVersion {
 /// Separates the v2 calls from the rest of a history. Returns `None` if there are no v2 calls.
 pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
     let is_v2 = |event: &&Event| match &event.what {
-        HistoryEventKind::Invoke { op, .. } => matches!(**op, Op::V2 { .. }),
+        HistoryEventKind::Invoke { op, .. } => is_v2_call(op),
         _ => false,
     };
     history.events.iter().find(is_v2)?;
@@ -50,7 +66,7 @@ pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
         let is_v2_event = match &event.what {
             HistoryEventKind::Invoke {
                 call, op, member, ..
-            } if matches!(**op, Op::V2 { .. }) => members.insert(*call, *member).is_none(),
+            } if is_v2_call(op) => members.insert(*call, *member).is_none(),
             HistoryEventKind::Return { call, .. } => members.contains_key(call),
             _ => false,
         };
@@ -68,6 +84,7 @@ pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
         calls: read(history, false),
         calls_with_context: read(history, true),
         members,
+        audit_violation: audit::check_callers(history),
         rest: (others > 0).then_some(rest),
     })
 }
@@ -75,12 +92,15 @@ pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
 /// Extracts the v2 calls from `history`, and converts them to the input format of the linearizability checker. The
 /// checker's messages identify these calls by their call numbers.
 ///
-/// If `with_context` is true, each call also lists the auth changes that had completed before the call was sent.
+/// If `with_context` is true, each call also lists the auth changes that had completed before the call was sent, and the
+/// responses have no details.
 fn read(history: &History, with_context: bool) -> Calls<V2Model> {
     let mut calls = Calls::counted_in("call");
     let mut pending: BTreeMap<u64, PendingV2Call> = BTreeMap::new();
     // Completed changes of users and roles, each with the member that answered it.
     let mut changes: Vec<(u64, u64)> = Vec::new();
+    let mut certificates: BTreeMap<&Text, &Text> = BTreeMap::new();
+    let returned_values = returned_values(history);
     for event in &history.events {
         match &event.what {
             HistoryEventKind::Invoke {
@@ -90,36 +110,31 @@ fn read(history: &History, with_context: bool) -> Calls<V2Model> {
                 op,
                 ..
             } => {
-                if let Op::V2 {
-                    user,
-                    password,
-                    ask,
-                } = &**op
-                {
-                    let known = |here: bool| {
-                        let known = changes.iter().filter(|(_, at)| !here || at == member);
-                        known.map(|(change, _)| *change).collect()
-                    };
-                    let context = with_context.then(|| AuthChangesCompletedBeforeCall {
-                        call: *call,
-                        on_member: known(true),
-                        anywhere: known(false),
-                    });
-                    let request = V2Call {
-                        user: user.clone(),
-                        password: password.clone(),
-                        request: ask.clone(),
-                        context,
-                    };
-                    calls.at(*call);
-                    let pending_call = PendingV2Call {
-                        pending: calls.invoke(client.clone(), request),
-                        member: *member,
-                        is_read: ask.is_read(),
-                        is_put: matches!(ask, V2Ask::Put { .. }),
-                    };
-                    pending.insert(*call, pending_call);
-                }
+                let Some(mut v2_call) = model_call(op, &returned_values) else {
+                    continue;
+                };
+                let known = |here: bool| {
+                    let known = changes.iter().filter(|(_, at)| !here || at == member);
+                    known.map(|(change, _)| *change).collect()
+                };
+                v2_call.context = with_context.then(|| AuthChangesCompletedBeforeCall {
+                    call: *call,
+                    on_member: known(true),
+                    anywhere: known(false),
+                });
+                v2_call.certificate = certificates.get(client).copied().cloned();
+                let is_read = v2_call.request.is_read();
+                calls.at(*call);
+                let pending_call = PendingV2Call {
+                    is_auth_change: !is_read && v2_call.request.scope().is_none(),
+                    pending: calls.invoke(client.clone(), v2_call),
+                    member: *member,
+                    is_read,
+                };
+                pending.insert(*call, pending_call);
+            }
+            HistoryEventKind::Certified { client, user } => {
+                certificates.insert(client, user);
             }
             HistoryEventKind::Return { call, outcome } => {
                 let Some(pending_call) = pending.remove(call) else {
@@ -127,11 +142,21 @@ fn read(history: &History, with_context: bool) -> Calls<V2Model> {
                 };
                 calls.at(*call);
                 let answer = answer(outcome);
-                if answer == Some(V2Response::Done) && !pending_call.is_put {
+                if answer == Some(V2Response::Done) && pending_call.is_auth_change {
                     changes.push((*call, pending_call.member));
                 }
                 match answer {
-                    Some(answer) => calls.answer(pending_call.pending, answer),
+                    Some(response) => {
+                        let details = if with_context {
+                            Vec::new()
+                        } else {
+                            details(outcome)
+                        };
+                        calls.answer(
+                            pending_call.pending,
+                            V2DetailedResponse { response, details },
+                        );
+                    }
                     // A read without a response has no effect, and neither has a request that was never sent.
                     None if pending_call.is_read || is_unsent(outcome) => {
                         calls.withdraw(pending_call.pending)
@@ -146,12 +171,60 @@ fn read(history: &History, with_context: bool) -> Calls<V2Model> {
     calls
 }
 
+fn is_v2_call(op: &Op) -> bool {
+    matches!(op, Op::V2 { .. } | Op::V2Extended(_))
+}
+
+/// Converts a recorded call to a call of the model, without a certificate or a context. Returns `None` if `op` is not a
+/// v2 call.
+fn model_call(op: &Op, returned_values: &BTreeSet<&Text>) -> Option<V2Call> {
+    let (user, password, request, description) = match op {
+        Op::V2 {
+            user,
+            password,
+            ask,
+        } => (
+            user,
+            password,
+            V2Request::basic(ask, returned_values),
+            describe_v2_request(ask),
+        ),
+        Op::V2Extended(call) => (
+            &call.user,
+            &call.password,
+            V2Request::extended(&call.ask),
+            call.ask.describe(),
+        ),
+        _ => return None,
+    };
+    Some(V2Call {
+        user: user.clone(),
+        password: password.clone(),
+        certificate: None,
+        request,
+        description,
+        context: None,
+    })
+}
+
+/// Returns the values that the responses of `history` contain.
+fn returned_values(history: &History) -> BTreeSet<&Text> {
+    let pairs = history.events.iter().flat_map(|event| match &event.what {
+        HistoryEventKind::Return {
+            outcome: Outcome::Ok(reply),
+            ..
+        } => &reply.kvs[..],
+        _ => &[],
+    });
+    pairs.map(|pair| &pair.value).collect()
+}
+
 /// A v2 call that has not returned yet.
 struct PendingV2Call {
     pending: PendingCallHandle,
     member: u64,
     is_read: bool,
-    is_put: bool,
+    is_auth_change: bool,
 }
 
 fn is_unsent(outcome: &Outcome) -> bool {
@@ -161,7 +234,8 @@ fn is_unsent(outcome: &Outcome) -> bool {
 /// Converts a call's outcome to a v2 response. Returns `None` if the outcome is unknown or the member was unavailable.
 fn answer(outcome: &Outcome) -> Option<V2Response> {
     match outcome {
-        Outcome::Ok(reply) => match reply.kvs.first() {
+        // The keys of a directory listing are details of the response.
+        Outcome::Ok(reply) => match reply.kvs.first().filter(|_| reply.names.is_empty()) {
             Some(pair) => Some(V2Response::Value(pair.value.clone())),
             None => Some(V2Response::Done),
         },
@@ -172,11 +246,45 @@ fn answer(outcome: &Outcome) -> Option<V2Response> {
     }
 }
 
+/// Returns the details of a v2 response, in the form of [`V2DetailedResponse::details`].
+fn details(outcome: &Outcome) -> Vec<String> {
+    match outcome {
+        Outcome::Ok(reply) if !reply.names.is_empty() => {
+            let Reply {
+                names,
+                permissions,
+                kvs,
+                ..
+            } = &**reply;
+            let mut details: Vec<String> = names.iter().map(String::from).collect();
+            details.extend(permissions.iter().map(|grant| match grant.kind {
+                GrantKind::Read => format!("read {}", grant.key),
+                GrantKind::Write => format!("write {}", grant.key),
+                GrantKind::Readwrite => format!("readwrite {}", grant.key),
+            }));
+            details.extend(
+                kvs.iter()
+                    .map(|pair| format!("{} = {}", pair.key, pair.value)),
+            );
+            details.sort();
+            details
+        }
+        Outcome::Refused { code, message } if code != "PermissionDenied" && !message.is_empty() => {
+            vec![message.trim_end().to_owned()]
+        }
+        _ => Vec::new(),
+    }
+}
+
 impl HistorySplitByApiVersion {
     /// Checks that the v2 calls are linearizable. If they are not, the verdict also names any known causes of the
-    /// violation, for example that a member used an outdated password.
+    /// violation, for example that a member used an outdated password. Also checks the calls' audit records.
     pub(crate) fn check_v2(&self) -> Verdict {
-        let verdict = check(&V2Model::default(), &self.calls);
+        if let Some(violation) = &self.audit_violation {
+            return violation.clone();
+        }
+        let verdict =
+            check_with_minimiser_limit(&V2Model::default(), &self.calls, MINIMISER_STEPS_MAX);
         match verdict.kind {
             VerdictKind::Violation => {
                 let mut causes = diagnosis::diagnose(&self.calls_with_context).join(", and ");

@@ -1,67 +1,90 @@
 //! State of the v2 model, and the effect of an authorised call on it.
 
-use super::auth::{V2AuthState, V2Role};
+use super::auth::{V2AuthState, V2PathAccess};
 use super::auth_history::V2AuthHistory;
 use super::call::{V2Call, V2Response};
-use crate::record::V2Ask;
+use super::keys::V2Keys;
+use super::refusal::V2Refusal;
+use super::request::V2Request;
 use crate::text::Text;
-use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-/// Complete state of the v2 API between two calls.
+/// Complete state of the v2 API between two calls. States share their unchanged parts, because the search copies a
+/// state in every step.
 #[derive(Clone, Debug, Default, PartialEq, Hash)]
 pub(super) struct V2State {
-    pub(super) auth: V2AuthState,
-    /// All values that each key has had, newest last. Older values are kept because a watch may return them.
-    pub(super) keys: BTreeMap<Text, Vec<Text>>,
+    pub(super) auth: Arc<V2AuthState>,
+    pub(super) keys: Arc<V2Keys>,
     /// Earlier states of the users and roles, which a lagging member may still be using. This is filled in only while
     /// the checker looks for the cause of a violation, and is empty otherwise.
     pub(super) auth_history: V2AuthHistory,
 }
 
 impl V2State {
+    /// Returns whether the user who makes `call` has the permission for it.
+    pub(super) fn permits(&self, call: &V2Call) -> bool {
+        match &call.request {
+            V2Request::Get(scope) | V2Request::Watch(scope) | V2Request::Delete(scope)
+                if self.keys.is_key(&scope.path) =>
+            {
+                let access = self.auth.access_of(call);
+                self.auth
+                    .path_access(&access, scope, call.request.is_read())
+                    == V2PathAccess::Full
+            }
+            _ => self.auth.permits(call),
+        }
+    }
+
     /// Executes a request on this state and returns the response.
     ///
-    /// Returns `None` if the request is invalid in this state. The state may then be partly changed, so the caller must
-    /// discard it.
-    pub(super) fn execute(&mut self, request: &V2Ask) -> Option<V2Response> {
+    /// # Errors
+    /// Fails if the request is invalid in this state. The state may then be partly changed, so the caller must discard
+    /// it.
+    pub(super) fn execute(&mut self, request: &V2Request) -> Result<V2Response, V2Refusal> {
         match request {
-            V2Ask::Put { key, value } => {
-                self.keys
-                    .entry(key.clone())
-                    .or_default()
-                    .push(value.clone());
+            V2Request::Put(scope, value) => {
+                Arc::make_mut(&mut self.keys).put(&scope.path, value.as_ref())?
             }
-            V2Ask::Get { key, .. } => {
-                let newest = self.keys.get(key)?.last()?;
-                return Some(V2Response::Value(newest.clone()));
+            V2Request::Delete(scope) => Arc::make_mut(&mut self.keys).delete(scope)?,
+            V2Request::Get(scope) => {
+                self.keys.check_exists(&scope.path)?;
+                if self.keys.is_key(&scope.path) {
+                    let value = self.keys.value(&scope.path).cloned();
+                    return Ok(value.map_or(V2Response::UnreturnedValue, V2Response::Value));
+                }
             }
-            V2Ask::Watch { .. } => {}
-            V2Ask::Enable {} => {
-                let auth = &mut self.auth;
-                let is_valid = !auth.enabled && auth.users.contains_key("root");
-                is_valid.then_some(())?;
-                auth.enabled = true;
-                let all = || BTreeSet::from(["/*".into()]);
-                let everything = V2Role {
-                    read: all(),
-                    write: all(),
-                };
-                auth.roles.entry("guest".into()).or_insert(everything);
-            }
-            V2Ask::Disable {} => {
-                self.auth.enabled.then_some(())?;
-                self.auth.enabled = false;
-            }
-            V2Ask::User { .. }
-            | V2Ask::UserDelete { .. }
-            | V2Ask::Grant { .. }
-            | V2Ask::Revoke { .. } => self.auth.change_user(request)?,
-            V2Ask::Role { .. }
-            | V2Ask::RoleDelete { .. }
-            | V2Ask::Allow { .. }
-            | V2Ask::Forbid { .. } => self.auth.change_role(request)?,
+            _ if request.is_read() => self.auth.check_readable(request)?,
+            _ => Arc::make_mut(&mut self.auth).change(request)?,
         }
-        Some(V2Response::Done)
+        Ok(V2Response::Done)
+    }
+
+    /// Returns the sorted contents of the response to `call`, which has succeeded and left this state.
+    pub(super) fn contents(&self, call: &V2Call) -> Vec<String> {
+        let mut contents = match &call.request {
+            V2Request::Get(scope) => {
+                let access = self.auth.access_of(call);
+                self.keys.listing(scope, |entry| {
+                    self.auth.path_access(&access, entry, true) != V2PathAccess::None
+                })
+            }
+            request => self.auth.contents(request),
+        };
+        contents.sort();
+        contents
+    }
+
+    /// Returns whether the permitted watch `call` may report `value`. That is any current or earlier value of a watched
+    /// key, except of a plain key that the caller may access only as a directory.
+    pub(super) fn watch_may_report(&self, call: &V2Call, value: &Text) -> bool {
+        call.request.scope().is_some_and(|scope| {
+            let access = self
+                .auth
+                .path_access(&self.auth.access_of(call), scope, true);
+            let mut keys = self.keys.keys_written_with(scope, value);
+            keys.any(|key| access == V2PathAccess::Full || *key != scope.path)
+        })
     }
 
     /// Adds the auth state `before` to `auth_history`, if `call` changed the auth state. `self` must be the state after

@@ -535,7 +535,10 @@ fn retention(planned: record::RecordedCompactionRetention) -> AutoCompactionRete
 
 fn extras(plan: &Plan) -> OptionalMemberConfig {
     let mut extras = OptionalMemberConfig::default();
-    extras.http.v2 = Some(V2PermissionCheckMode::Apply);
+    extras.http.v2 = Some(match plan.cluster.v2_checked_by_receiver {
+        true => V2PermissionCheckMode::Receiver,
+        false => V2PermissionCheckMode::Apply,
+    });
     extras.audit = plan
         .cluster
         .audit
