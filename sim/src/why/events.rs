@@ -64,7 +64,16 @@ pub(super) fn describe(events: &[Event], at: usize) -> String {
         }
         HistoryEventKind::Fault { what } => format!("fault: {what}"),
         HistoryEventKind::Healed => "all faults end".to_owned(),
-        other => serde_json::to_string(other).unwrap_or_default(),
+        HistoryEventKind::Compared { member, index, .. } => {
+            format!("n{member} compares its state at index {index} with its disk")
+        }
+        other => {
+            let fields = serde_json::to_value(other).unwrap_or_default();
+            format!(
+                "the history records a `{}` event",
+                fields["event"].as_str().unwrap_or("unknown")
+            )
+        }
     }
 }
 

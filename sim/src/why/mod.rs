@@ -26,11 +26,8 @@ const OTHER_FAILURES_MAX: usize = 12;
 /// pass to confirm a fix. It chooses that number so that an unfixed bug passes them all with at most this probability.
 const MISS_PROBABILITY: f64 = 0.01;
 
-/// Maximum time by which a rerun may fail later than the original run and still count as the same failure, in
-/// microseconds. The limit does not apply if both runs fail on the same call.
-///
-/// The limit exists because a scenario may run its steps several times, and can trigger the bug again each time. A much
-/// later failure is such a new occurrence.
+/// Maximum time between the failures of a rerun and of the original run that still counts as the same failure, in
+/// microseconds. It applies only if the verdict names no call.
 const SAME_FAILURE_US: u64 = 250_000;
 
 /// Result of the `why` command's analysis of a failing run: the event that made the failure inevitable, and how often
@@ -208,11 +205,40 @@ fn seeds_to_confirm(seeds: usize, failures: usize) -> u64 {
     clean as u64
 }
 
+/// A call, identified so that it can be recognised in a rerun, in which the calls may have other numbers.
+#[derive(PartialEq)]
+struct ClientCallPosition<'r> {
+    client: &'r str,
+    op: &'r Op,
+    /// Number of earlier calls of this client with the same operation. A plan may repeat a race many times, and a
+    /// failure in another round is another failure.
+    repetition: usize,
+}
+
+impl<'r> ClientCallPosition<'r> {
+    fn of(events: &'r [Event], number: u64) -> Option<Self> {
+        let calls = events.iter().filter_map(|event| match &event.what {
+            HistoryEventKind::Invoke {
+                call, client, op, ..
+            } => Some((*call, (client.as_str(), &**op))),
+            _ => None,
+        });
+        let (_, (client, op)) = calls.clone().find(|(call, _)| *call == number)?;
+        let earlier = calls.take_while(|(call, _)| *call != number);
+        let repetition = earlier.filter(|(_, other)| *other == (client, op)).count();
+        Some(ClientCallPosition {
+            client,
+            op,
+            repetition,
+        })
+    }
+}
+
 /// Details of a run's failure that are used to decide whether a rerun fails in the same way.
 struct FailureFingerprint<'r> {
     run: &'r FinishedRun,
-    /// Client name and operation of the first call that the checker's verdict lists as part of the failure.
-    call: Option<(&'r str, &'r Op)>,
+    /// The first call that the checker's verdict lists as part of the failure.
+    call: Option<ClientCallPosition<'r>>,
     /// Virtual time at which the failure became visible, in microseconds. This is the last time at which one of the
     /// calls listed in the verdict was sent or returned. If the verdict lists no call, it is the end of the run.
     at_us: u64,
@@ -221,12 +247,9 @@ struct FailureFingerprint<'r> {
 impl<'r> FailureFingerprint<'r> {
     fn of(run: &'r FinishedRun) -> FailureFingerprint<'r> {
         let (events, named) = (&run.history.events, &run.verdict.calls);
-        let call = events.iter().find_map(|event| match &event.what {
-            HistoryEventKind::Invoke {
-                call, client, op, ..
-            } if named.first() == Some(call) => Some((client.as_str(), &**op)),
-            _ => None,
-        });
+        let call = named
+            .first()
+            .and_then(|number| ClientCallPosition::of(events, *number));
         let last = events.iter().rfind(|event| {
             matches!(&event.what, HistoryEventKind::Invoke { call, .. } | HistoryEventKind::Return { call, .. } if named.contains(call))
         });
@@ -237,7 +260,8 @@ impl<'r> FailureFingerprint<'r> {
     fn recurs_in(&self, run: &FinishedRun) -> bool {
         let (verdict, other) = (&self.run.verdict, FailureFingerprint::of(run));
         (verdict.kind, &verdict.property) == (run.verdict.kind, &run.verdict.property)
-            && (self.call == other.call || other.at_us <= self.at_us + SAME_FAILURE_US)
+            && self.call == other.call
+            && (self.call.is_some() || other.at_us.abs_diff(self.at_us) <= SAME_FAILURE_US)
     }
 }
 
@@ -310,6 +334,25 @@ fn varied(base: &RunSpec, variation: RunVariation) -> RunSpec {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn call_is_recognised_by_its_client_and_round() {
+        let invoke = |call, client: &str| Event {
+            at_us: call,
+            what: HistoryEventKind::Invoke {
+                call,
+                client: client.into(),
+                member: 1,
+                token: None,
+                op: Op::AuthStatus {}.into(),
+            },
+        };
+        let run = [invoke(1, "a"), invoke(2, "b"), invoke(3, "a")];
+        let rerun = [invoke(1, "a"), invoke(2, "a"), invoke(3, "b")];
+        let is_same =
+            |number| ClientCallPosition::of(&run, 3) == ClientCallPosition::of(&rerun, number);
+        assert_eq!([1, 2, 3].map(is_same), [false, true, false]);
+    }
 
     #[test]
     fn confirming_a_fix_needs_more_passing_seeds_if_the_failure_was_rare() {
