@@ -21,7 +21,7 @@ pub(crate) struct SearchReport {
     pub(crate) mutants: Vec<MutantResult>,
 }
 
-/// What became of a mutant. The variants are in the order of the columns of the score table.
+/// Result category of a mutant. The variants are in the order of the columns of the score table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MutantStatus {
     Equivalent,
