@@ -12,8 +12,11 @@ use crate::record::{Op, Outcome};
 /// room for clock drift.
 const REQUEST_TIMEOUT_US_MIN: u64 = 1_000_000;
 
+/// Number of changes of the user's credentials during one login after which a member may give up (`docs/behaviours.md`).
+const CHANGES_TO_GIVE_UP: usize = 8;
+
 /// Reports each login that was never proposed and timed out before its deadline, unless the user's credentials changed
-/// during the call. A member that sees repeated changes stops retrying, and returns the same error.
+/// [`CHANGES_TO_GIVE_UP`] times during the call.
 pub(super) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
     for call in pass.evidence.run.calls.values() {
         let (Op::Login { user, .. }, Some((end, Outcome::Unknown { message, .. }))) =
@@ -27,10 +30,12 @@ pub(super) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings)
         }
         let window = pass.evidence.bounds.of_call(call.number);
         let is_replayed = pass.stop_index > pass.evidence.log.end;
-        let change = pass.first_epoch_change(user, window.local_low, window.high);
-        if is_replayed && change.is_none() {
+        let changes = pass
+            .epoch_changes(user, window.local_low, window.high)
+            .count();
+        if is_replayed && changes < CHANGES_TO_GIVE_UP {
             let sentence = format!(
-                "{} timed out before its deadline, although no auth change had affected {user}'s credentials",
+                "{} timed out before its deadline, although {user}'s credentials changed only {changes} times meanwhile",
                 describe::call(call)
             );
             findings.violation(end.event, "P17", &sentence, vec![call.number]);

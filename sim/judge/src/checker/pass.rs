@@ -104,12 +104,20 @@ impl<'e> RaftLogReplayState<'e> {
         after: u64,
         until: u64,
     ) -> Option<AuthChange> {
+        self.epoch_changes(user, after, until).next()
+    }
+
+    /// Returns all the changes of which [`Self::first_epoch_change`] returns the first.
+    pub(crate) fn epoch_changes(
+        &self,
+        user: &str,
+        after: u64,
+        until: u64,
+    ) -> impl Iterator<Item = AuthChange> {
         let first = self.changes.partition_point(|c| c.index <= after);
-        let later = self.changes[first..].iter();
-        let mut within = later.take_while(|change| change.index <= until);
-        let moves =
-            |change: &&AuthChange| starts_new_epoch(self.evidence.run.call(change.call).op, user);
-        within.find(moves).copied()
+        let later = self.changes[first..].iter().copied();
+        let within = later.take_while(move |change| change.index <= until);
+        within.filter(move |change| starts_new_epoch(self.evidence.run.call(change.call).op, user))
     }
 }
 

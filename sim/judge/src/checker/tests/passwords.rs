@@ -63,10 +63,18 @@ fn too_long_password_and_malformed_hash_must_be_rejected() {
 }
 
 #[test]
-fn login_must_not_time_out_before_its_deadline() {
-    for (duration_ms, is_correct) in [(6_000, true), (100, false)] {
-        let (mut script, _) = TestHistoryBuilder::with_auth();
+fn login_must_not_time_out_before_its_deadline_unless_the_password_keeps_changing() {
+    for (duration_ms, changes, is_correct) in [
+        (6_000, 0, true),
+        (100, 0, false),
+        (100, 7, false),
+        (100, 8, true),
+    ] {
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let call = script.invoke("client", 2, None, login("alice", "wrong"));
+        for _ in 0..changes {
+            script.execute("root", 1, Some(root), change_password("alice", "new"));
+        }
         script.wait_ms(duration_ms);
         let outcome = Outcome::Unknown {
             code: "Unavailable".into(),
