@@ -95,10 +95,7 @@ fn write_if_changed(path: &Path, contents: &[u8]) -> Result<(), MutantsError> {
     if fs::read(path).is_ok_and(|present| present == contents) {
         return Ok(());
     }
-    let created = path.parent().map_or(Ok(()), fs::create_dir_all);
-    created
-        .and_then(|()| fs::write(path, contents))
-        .map_err(|error| MutantsError::file(path, error))
+    create_with_folder(path, || fs::write(path, contents))
 }
 
 fn write_link(path: &Path, destination: &Path) -> Result<(), MutantsError> {
@@ -107,9 +104,17 @@ fn write_link(path: &Path, destination: &Path) -> Result<(), MutantsError> {
     }
     // Usually there is nothing to remove.
     let _ = fs::remove_file(path);
-    let created = path.parent().map_or(Ok(()), fs::create_dir_all);
-    created
-        .and_then(|()| std::os::unix::fs::symlink(destination, path))
+    create_with_folder(path, || std::os::unix::fs::symlink(destination, path))
+}
+
+/// Creates the folder of `path`, and then calls `create`, which creates `path` itself.
+fn create_with_folder(
+    path: &Path,
+    create: impl FnOnce() -> std::io::Result<()>,
+) -> Result<(), MutantsError> {
+    let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
+    folder
+        .and_then(|()| create())
         .map_err(|error| MutantsError::file(path, error))
 }
 

@@ -2,6 +2,8 @@
 //! never end the run.
 
 use super::recorder::HistoryRecorder;
+use procfs::FromRead as _;
+use procfs::process::Stat;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -16,9 +18,6 @@ pub(super) const LOOP_MESSAGE: &str = "endless loop";
 
 /// Real time between two looks at a running simulation.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-
-/// Length of the clock tick in which Linux reports CPU time.
-const CLOCK_TICK: Duration = Duration::from_millis(10);
 
 /// Runs `simulation` on a new thread, and returns its result.
 ///
@@ -68,16 +67,9 @@ pub(super) fn run_watched<T: Send + 'static>(
 
 /// Returns the user and system CPU time in a `stat` file of `/proc`.
 fn cpu_time(statistics: &Path) -> Option<Duration> {
-    let text = fs::read_to_string(statistics).ok()?;
-    // The thread's name is in parentheses, and may contain spaces. The times are the 12th and 13th field after it.
-    let mut times = text
-        .rsplit_once(')')?
-        .1
-        .split_whitespace()
-        .skip(11)
-        .map(str::parse::<u32>);
-    let ticks = times.next()?.ok()?.checked_add(times.next()?.ok()?)?;
-    Some(CLOCK_TICK * ticks)
+    let stat = Stat::from_file(statistics).ok()?;
+    let millis = (stat.utime + stat.stime) * 1_000 / procfs::ticks_per_second();
+    Some(Duration::from_millis(millis))
 }
 
 #[cfg(test)]

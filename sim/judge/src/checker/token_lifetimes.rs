@@ -69,25 +69,8 @@ pub(super) fn expired_early(
 ) -> Option<PropertyViolation> {
     let last = pass.model.token(login)?.refreshed_at;
     let reported = pass.evidence.log.entry(last)?.first_applied;
-    let unused_us = entry.first_applied.at_us.saturating_sub(reported.at_us);
-    let least_us = TokenTimeLimits::of(pass.evidence.token_rules()).min_idle_us;
-    if unused_us.saturating_add(ROUNDING_US) >= least_us {
-        return None;
-    }
-    let sentence = format!(
-        "the token from login call {login} expired too early: it expired at index {} (time {}), only {} ms after its \
-         last refresh at index {last}; expected at least {} ms (1¼ TTLs)",
-        entry.applied.index,
-        describe::time(entry.first_applied),
-        unused_us / 1000,
-        least_us / 1000
-    );
-    Some(PropertyViolation {
-        event: entry.first_applied.event,
-        property: "P7",
-        sentence,
-        calls: vec![login],
-    })
+    let start = || format!("its last refresh at index {last}");
+    expired_too_soon_after(pass, entry, login, reported.at_us, start)
 }
 
 /// Returns a violation if the token from the call `login` expired too soon after the election of the leader that
@@ -100,17 +83,31 @@ fn expired_early_in_term(
     let entry = expiry_entry(pass, login)?;
     let term = entry.applied.term;
     let elected_us = *elections.get(&term)?;
-    let led_us = entry.first_applied.at_us.saturating_sub(elected_us);
+    let start = || format!("the leader of term {term} was elected");
+    expired_too_soon_after(pass, entry, login, elected_us, start)
+}
+
+/// Returns a violation if `entry` made the token from the call `login` expire too soon after its lifetime restarted at
+/// `start_us`. `start` describes that moment.
+fn expired_too_soon_after(
+    pass: &RaftLogReplayState<'_>,
+    entry: &AgreedLogEntry<'_>,
+    login: u64,
+    start_us: u64,
+    start: impl FnOnce() -> String,
+) -> Option<PropertyViolation> {
+    let idle_us = entry.first_applied.at_us.saturating_sub(start_us);
     let least_us = TokenTimeLimits::of(pass.evidence.token_rules()).min_idle_us;
-    if led_us.saturating_add(ROUNDING_US) >= least_us {
+    if idle_us.saturating_add(ROUNDING_US) >= least_us {
         return None;
     }
     let sentence = format!(
-        "the token from login call {login} expired too early: it expired at index {} (time {}), only {} ms after the \
-         leader of term {term} was elected; expected at least {} ms (1¼ TTLs)",
+        "the token from login call {login} expired too early: it expired at index {} (time {}), only {} ms after {}; \
+         expected at least {} ms (1¼ TTLs)",
         entry.applied.index,
         describe::time(entry.first_applied),
-        led_us / 1000,
+        idle_us / 1000,
+        start(),
         least_us / 1000
     );
     Some(PropertyViolation {
