@@ -116,6 +116,19 @@ pub(crate) mod observer {
 }
 
 pub(crate) mod platform {
+    /// Axum middleware that enforces the `grpc-timeout` of a call.
+    #[deprecated(note = "`RequestRouter` enforces deadlines itself")]
+    pub async fn deadline(
+        request: axum::extract::Request,
+        next: axum::middleware::Next,
+    ) -> axum::response::Response {
+        let Some(limit) = crate::platform::grpc_timeout(request.headers()) else {
+            return next.run(request).await;
+        };
+        let in_time = crate::platform::within_deadline(limit, next.run(request)).await;
+        in_time.unwrap_or_else(tonic::Status::into_http)
+    }
+
     use crate::platform::{ClientTls, Disk, DiskFile, TlsError, TlsFiles};
     use std::io;
     use std::path::PathBuf;

@@ -10,7 +10,7 @@ mod tests;
 
 use crate::audit::AuditLog;
 use crate::node::Node;
-use crate::platform::{TrafficCounters, WatchChannelReceiver};
+use crate::platform::{RequestRouter, TrafficCounters, WatchChannelReceiver};
 use crate::state::v2::V2PermissionCheckMode;
 use axum::Router;
 pub(crate) use http::BrowserAccessRules;
@@ -43,7 +43,7 @@ pub(crate) struct ApiOptions {
 pub(crate) struct ApiRouters {
     /// Router for the gRPC services. It answers an HTTP/2 request that matches no service with gRPC's error for an
     /// unknown method.
-    pub(crate) grpc: Router,
+    pub(crate) grpc: RequestRouter,
     /// Router for the monitoring endpoints: metrics and health checks.
     pub(crate) monitoring: Router,
     /// Byte counters for the connections of gRPC clients.

@@ -64,8 +64,8 @@ pub use net::{CertificatePolicy, ClientAddressCheck, TlsSide};
 #[doc(hidden)]
 pub use net::{
     CommonName, HyperExecutor, HyperTimer, Listener, MAX_CONCURRENT_STREAMS,
-    RedundantFlushSkippingStream, ResponseBody, SHUTDOWN_GRACE, ServeOptions, UNSENT, bind,
-    deadline, grpc_timeout, is_unsent, serve, serve_for_now, with_deadline,
+    RedundantFlushSkippingStream, RequestRouter, ResponseBody, SHUTDOWN_GRACE, ServeOptions,
+    UNSENT, bind, grpc_timeout, is_unsent, serve, serve_for_now, with_deadline,
 };
 #[cfg(not(simulated))]
 #[doc(hidden)]
@@ -88,7 +88,7 @@ pub(crate) use disk::AppendFile;
 pub(crate) use hangup::HangupSignal;
 pub(crate) use memory::release_memory;
 pub(crate) use net::ClientAddress;
-pub(crate) use net::bind_unix;
+pub(crate) use net::{bind_unix, within_deadline};
 #[cfg(all(test, simulated))]
 pub(crate) use tests::simulate;
 pub(crate) use time::SingleTimerSleep;

@@ -6,7 +6,7 @@ use crate::api::ApiRouters;
 use crate::config::{ClientConnectionConfig, Config, OptionalMemberConfig};
 use crate::node::{PeerService, PeerTimeouts};
 use crate::platform::{
-    Keepalive, Listener, ServeOptions, ServerTls, WatchChannelReceiver, deadline, serve,
+    Keepalive, Listener, RequestRouter, ServeOptions, ServerTls, WatchChannelReceiver, serve,
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -55,7 +55,7 @@ impl Listeners {
         let mut tasks = spawn_all(self.clients, |(listener, secure)| {
             let http = shares_port_with_http.then(|| routers.http(secure && tls.is_some()));
             let router = match &http {
-                Some(http) => routers.grpc.clone().fallback_service(http.clone()),
+                Some(http) => routers.grpc.clone().with_fallback(http.clone()),
                 None => routers.grpc.clone(),
             };
             let options = ServeOptions {
@@ -91,9 +91,7 @@ pub(super) fn spawn_all<L, F: Future<Output = ()> + Send + 'static>(
 
 /// Serves the peer protocol on `listener` until the task is aborted.
 pub(super) async fn serve_peers(listener: Listener, peers: PeerService, options: ServeOptions) {
-    let router = tonic::service::Routes::new(peers.into_server())
-        .into_axum_router()
-        .layer(axum::middleware::from_fn(deadline));
+    let router = RequestRouter::default().with_service(peers.into_server());
     let (_never, stop) = watch::channel(false);
     serve(listener, router, options, stop).await;
 }
@@ -109,7 +107,7 @@ pub(super) fn peer_options(config: &Config, tls: Option<ServerTls>) -> ServeOpti
 /// check at startup has passed or is disabled.
 pub(super) async fn serve_clients(
     listener: Listener,
-    router: axum::Router,
+    router: impl Into<RequestRouter>,
     options: ServeOptions,
     verified: WatchChannelReceiver<bool>,
     mut stop: watch::Receiver<bool>,

@@ -16,7 +16,7 @@ use super::service::watch::{WatchCancelReason, WatchResponseWithCancelReason, Wa
 use crate::audit::ClientAddressAndProtocol;
 use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
-use crate::platform::{ClientAddress, CommonName, deadline};
+use crate::platform::{ClientAddress, CommonName, RequestRouter};
 use crate::state::RpcAuthorisationRequirement;
 use call_metrics::{ResponseStream, record_end, record_requests, record_start, record_stream_end};
 use futures_util::future::pending;
@@ -40,7 +40,7 @@ const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
 const LEADER_KEY: &str = "hasleader";
 
 /// Builds the router for a member's gRPC services. Each call is subject to the client's deadline (`grpc-timeout`).
-pub(super) fn router(api: Arc<Api>) -> axum::Router {
+pub(super) fn router(api: Arc<Api>) -> RequestRouter {
     let message_bytes_max = api.request_bytes_max().saturating_add(WIRE_OVERHEAD_BYTES);
     let kv = pb::kv_server::KvServer::new(KvService(Arc::clone(&api)));
     let watch = pb::watch_server::WatchServer::new(WatchService(Arc::clone(&api)));
@@ -52,17 +52,16 @@ pub(super) fn router(api: Arc<Api>) -> axum::Router {
     let cluster = pb::cluster_server::ClusterServer::new(ClusterService(Arc::clone(&api)));
     let health = HealthServer::new(HealthService(Arc::clone(&api)));
     let maintenance = pb::maintenance_server::MaintenanceServer::new(MaintenanceService(api));
-    tonic::service::Routes::new(kv.max_decoding_message_size(message_bytes_max))
-        .add_service(watch.max_decoding_message_size(message_bytes_max))
-        .add_service(lease.max_decoding_message_size(message_bytes_max))
-        .add_service(lock.max_decoding_message_size(message_bytes_max))
-        .add_service(election.max_decoding_message_size(message_bytes_max))
-        .add_service(auth.max_decoding_message_size(message_bytes_max))
-        .add_service(cluster.max_decoding_message_size(message_bytes_max))
-        .add_service(maintenance.max_decoding_message_size(message_bytes_max))
-        .add_service(health)
-        .into_axum_router()
-        .layer(axum::middleware::from_fn(deadline))
+    RequestRouter::default()
+        .with_service(kv.max_decoding_message_size(message_bytes_max))
+        .with_service(watch.max_decoding_message_size(message_bytes_max))
+        .with_service(lease.max_decoding_message_size(message_bytes_max))
+        .with_service(lock.max_decoding_message_size(message_bytes_max))
+        .with_service(election.max_decoding_message_size(message_bytes_max))
+        .with_service(auth.max_decoding_message_size(message_bytes_max))
+        .with_service(cluster.max_decoding_message_size(message_bytes_max))
+        .with_service(maintenance.max_decoding_message_size(message_bytes_max))
+        .with_service(health)
 }
 
 /// Extracts the request id, the credentials and the require-leader flag from a request.

@@ -10,6 +10,7 @@ mod v2;
 pub(super) mod waiting;
 
 use super::service::Api;
+use crate::platform::RequestRouter;
 use crate::state::v2::V2PermissionCheckMode;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -27,7 +28,7 @@ use unread_body::drain_unread_body;
 /// the JSON gateway. If `v2` is given, etcd's v2 API is served with that authorisation mode.
 pub(super) fn router(
     api: Arc<Api>,
-    services: Option<Router>,
+    services: Option<RequestRouter>,
     v2: Option<V2PermissionCheckMode>,
 ) -> Router {
     let info = info_routes().with_state(Arc::clone(&api));

@@ -34,23 +34,20 @@ pub fn grpc_timeout(headers: &http::HeaderMap) -> Option<Duration> {
     }
 }
 
-/// Server-side axum middleware that enforces the `grpc-timeout` of a call. When the timeout expires, the middleware
-/// drops the future of the call's handler.
+/// Awaits the `response` to a call for at most `limit`, the call's `grpc-timeout`. When the timeout expires, the future
+/// of the call's handler is dropped.
 ///
-/// Work that the handler has already passed to other tasks continues. For a streaming response, the middleware enforces
-/// the timeout only until the response headers are sent. After that, the client enforces the timeout by resetting the
-/// stream.
-pub async fn deadline(
-    request: axum::extract::Request,
-    next: axum::middleware::Next,
-) -> axum::response::Response {
-    let Some(limit) = grpc_timeout(request.headers()) else {
-        return next.run(request).await;
-    };
-    match tokio::time::timeout(limit, next.run(request)).await {
-        Ok(response) => response,
-        Err(_) => Status::deadline_exceeded(SERVER_DEADLINE).into_http(),
-    }
+/// Work that the handler has already passed to other tasks continues. For a streaming response, the timeout applies
+/// only until the response headers are sent. After that, the client enforces it by resetting the stream.
+///
+/// # Errors
+/// Returns `DeadlineExceeded` if the timeout expires.
+pub(crate) async fn within_deadline<F: Future>(
+    limit: Duration,
+    response: F,
+) -> Result<F::Output, Status> {
+    let in_time = tokio::time::timeout(limit, response).await;
+    in_time.map_err(|_| Status::deadline_exceeded(SERVER_DEADLINE))
 }
 
 /// Makes a gRPC client call that times out after `limit`. The timeout covers the whole call, including the response

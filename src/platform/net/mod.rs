@@ -11,6 +11,7 @@ mod io;
 mod keepalive;
 mod listener;
 mod response_body;
+mod router;
 mod runtime;
 mod serve;
 mod sockets;
@@ -19,13 +20,15 @@ mod unsent_status;
 
 pub use channel::Channel;
 pub(crate) use client_address::ClientAddress;
-pub use deadline::{deadline, grpc_timeout, with_deadline};
+pub(crate) use deadline::within_deadline;
+pub use deadline::{grpc_timeout, with_deadline};
 pub use dial::ChannelOptions;
 pub use io::RedundantFlushSkippingStream;
 pub use keepalive::Keepalive;
 pub(crate) use listener::bind_unix;
 pub use listener::{Listener, bind};
 pub use response_body::ResponseBody;
+pub use router::RequestRouter;
 pub use runtime::{HyperExecutor, HyperTimer};
 pub use serve::{MAX_CONCURRENT_STREAMS, SHUTDOWN_GRACE, ServeOptions, serve, serve_for_now};
 #[cfg(simulated)]

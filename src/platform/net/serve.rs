@@ -2,16 +2,18 @@
 //!
 //! The first bytes of a connection select the protocol: HTTP/2, or HTTP/1.1 if [`ServeOptions::http1`] is set.
 
-use super::client_address;
+use super::client_address::ClientAddress;
 use super::first_bytes::{HttpVersion, StreamWithKnownHttpVersion};
 use super::idle_timeout::IdleTimeoutStream;
 use super::listener::AcceptedStream;
+use super::router::RequestRouter;
 use super::runtime::WriteCoalescingExecutor;
 use super::tls::common_name;
 use super::{HyperTimer, Keepalive, Listener, RedundantFlushSkippingStream, ServerTls};
 use crate::platform::traffic::{ByteCountingStream, TrafficCounters};
 use crate::platform::{WatchChannelReceiver, WatchChannelSender, watched};
 use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use std::io::ErrorKind;
@@ -99,6 +101,14 @@ impl Default for ServeOptions {
     }
 }
 
+impl ServeOptions {
+    /// Adds `extension` to every HTTP/1.1 request.
+    fn add_to_http1_requests(&mut self, extension: impl Clone + Send + Sync + 'static) {
+        let http1 = self.http1.take();
+        self.http1 = http1.map(|http1| http1.layer(axum::Extension(extension)));
+    }
+}
+
 /// Serves `app` on every connection of `listener` until `stop` becomes `true`. The server then stops accepting
 /// connections, gives open calls [`SHUTDOWN_GRACE`] to finish, closes the remaining connections and returns. If the
 /// sender of `stop` is dropped, the server runs forever.
@@ -106,11 +116,11 @@ impl Default for ServeOptions {
 /// Dropping the future closes all connections immediately.
 pub async fn serve(
     mut listener: Listener,
-    app: axum::Router,
+    app: impl Into<RequestRouter>,
     options: ServeOptions,
     stop: watch::Receiver<bool>,
 ) {
-    let connections = accept(&mut listener, app, options, stop).await;
+    let connections = accept(&mut listener, app.into(), options, stop).await;
     drop(listener);
     connections.shut_down().await;
 }
@@ -120,11 +130,11 @@ pub async fn serve(
 /// queue.
 pub async fn serve_for_now(
     mut listener: Listener,
-    app: axum::Router,
+    app: impl Into<RequestRouter>,
     options: ServeOptions,
     stop: watch::Receiver<bool>,
 ) -> Listener {
-    let connections = accept(&mut listener, app, options, stop).await;
+    let connections = accept(&mut listener, app.into(), options, stop).await;
     connections.shut_down().await;
     listener
 }
@@ -162,7 +172,7 @@ impl OpenConnections {
 /// Accepts and serves connections until `stop` becomes `true`.
 async fn accept(
     listener: &mut Listener,
-    app: axum::Router,
+    app: RequestRouter,
     mut options: ServeOptions,
     mut stop: watch::Receiver<bool>,
 ) -> OpenConnections {
@@ -184,7 +194,9 @@ async fn accept(
                             true => format!("unix:{listener}"),
                             false => peer.to_string(),
                         };
-                        app = client_address::attach(&address, app, &mut options.http1);
+                        let address = ClientAddress(address.into());
+                        options.add_to_http1_requests(address.clone());
+                        app = app.with_address(address);
                     }
                     let connection = serve_stream(stream, peer, app, options, draining.clone());
                     let open = open.clone();
@@ -222,7 +234,7 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 async fn serve_stream(
     stream: AcceptedStream,
     peer: SocketAddr,
-    app: axum::Router,
+    app: RequestRouter,
     mut options: ServeOptions,
     drain: WatchChannelReceiver<bool>,
 ) -> Result<(), ServerConnectionError> {
@@ -244,7 +256,7 @@ async fn serve_tls(
     stream: RedundantFlushSkippingStream<ByteCountingStream<IdleTimeoutStream<AcceptedStream>>>,
     peer: SocketAddr,
     tls: ServerTls,
-    app: axum::Router,
+    app: RequestRouter,
     mut options: ServeOptions,
     drain: WatchChannelReceiver<bool>,
 ) -> Result<(), ServerConnectionError> {
@@ -255,9 +267,8 @@ async fn serve_tls(
         return serve_connection(stream, app, options, drain).await;
     };
     // Attach the CN of the client certificate to every request on the connection.
-    let name = axum::Extension(name);
-    options.http1 = options.http1.map(|http1| http1.layer(name.clone()));
-    serve_connection(stream, app.layer(name), options, drain).await
+    options.add_to_http1_requests(name.clone());
+    serve_connection(stream, app.with_common_name(name), options, drain).await
 }
 
 /// The reason why a connection ended before its client closed it.
@@ -284,7 +295,7 @@ const WINDOWS_PER_CONNECTION: u32 = 4;
 
 async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    app: axum::Router,
+    app: RequestRouter,
     options: ServeOptions,
     drain: WatchChannelReceiver<bool>,
 ) -> Result<(), ServerConnectionError> {
@@ -299,7 +310,7 @@ async fn serve_connection(
     let io = TokioIo::new(io);
     match protocol {
         HttpVersion::Http2 => {
-            let service = TowerToHyperService::new(app);
+            let service = service_fn(move |request| app.route(request));
             let coalescing = WriteCoalescingExecutor::default();
             let builder = http2_builder(&options, coalescing.clone());
             // Box the future, or the task of every HTTP/1.1 connection would reserve memory for it too.

@@ -67,7 +67,7 @@ fn server_enforces_grpc_timeout_even_if_the_client_does_not() {
         let request = http::Request::post("/gatehousetest.Probe/Echo")
             .header("content-type", "application/grpc")
             .header("grpc-timeout", "700m")
-            .body(axum::body::Body::from(body))
+            .body(tonic::body::Body::new(axum::body::Body::from(body)))
             .unwrap();
         let start = Instant::now();
         let response = probe.router().call(request).await.unwrap();

@@ -1,6 +1,7 @@
 //! The gRPC service that the transport tests call.
 
 use crate::pb::gatehousetest as pb;
+use crate::platform::RequestRouter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -38,11 +39,9 @@ impl CallCountingTestService {
         self.0.abandoned.load(Relaxed)
     }
 
-    pub(super) fn router(&self) -> axum::Router {
+    pub(super) fn router(&self) -> RequestRouter {
         let service = pb::probe_server::ProbeServer::new(self.clone());
-        tonic::service::Routes::new(service)
-            .into_axum_router()
-            .layer(axum::middleware::from_fn(crate::platform::deadline))
+        RequestRouter::default().with_service(service)
     }
 
     fn begin(&self) -> RpcHandlerGuard {

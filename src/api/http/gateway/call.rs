@@ -2,8 +2,7 @@
 
 use super::codec::DynamicMessageCodec;
 use crate::audit::{CallProtocol, ClientAddressAndProtocol};
-use crate::platform::ClientAddress;
-use axum::Router;
+use crate::platform::{ClientAddress, RequestRouter};
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName};
 use prost_reflect::MethodDescriptor;
@@ -23,7 +22,7 @@ const METADATA_PREFIX: &str = "grpc-metadata-";
 pub(super) struct JsonGatewayCall {
     pub(super) method: MethodDescriptor,
     pub(super) body_bytes_max: usize,
-    services: Router,
+    services: RequestRouter,
     metadata: MetadataMap,
     extensions: Extensions,
 }
@@ -33,7 +32,7 @@ impl JsonGatewayCall {
     /// while the audit log is on.
     pub(super) fn new(
         method: MethodDescriptor,
-        services: Router,
+        services: RequestRouter,
         headers: &HeaderMap,
         client: Option<ClientAddress>,
         body_bytes_max: usize,
@@ -70,7 +69,12 @@ impl JsonGatewayCall {
     pub(super) fn into_request<M>(
         self,
         message: M,
-    ) -> (Grpc<Router>, Request<M>, PathAndQuery, DynamicMessageCodec) {
+    ) -> (
+        Grpc<RequestRouter>,
+        Request<M>,
+        PathAndQuery,
+        DynamicMessageCodec,
+    ) {
         let service = self.method.parent_service().full_name().to_owned();
         let path = format!("/{service}/{}", self.method.name());
         (

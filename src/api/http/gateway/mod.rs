@@ -17,7 +17,7 @@ mod websocket;
 
 use super::response::plain;
 use crate::api::service::Api;
-use crate::platform::{ClientAddress, CommonName};
+use crate::platform::{ClientAddress, CommonName, RequestRouter};
 use axum::Router;
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
@@ -32,11 +32,11 @@ use std::sync::Arc;
 #[derive(Clone)]
 struct JsonGatewayState {
     api: Arc<Api>,
-    services: Router,
+    services: RequestRouter,
 }
 
 /// Builds the gateway's routes, which forward requests to the gRPC `services`.
-pub(super) fn routes(api: Arc<Api>, services: Router) -> Router {
+pub(super) fn routes(api: Arc<Api>, services: RequestRouter) -> Router {
     Router::new()
         .route("/v3/{*call}", any(handle_request))
         .route("/v3beta/{*call}", any(handle_request))

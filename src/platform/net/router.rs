@@ -1,0 +1,158 @@
+//! Passes each HTTP/2 request to the gRPC service that its path names, and all others to an HTTP router.
+//!
+//! tonic's own `Routes` goes through axum, which allocates about ten times for each call, for path parameters and
+//! middleware that gRPC does not need.
+
+use super::client_address::ClientAddress;
+use super::deadline::{grpc_timeout, within_deadline};
+use super::tls::CommonName;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use http::{Request, Response};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tonic::body::Body;
+use tonic::server::NamedService;
+use tower::{Service, ServiceExt as _};
+
+type ResponseFuture = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+type Handler = Arc<dyn Fn(Request<Body>) -> ResponseFuture + Send + Sync>;
+
+/// Router for the HTTP/2 requests of a listener. It enforces the `grpc-timeout` of each gRPC call. Cloning it is cheap.
+#[derive(Clone)]
+pub struct RequestRouter(Arc<Routes>);
+
+#[derive(Clone)]
+struct Routes {
+    /// The gRPC services with their full names, such as `etcdserverpb.KV`.
+    services: Vec<(&'static str, Handler)>,
+    fallback: axum::Router,
+    address: Option<ClientAddress>,
+    common_name: Option<CommonName>,
+}
+
+/// A router without services, which answers every request with gRPC's error for an unknown method.
+impl Default for RequestRouter {
+    fn default() -> RequestRouter {
+        tonic::service::Routes::default().into_axum_router().into()
+    }
+}
+
+/// A router that passes every request to `fallback`.
+impl From<axum::Router> for RequestRouter {
+    fn from(fallback: axum::Router) -> RequestRouter {
+        RequestRouter(Arc::new(Routes {
+            services: Vec::new(),
+            fallback,
+            address: None,
+            common_name: None,
+        }))
+    }
+}
+
+impl RequestRouter {
+    /// Adds a gRPC service that tonic has generated. Such a service is always ready for a call.
+    pub(crate) fn with_service<S>(self, service: S) -> RequestRouter
+    where
+        S: Service<Request<Body>, Future = ResponseFuture>
+            + NamedService
+            + Clone
+            + Send
+            + Sync
+            + 'static,
+    {
+        let handler: Handler = Arc::new(move |request| service.clone().call(request));
+        self.changed(|routes| routes.services.push((S::NAME, handler)))
+    }
+
+    /// Sets the router for the requests that name no gRPC service.
+    pub(crate) fn with_fallback(self, fallback: axum::Router) -> RequestRouter {
+        self.changed(|routes| routes.fallback = fallback)
+    }
+
+    /// Adds the client's address to the extensions of every request.
+    pub(super) fn with_address(self, address: ClientAddress) -> RequestRouter {
+        self.changed(|routes| routes.address = Some(address))
+    }
+
+    /// Adds the CN of the client's certificate to the extensions of every request.
+    pub(super) fn with_common_name(self, name: CommonName) -> RequestRouter {
+        self.changed(|routes| routes.common_name = Some(name))
+    }
+
+    fn changed(mut self, change: impl FnOnce(&mut Routes)) -> RequestRouter {
+        change(Arc::make_mut(&mut self.0));
+        self
+    }
+
+    /// Starts handling `request`, and returns the future of its response.
+    pub(super) fn route<B>(&self, mut request: Request<B>) -> ResponseFuture
+    where
+        B: hyper::body::Body<Data = Bytes, Error: Into<axum::BoxError>> + Send + 'static,
+    {
+        if let Some(address) = &self.0.address {
+            request.extensions_mut().insert(address.clone());
+        }
+        if let Some(name) = &self.0.common_name {
+            request.extensions_mut().insert(name.clone());
+        }
+        let Some(handler) = self.handler(request.uri().path()) else {
+            let response = self.0.fallback.clone().oneshot(request);
+            return Box::pin(async { Ok(response.await?.map(Body::new)) });
+        };
+        let limit = grpc_timeout(request.headers());
+        let response = handler(request.map(Body::new));
+        match limit {
+            Some(limit) => Box::pin(async move {
+                let in_time = within_deadline(limit, response).await;
+                in_time.unwrap_or_else(|status| Ok(status.into_http()))
+            }),
+            None => response,
+        }
+    }
+
+    /// Returns the service for a path of the form `/SERVICE/METHOD`.
+    fn handler(&self, path: &str) -> Option<&Handler> {
+        let (service, method) = path.strip_prefix('/')?.split_once('/')?;
+        let (_, handler) = self.0.services.iter().find(|(name, _)| *name == service)?;
+        (!method.is_empty()).then_some(handler)
+    }
+}
+
+/// Lets a gRPC client in the same process, such as the JSON gateway, call the services.
+impl Service<Request<Body>> for RequestRouter {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = ResponseFuture;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> ResponseFuture {
+        self.route(request)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tonic_health::pb::health_server::SERVICE_NAME;
+
+    #[test]
+    fn only_a_path_with_a_known_service_and_a_method_reaches_the_service() {
+        let (_, health) = tonic_health::server::health_reporter();
+        let router = RequestRouter::default().with_service(health);
+        for (path, is_routed) in [
+            (format!("/{SERVICE_NAME}/Check"), true),
+            (format!("/{SERVICE_NAME}/"), false),
+            (format!("/{SERVICE_NAME}"), false),
+            (format!("/{SERVICE_NAME}2/Check"), false),
+            (format!("//{SERVICE_NAME}/Check"), false),
+            (String::new(), false),
+        ] {
+            assert_eq!(router.handler(&path).is_some(), is_routed, "{path}");
+        }
+    }
+}
