@@ -1,7 +1,7 @@
 //! The two parts of a defragmentation that run in the background: copying the database, and freeing the old space
 //! afterwards. `event_loop/defragment.rs` starts them and does the rest.
 
-use crate::platform::{Disk, charge_rows, spawn_on_own_thread};
+use crate::platform::{Disk, ReplacedFileSpace, charge_rows, spawn_on_own_thread};
 use crate::storage::{ReplacedStoreFile, Storage, StorageError, StoreCopy};
 use std::io;
 use std::time::Duration;
@@ -20,6 +20,9 @@ const READER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// after a defragmentation, and closes the file once the readers are gone. If it gives up, the last reader, such as a
 /// backup, closes the file.
 const READER_POLLS_MAX: u32 = 20;
+
+/// Pause between two truncations of a file, in which writes can take the locks that each truncation holds.
+const TRUNCATION_PAUSE: Duration = Duration::from_millis(1);
 
 /// Reason why a defragmentation failed. These errors are not fatal: the member keeps running with its current files.
 #[derive(Debug, thiserror::Error)]
@@ -99,12 +102,13 @@ impl DatabaseCopyTask {
     }
 }
 
-/// Starts the cleanup task that follows a defragmentation. The task closes `replaced`, the old database file, and
-/// shrinks the blob file (the file that holds large values). Both steps can be slow, because the file system has to
-/// free the disk space.
+/// Starts the cleanup task that follows a defragmentation. The task closes `replaced`, the old database file, frees
+/// its `space`, and shrinks the blob file (the file that holds large values). These steps can be slow, because the file
+/// system has to free the disk space.
 pub(super) fn spawn_cleanup(
     storage: Storage,
     replaced: ReplacedStoreFile,
+    space: Option<ReplacedFileSpace>,
 ) -> JoinHandle<Result<(), StorageError>> {
     spawn_on_own_thread(async move {
         for _ in 0..READER_POLLS_MAX {
@@ -113,10 +117,16 @@ pub(super) fn spawn_cleanup(
             }
             tokio::time::sleep(READER_POLL_INTERVAL).await;
         }
-        drop(replaced);
+        if replaced.close()
+            && let Some(space) = space
+        {
+            // After an error, dropping the handle frees the rest.
+            while space.free_step().unwrap_or(false) {
+                tokio::time::sleep(TRUNCATION_PAUSE).await;
+            }
+        }
         while storage.truncate_blob_file()? {
-            // Pause, so that writes can take the lock that each truncation holds.
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            tokio::time::sleep(TRUNCATION_PAUSE).await;
         }
         Ok(())
     })

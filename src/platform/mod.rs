@@ -84,7 +84,7 @@ pub use watched_value::{WatchChannelReceiver, WatchChannelSender, watched};
 pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
 
 pub(crate) use cost::charge_rows;
-pub(crate) use disk::AppendFile;
+pub(crate) use disk::{AppendFile, ReplacedFileSpace};
 pub(crate) use hangup::HangupSignal;
 pub(crate) use memory::release_memory;
 pub(crate) use net::ClientAddress;

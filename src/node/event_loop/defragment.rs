@@ -145,12 +145,13 @@ impl EventLoop {
             Err(cause) => return Ok(DefragmentPhase::Failed(cause)),
         };
         let disk = &self.applier.disk;
+        let space = disk.hold_space();
         blocking(|| disk.replace()).map_err(MemberError::Disk)?;
         disk.barrier().await.map_err(MemberError::Disk)?;
         let replaced = self.applier.storage.switch_to(defragmented);
         // Replace the store snapshot that readers use, because the old one reads from the replaced file.
         self.publish(AppliedBatchResults::republish()).await?;
-        let cleanup = spawn_cleanup(self.applier.storage.clone(), replaced);
+        let cleanup = spawn_cleanup(self.applier.storage.clone(), replaced, space);
         Ok(DefragmentPhase::CleaningUp(cleanup))
     }
 

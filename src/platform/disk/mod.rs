@@ -12,6 +12,7 @@ mod injected_errors;
 #[cfg(simulated)]
 mod interrupted_creation;
 mod register;
+mod replaced_file;
 #[cfg(simulated)]
 mod sim_disk;
 #[cfg(simulated)]
@@ -30,6 +31,7 @@ pub use file::REPLACE;
 #[cfg(simulated)]
 pub use injected_errors::DiskOperation;
 pub use register::DatabaseCommitCounterFileHandle;
+pub(crate) use replaced_file::ReplacedFileSpace;
 #[cfg(simulated)]
 pub use sim_disk::{DiskCounters, SimDisk};
 pub use slot::{CommitRegisterSlot, REGISTER_BYTES};
@@ -167,6 +169,19 @@ impl Disk {
             RealOrSimulatedDisk::File(path) => file::replace(path),
             #[cfg(simulated)]
             RealOrSimulatedDisk::Simulated(disk) => disk.rename_newest_to_store(),
+        }
+    }
+
+    /// Returns a handle with which the space of the current database file can be freed after [`Disk::replace`]. Returns
+    /// `None` for a simulated disk, and if the file cannot be opened. Closing the database then frees the space at once.
+    pub(crate) fn hold_space(&self) -> Option<ReplacedFileSpace> {
+        match &self.0 {
+            RealOrSimulatedDisk::File(path) => {
+                let file = std::fs::File::options().write(true).open(path);
+                file.ok().map(ReplacedFileSpace)
+            }
+            #[cfg(simulated)]
+            RealOrSimulatedDisk::Simulated(_) => None,
         }
     }
 

@@ -59,6 +59,11 @@ impl ReplacedStoreFile {
     pub(crate) fn has_readers(&self) -> bool {
         Arc::strong_count(&self.0) > 1
     }
+
+    /// Closes the file and returns `true`, unless a reader still uses it.
+    pub(crate) fn close(self) -> bool {
+        Arc::into_inner(self.0).is_some()
+    }
 }
 
 impl Storage {
