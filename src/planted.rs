@@ -411,11 +411,14 @@ pub enum Bug {
     /// one. The new cluster then reuses auth revisions of the former cluster, so JWTs from the former cluster become
     /// valid. Detected by property P25 (forced recovery).
     RecoveryKeepsTokensB,
+    /// A member sends no heartbeats while it applies a large deletion or lease revocation. Detected by property P23
+    /// (maintenance without elections).
+    DeletionStopsHeartbeats,
 }
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 119] = [
+    pub const ALL: [Bug; 120] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -535,6 +538,7 @@ impl Bug {
         Bug::RecoveryDropsLogTail,
         Bug::RecoveryKeepsTokensA,
         Bug::RecoveryKeepsTokensB,
+        Bug::DeletionStopsHeartbeats,
     ];
 
     /// Returns the bug's name, as used on the command line and in reports. An example is `root-unprotected`. If a bug
@@ -661,6 +665,7 @@ impl Bug {
             Bug::RecoveryDropsLogTail => "recovery-drops-log-tail",
             Bug::RecoveryKeepsTokensA => "recovery-keeps-tokens/a",
             Bug::RecoveryKeepsTokensB => "recovery-keeps-tokens/b",
+            Bug::DeletionStopsHeartbeats => "deletion-stops-heartbeats",
         }
     }
 
@@ -761,7 +766,9 @@ impl Bug {
             Bug::CompactedReadInTxn => &["P1"],
             Bug::FixedPeerTimeouts => &["P22"],
             Bug::HeartbeatsBehindAppends => &["P22"],
-            Bug::CompactionInOneStep | Bug::DefragmentBlocksEventLoop => &["P23"],
+            Bug::CompactionInOneStep
+            | Bug::DefragmentBlocksEventLoop
+            | Bug::DeletionStopsHeartbeats => &["P23"],
             Bug::DefragmentStoresIndexOnly | Bug::DefragmentMissesLastWrites => {
                 &["LIN", "P9", "P11"]
             }

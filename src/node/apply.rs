@@ -35,6 +35,13 @@ const SLOW_APPLY: Duration = Duration::from_millis(100);
 /// old ones, so removal keeps up with the growth of the log.
 const TRUNCATION_STEP: u64 = 250;
 
+/// Number of deleted keys from which a batch of log entries counts as a large deletion. Deleting this many takes a few
+/// milliseconds. Simulation builds use a much lower number, so that their small stores reach it.
+const LARGE_DELETION_KEYS: usize = if cfg!(simulated) { 8 } else { 5_000 };
+
+/// Number of writes from which a log entry is stored at once, instead of in the write buffer.
+const UNBUFFERED_WRITES_MIN: usize = if cfg!(simulated) { 16 } else { 512 };
+
 /// Results of applying a batch of log entries, or of installing a raft snapshot. The event loop acts on these results
 /// when it makes the new state visible to readers.
 #[derive(Default)]
@@ -138,6 +145,8 @@ impl LogEntryApplier {
     /// store transaction writes them to disk. If the member crashes before that transaction, it applies the entries
     /// again after the restart.
     ///
+    /// If the entries delete many keys, `before_large_deletion` is called once, before that work begins.
+    ///
     /// # Errors
     /// Every error is fatal. The in-memory state may then contain changes that the store lacks, so the member must
     /// stop.
@@ -147,6 +156,7 @@ impl LogEntryApplier {
         log: &mut RaftLogStore,
         proposals: &mut ProposalTracker,
         observer: &dyn Observer,
+        before_large_deletion: impl FnOnce(),
     ) -> Result<AppliedBatchResults, MemberError> {
         let Some(last) = committed.last() else {
             return Ok(AppliedBatchResults::default());
@@ -158,12 +168,28 @@ impl LogEntryApplier {
             planted_all_rejected: true,
             ..AppliedBatchResults::default()
         };
-        for entry in committed {
-            self.apply_one(entry, &mut results, proposals, observer)?;
-        }
         let mut hard_state = log.hard_state().clone();
         // On restart, raft rejects an applied index above the commit index.
         hard_state.commit = hard_state.commit.max(last.index);
+        let (mut deleted, mut before_large_deletion) = (0, Some(before_large_deletion));
+        for entry in committed {
+            let command = self.decode(entry)?;
+            if let Some(Command { op, .. }) = &command {
+                deleted += self.state.keys_deleted_by(op, LARGE_DELETION_KEYS);
+            }
+            if let Some(notify) = before_large_deletion.take_if(|_| deleted >= LARGE_DELETION_KEYS)
+            {
+                notify();
+            }
+            self.apply_one(
+                entry,
+                command,
+                &hard_state,
+                &mut results,
+                proposals,
+                observer,
+            )?;
+        }
         let mut meta = self.state.meta();
         if planted(Bug::AuthIndexNotAtomic) && committed.iter().all(planted_is_auth_change) {
             meta.applied_index = stored_index;
@@ -402,23 +428,43 @@ impl LogEntryApplier {
         Ok(())
     }
 
-    /// Returns an error if this member's Gatehouse version is too old to apply `command`, the command in the log entry
-    /// at `index`.
-    fn check_version(&self, index: u64, command: &Command) -> Result<(), MemberError> {
-        let readable = check_readable(self.version, command);
-        readable.map_err(|cause| MemberError::Entry { index, cause })?;
+    /// Returns the command in `entry`, or `None` for one of raft's own entries. Fails if the entry cannot be decoded, or
+    /// if this member's Gatehouse version is too old to apply it.
+    fn decode(&self, entry: &Entry) -> Result<Option<Command>, MemberError> {
+        let index = entry.index;
+        let unreadable = |cause| MemberError::Entry { index, cause };
+        let Some(command) = command_in(entry).map_err(unreadable)? else {
+            return Ok(None);
+        };
+        check_readable(self.version, &command).map_err(unreadable)?;
         match command.op {
             Op::ClusterVersion(cluster) if cluster > self.version => Err(MemberError::Outdated {
                 own: self.version,
                 cluster,
             }),
-            _ => Ok(()),
+            _ => Ok(Some(command)),
         }
+    }
+
+    /// Passes the writes of the entry that has just been applied to the store.
+    fn store_writes(
+        &self,
+        writes: &[StoreWrite],
+        hard_state: &HardState,
+    ) -> Result<(), StorageError> {
+        if writes.len() < UNBUFFERED_WRITES_MIN {
+            self.storage.buffer_writes(writes);
+            return Ok(());
+        }
+        let meta = self.state.meta();
+        self.commit(|| self.storage.store_writes(writes, &meta, hard_state))
     }
 
     fn apply_one(
         &mut self,
         entry: &Entry,
+        mut command: Option<Command>,
+        hard_state: &HardState,
         results: &mut AppliedBatchResults,
         proposals: &mut ProposalTracker,
         observer: &dyn Observer,
@@ -427,11 +473,6 @@ impl LogEntryApplier {
         if term > self.state.meta().applied_term {
             proposals.term_began(term);
             results.term_began = true;
-        }
-        let command = command_in(entry);
-        let mut command = command.map_err(|cause| MemberError::Entry { index, cause })?;
-        if let Some(command) = &command {
-            self.check_version(index, command)?;
         }
         if planted(Bug::InternalOpIdentityMixed) {
             planted_anonymise_foreign_lease_expiry(command.as_mut(), proposals);
@@ -442,7 +483,6 @@ impl LogEntryApplier {
         let meta = self.state.meta();
         self.digests.applied(&meta);
         results.planted_all_rejected &= applied.result.is_err();
-        self.storage.buffer_writes(&applied.writes);
         if let Some(command) = &observed {
             let is_own = || proposals.is_waiting(command.request_id);
             self.metrics.entries.applied(&command.op, &applied, is_own);
@@ -465,6 +505,7 @@ impl LogEntryApplier {
             applied: &applied,
             meta,
         });
+        self.store_writes(&applied.writes, hard_state)?;
         let auth_changed = applied.events.contains(&KeyOrAuthChangeEvent::AuthChanged);
         results.effects.push(AppliedEntryEffects {
             writes: std::mem::take(&mut applied.writes),

@@ -71,13 +71,10 @@ impl StateHasher {
             lease,
             tombstone,
         } = record;
-        self.signed(at.main);
-        self.signed(at.sub);
+        self.signed_array([at.main, at.sub]);
         self.bytes(key);
         self.bytes(value);
-        self.signed(*create_revision);
-        self.signed(*version);
-        self.signed(*lease);
+        self.signed_array([*create_revision, *version, *lease]);
         self.flag(*tombstone);
     }
 

@@ -30,6 +30,11 @@ impl StateHasher {
         self.0.update(&number.to_le_bytes());
     }
 
+    /// Has the same effect as [`StateHasher::signed`] for each of `numbers`, but is faster.
+    pub(super) fn signed_array<const N: usize>(&mut self, numbers: [i64; N]) {
+        self.0.update(numbers.map(i64::to_le_bytes).as_flattened());
+    }
+
     pub(super) fn length(&mut self, length: usize) {
         self.number(u64::try_from(length).expect("lengths fit in 64 bits"));
     }

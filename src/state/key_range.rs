@@ -105,6 +105,12 @@ impl KeyAndRangeEnd {
         }
     }
 
+    /// Whether the range may contain a key from `first` to `last`, both inclusive.
+    pub(crate) fn overlaps(&self, first: &Bytes, last: &Bytes) -> bool {
+        let KeyRange { start, end } = self.interval();
+        start <= *last && end.is_above(first)
+    }
+
     /// Whether the range contains no key.
     pub fn is_empty(&self) -> bool {
         self.interval().is_empty()

@@ -17,6 +17,7 @@ mod apply;
 mod auth;
 mod auth_requirement;
 mod command;
+mod deletion_size;
 mod digest;
 mod effects;
 mod fingerprint;

@@ -1,8 +1,8 @@
 //! Checks that a fault-free cluster, however slow, serves every call and keeps its leader (property P22), and that
-//! compaction and defragmentation cause no leader election (P23). [`Plan::is_healthy`] selects the plans to which these
-//! properties apply.
+//! compaction, defragmentation and large deletions cause no leader election (P23). [`Plan::is_healthy`] selects the
+//! plans to which these properties apply.
 
-use gatehouse_clients::plan::Plan;
+use gatehouse_clients::plan::{Plan, may_delete_many_keys};
 use gatehouse_judge::record::{Event, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words;
@@ -11,12 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Id of the property "a slow but fault-free cluster makes progress".
 pub(super) const SLOW_PROGRESS: &str = "P22";
 
-/// Id of the property "compaction and defragmentation cause no leader election".
+/// Id of the property "compaction, defragmentation and large deletions cause no leader election".
 const MAINTENANCE: &str = "P23";
 
 /// Checks two properties of a run without faults, and returns the first violation in `events`. P22 says that the
-/// cluster serves every call and keeps its leader. P23 says that compaction and defragmentation cause no leader
-/// election.
+/// cluster serves every call and keeps its leader. P23 says that compaction, defragmentation and large deletions cause
+/// no leader election.
 ///
 /// Returns `None` if neither is violated, or if the properties do not apply, for example because the plan injects
 /// faults.
@@ -38,7 +38,9 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                 ..
             } if plan.clients.iter().any(|planned| planned.is_called(client)) => {
                 pending.insert(*call, (*member, &**op));
-                if matches!(**op, Op::Compact { .. } | Op::Defragment {}) {
+                if matches!(**op, Op::Compact { .. } | Op::Defragment {})
+                    || may_delete_many_keys(op)
+                {
                     maintenance = Some((*call, &**op));
                 }
             }

@@ -14,6 +14,10 @@ use tokio::sync::oneshot;
 /// steps.
 const STEP_ROWS: usize = if cfg!(simulated) { 8 } else { 500 };
 
+/// Maximum number of newly written rows that one step makes up for. Later steps make up for the others, so that a large
+/// deletion does not cause an equally large step.
+const WRITTEN_ROWS_PER_STEP_MAX: usize = if cfg!(simulated) { 16 } else { 10_000 };
+
 /// Number of obsolete key versions that compaction removes from the store between two disk syncs. A lower number lets
 /// the store reuse freed pages sooner, because it can reuse them only after a sync. It also keeps each sync short. A
 /// higher number means fewer syncs.
@@ -31,8 +35,8 @@ pub(in crate::node) struct CompactedVersionRemover {
     pending_removals: BTreeSet<KvRevision>,
     /// Number of key versions removed from the store since the last disk sync.
     unsynced: usize,
-    /// Number of rows that applied log entries have written to the store since the last step of the background
-    /// compaction.
+    /// Number of rows that applied log entries have written to the store, and that no step of the background
+    /// compaction has made up for yet.
     written: usize,
     /// Callers that are waiting until a compaction has physically removed the old key versions from the store. Each
     /// item holds the revision of that compaction and the channel that notifies the caller.
@@ -87,7 +91,9 @@ impl CompactedVersionRemover {
     /// the in-memory key index of `state`. It returns the deletions that the caller must write to the store.
     pub(in crate::node) fn step(&mut self, state: &mut State) -> CompactionStepResult {
         // A version costs one unit in the index and one in the store.
-        let limit = STEP_ROWS + 2 * std::mem::take(&mut self.written);
+        let written = self.written.min(WRITTEN_ROWS_PER_STEP_MAX);
+        self.written -= written;
+        let limit = STEP_ROWS + 2 * written;
         let mut budget = limit;
         let sweep = self.sweep.get_or_insert_with(|| state.begin_sweep());
         let removed = state.sweep(sweep, &mut budget);
@@ -101,6 +107,7 @@ impl CompactedVersionRemover {
         if is_done {
             self.completed = sweep.revision();
             self.sweep = None;
+            self.written = 0;
         }
         // The last rows wait for the store's next regular sync, so that a small compaction costs no sync of its own.
         let sync = self.unsynced >= ROWS_PER_SYNC;
@@ -129,5 +136,26 @@ impl CompactedVersionRemover {
             // The caller may have been dropped.
             let _ = caller.send(());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::{KvRecord, PersistedStateRecords};
+
+    #[test]
+    fn large_deletion_does_not_cause_an_equally_large_compaction_step() {
+        let rows_max = STEP_ROWS + 2 * WRITTEN_ROWS_PER_STEP_MAX;
+        let versions = i64::try_from(3 * rows_max).unwrap();
+        let mut image = PersistedStateRecords::default();
+        (image.meta.kv_revision, image.meta.compact_revision) = (versions, versions);
+        let version = |main| (KvRevision { main, sub: 0 }, KvRecord::default());
+        image.history = (2..=versions).map(version).collect();
+        let mut state = State::restore(image);
+        let mut sweeper = CompactedVersionRemover::default();
+        sweeper.count_written(&state, 1_000_000);
+        assert_eq!(sweeper.step(&mut state).rows, rows_max);
+        assert_eq!(sweeper.step(&mut state).rows, rows_max);
     }
 }

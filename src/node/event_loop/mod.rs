@@ -28,6 +28,7 @@ use super::versions::required_version_for_internal;
 use super::{NodeStatus, OpenWatches, ReadView};
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
+use crate::planted::{Bug, planted};
 use crate::platform::{WatchChannelSender, charge_rows};
 use crate::storage::StoreSpaceEstimateInputs;
 use crate::window::{self, ServerDelayPoint};
@@ -367,9 +368,18 @@ impl EventLoop {
     }
 
     async fn apply(&mut self, committed: &[Entry]) -> Result<(), MemberError> {
+        let (term, leader) = (self.raft.raft.term, self.raft.raft.leader_id);
         let (log, proposals) = (self.raft.mut_store(), &mut self.proposals);
         let observer = self.observer.as_ref();
-        let results = self.applier.apply(committed, log, proposals, observer)?;
+        // The heartbeats continue until this function returns.
+        let mut _heartbeats = None;
+        let results = self
+            .applier
+            .apply(committed, log, proposals, observer, || {
+                if !planted(Bug::DeletionStopsHeartbeats) {
+                    _heartbeats = Some(self.peers.send_heartbeats_in_background(term, leader));
+                }
+            })?;
         let rows = results.effects.iter().map(|entry| entry.writes.len()).sum();
         self.deferred
             .sweeper

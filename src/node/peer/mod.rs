@@ -5,6 +5,7 @@
 //! and the peer is reported as unreachable. A broken stream loses the messages in flight and is reopened. Proposals are
 //! forwarded to the leader in batches, as separate RPCs on the same connection.
 
+mod background_heartbeats;
 mod connection_log;
 pub(in crate::node) mod guard;
 mod lane;
@@ -30,6 +31,7 @@ use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ClientTls, Clock, address_in, addresses_in, is_unsent};
 use crate::state::{MemberRecord, Version};
+use background_heartbeats::{BackgroundHeartbeats, SendQueue, heartbeat};
 use lane::MainOrHeartbeatConnection;
 use message_info::summarise_message;
 use raft::eraftpb::{Message, MessageType};
@@ -58,6 +60,7 @@ pub(in crate::node) struct PeerTransport {
     member_id: u64,
     tls: Option<ClientTls>,
     timeouts: PeerTimeouts,
+    heartbeat_interval: Duration,
     /// This member's peer URL.
     own_url: String,
     links: BTreeMap<u64, PeerConnectionState>,
@@ -92,7 +95,7 @@ struct PeerConnectionState {
 /// The sending end of the message queue for one connection to a peer. Dropping it ends the task that writes the queued
 /// messages to the connection.
 struct PeerOutbox {
-    mailbox: mpsc::Sender<(Message, TrackedRaftMessageId)>,
+    mailbox: SendQueue,
     channel: Channel,
     /// Gatehouse version that the peer reported when this connection was opened, encoded as a number. The value is
     /// [`NO_VERSION`] while the peer is disconnected.
@@ -113,6 +116,7 @@ impl PeerTransport {
             member_id: config.member_id,
             tls,
             timeouts: PeerTimeouts::new(config),
+            heartbeat_interval: config.heartbeat,
             own_url: String::new(),
             links: BTreeMap::new(),
             events,
@@ -361,6 +365,25 @@ impl PeerTransport {
         unreachable
     }
 
+    /// Sends heartbeats from a separate task until the result is dropped. `leader` is the leader of `term`, this
+    /// member's current term, or 0 if it is unknown.
+    pub(in crate::node) fn send_heartbeats_in_background(
+        &self,
+        term: u64,
+        leader: u64,
+    ) -> BackgroundHeartbeats {
+        let messages = self.links.iter().filter_map(|(to, link)| {
+            let message = heartbeat(self.member_id, *to, term, leader)?;
+            let queue = link.send_queue(&message).clone();
+            Some((message, queue))
+        });
+        BackgroundHeartbeats::start(
+            messages.collect(),
+            self.heartbeat_interval,
+            self.election_ticks(),
+        )
+    }
+
     /// Starts a snapshot transfer to the receiver of `message`, replacing any transfer in progress to that peer. When
     /// the transfer ends, the event loop receives one [`EventLoopInput::SnapshotSent`]. Returns false if the peer is
     /// unknown.
@@ -513,7 +536,7 @@ impl PeerConnectionState {
     /// Returns the send queue into which `message` must be put. The heartbeat connection and the main connection each
     /// have their own queue. While the heartbeat connection is down, all messages go to the queue of the main
     /// connection.
-    fn send_queue(&self, message: &Message) -> &mpsc::Sender<(Message, TrackedRaftMessageId)> {
+    fn send_queue(&self, message: &Message) -> &SendQueue {
         let is_usable = |outbox: &&PeerOutbox| {
             MainOrHeartbeatConnection::of_message(message) == MainOrHeartbeatConnection::Heartbeat
                 && outbox.version.load(Ordering::Relaxed) != NO_VERSION

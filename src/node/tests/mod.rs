@@ -12,6 +12,8 @@ mod corruption_check;
 #[cfg(simulated)]
 mod defragment;
 #[cfg(simulated)]
+mod large_deletion;
+#[cfg(simulated)]
 mod leadership;
 #[cfg(simulated)]
 mod members;

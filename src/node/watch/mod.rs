@@ -123,14 +123,7 @@ impl OpenWatches {
             registry.skip_to_snapshot(&view.state, self.cancels_on_permission_loss);
         }
         for AppliedEntryEffects { writes, auth } in effects {
-            for write in writes {
-                if let StoreWrite::Kv(at, record) = write {
-                    registry.changed(at, &record);
-                    if planted(Bug::WatchEventDuplicated) && at.sub == 1 {
-                        registry.changed(at, &record);
-                    }
-                }
-            }
+            registry.queue_changes(&writes);
             if let Some(state) = auth {
                 registry.notify_auth_change();
                 if self.cancels_on_permission_loss {
@@ -191,17 +184,44 @@ impl WatchRegistry {
         number
     }
 
-    fn changed(&mut self, at: KvRevision, record: &KvRecord) {
+    /// Queues the key changes among `writes`, the writes of one log entry, for the watches that cover their keys.
+    fn queue_changes(&mut self, writes: &[StoreWrite]) {
+        if self.watches.is_empty() {
+            return;
+        }
+        let changes = writes.iter().filter_map(|write| match write {
+            StoreWrite::Kv(at, record) => Some((*at, record)),
+            _ => None,
+        });
+        let keys = changes.clone().map(|(_, record)| &record.key);
+        let Some((first, last)) = keys.clone().min().zip(keys.max()) else {
+            return;
+        };
+        // An entry can change a million keys, so each key is compared only with the ranges that may contain it.
+        let may_match = |number: &&u64| self.watches[*number].range.overlaps(first, last);
+        let ranges: Vec<u64> = self
+            .range_watches
+            .iter()
+            .filter(may_match)
+            .copied()
+            .collect();
+        for (at, record) in changes {
+            self.changed(at, record, &ranges);
+            if planted(Bug::WatchEventDuplicated) && at.sub == 1 {
+                self.changed(at, record, &ranges);
+            }
+        }
+    }
+
+    /// Queues one key change for the watches of that key, and for those of the range watches `ranges` that cover it.
+    fn changed(&mut self, at: KvRevision, record: &KvRecord, ranges: &[u64]) {
         let single = self.by_key.get(&record.key).into_iter().flatten();
-        let watches = &self.watches;
-        let in_range = |number: &&u64| watches[*number].range.contains(&record.key);
-        let ranges = self.range_watches.iter().filter(in_range);
-        let numbers: Vec<u64> = single.chain(ranges).copied().collect();
-        for number in numbers {
-            if let Some(watch) = self.watches.get_mut(&number)
+        for number in single.chain(ranges) {
+            if let Some(watch) = self.watches.get_mut(number)
+                && watch.range.contains(&record.key)
                 && watch.queue.push(at, record)
             {
-                mark_ready(&mut self.streams, watch.stream, number);
+                mark_ready(&mut self.streams, watch.stream, *number);
             }
         }
     }

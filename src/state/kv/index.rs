@@ -174,6 +174,25 @@ impl KvIndex {
         }
     }
 
+    /// Adds a tombstone for each of `keys`, which must be live, sorted and distinct. The first tombstone gets the
+    /// revision `first`, and the others the following sub-revisions.
+    pub(super) fn delete_sorted(&mut self, first: KvRevision, keys: &[Bytes]) {
+        let (mut next, mut superseded) = (first, Vec::with_capacity(keys.len()));
+        self.newest.update_sorted(keys, |key, latest| {
+            self.leases.attach(key, latest.version.lease, 0);
+            superseded.push(*latest);
+            (latest.at, latest.version) = (next, KeyVersion::TOMBSTONE);
+            next.sub += 1;
+        });
+        // Neighbouring insertions touch the same nodes, which are then in the CPU's cache.
+        superseded.sort_unstable_by_key(|old| old.id);
+        for LatestKeyVersion { id, at, version } in superseded {
+            let until = first.main;
+            self.older
+                .insert((id, at), SupersededKeyVersion { version, until });
+        }
+    }
+
     /// Compacts the key index to `revision` at once, without a background sweep. Returns the revisions of the removed
     /// key versions, in ascending order.
     ///

@@ -53,6 +53,28 @@ impl KvIndexWithReferenceModel {
         self.versions.insert(at, record);
     }
 
+    /// Deletes a random selection of the live keys in one revision.
+    fn delete_many(&mut self, share: f64) {
+        let all = KeyAndRangeEnd {
+            key: "0".into(),
+            range_end: Bytes::from_static(b"\0"),
+        };
+        let live = self.expected(&all, self.index.revision).into_iter();
+        let mut keys: Vec<Bytes> = live.map(|(key, _)| key).collect();
+        keys.retain(|_| self.random.random_bool(share));
+        self.index.revision += 1;
+        let main = self.index.revision;
+        self.index.delete_sorted(KvRevision { main, sub: 0 }, &keys);
+        for (sub, key) in (0..).zip(keys) {
+            let record = KvRecord {
+                key,
+                tombstone: true,
+                ..KvRecord::default()
+            };
+            self.versions.insert(KvRevision { main, sub }, record);
+        }
+    }
+
     /// Returns the keys of `range` that exist at `revision`, each with its mod revision.
     fn expected(&self, range: &KeyAndRangeEnd, revision: i64) -> Vec<(Bytes, i64)> {
         let mut newest = BTreeMap::new();
@@ -143,6 +165,9 @@ fn key_index_returns_the_same_results_as_a_linear_scan() {
             let deletes = if revision < REVISIONS / 2 { 0.1 } else { 0.8 };
             let tombstone = model.random.random_bool(deletes);
             model.write(tombstone);
+            if revision % 2_000 == 1_200 {
+                model.delete_many(if seed == 1 { 1.0 } else { 0.3 });
+            }
             if revision % 4_400 == 0 {
                 model.restart();
             }

@@ -48,9 +48,7 @@ pub(in crate::state) fn revoke_lease(
     }
     let keys: Vec<Bytes> = kv.leases.keys(id).cloned().collect();
     let mut writer = KvWriter::new(kv, values, effects);
-    for key in keys {
-        writer.delete(key);
-    }
+    writer.delete_sorted(keys);
     writer.finish();
     kv.leases.remove(id, effects);
     Ok(())

@@ -26,6 +26,14 @@ pub(super) struct KeyVersion {
 }
 
 impl KeyVersion {
+    /// The version that marks a key as deleted.
+    pub(super) const TOMBSTONE: KeyVersion = KeyVersion {
+        create_revision: 0,
+        version: 0,
+        lease: 0,
+        tombstone: true,
+    };
+
     pub(super) fn of(record: &KvRecord) -> KeyVersion {
         KeyVersion {
             create_revision: record.create_revision,

@@ -28,8 +28,10 @@ struct KvValueSourceDuringApply<'a> {
     stored: &'a dyn KvValueSource,
     /// Main revision that the current log entry creates.
     main: i64,
-    /// Values that the current log entry has written so far, indexed by sub-revision.
-    written: Vec<Bytes>,
+    /// Number of keys that the current log entry has written or deleted so far.
+    changes: usize,
+    /// Values that the current log entry has written so far, with their sub-revisions, in ascending order.
+    written: Vec<(i64, Bytes)>,
 }
 
 impl KvValueSource for KvValueSourceDuringApply<'_> {
@@ -37,12 +39,9 @@ impl KvValueSource for KvValueSourceDuringApply<'_> {
         if at.main != self.main {
             return self.stored.value(at);
         }
-        let written = usize::try_from(at.sub)
-            .ok()
-            .and_then(|sub| self.written.get(sub));
-        Ok(written
-            .expect("every change in the revision being written was made by this `KvWriter`")
-            .clone())
+        let position = self.written.binary_search_by_key(&at.sub, |(sub, _)| *sub);
+        let position = position.expect("this `KvWriter` has made every put of the new revision");
+        Ok(self.written[position].1.clone())
     }
 }
 
@@ -60,6 +59,7 @@ impl<'a> KvWriter<'a> {
             values: KvValueSourceDuringApply {
                 stored,
                 main,
+                changes: 0,
                 written: Vec::new(),
             },
         }
@@ -67,7 +67,7 @@ impl<'a> KvWriter<'a> {
 
     /// Completes the revision. If nothing was changed, the store's revision does not advance.
     pub(super) fn finish(self) {
-        if !self.values.written.is_empty() {
+        if self.values.changes > 0 {
             self.kv.revision = self.values.main;
         }
     }
@@ -127,7 +127,11 @@ impl<'a> KvWriter<'a> {
             lease,
         };
         let event = KeyOrAuthChangeEvent::Put(key_value(key.clone(), meta, record.value.clone()));
-        self.record_change(at, record, event);
+        self.kv.record(at, &record);
+        self.values.changes += 1;
+        self.values.written.push((at.sub, record.value.clone()));
+        self.effects.events.push(event);
+        self.effects.writes.push(StoreWrite::Kv(at, record));
         Ok(previous
             .filter(|_| prev_kv)
             .map(|meta| key_value(key, meta, previous_value)))
@@ -138,51 +142,57 @@ impl<'a> KvWriter<'a> {
         &mut self,
         delete: &DeleteRange,
     ) -> Result<DeleteResult, KvValueReadError> {
-        let mut keys = Vec::new();
+        // All keys share one allocation, because allocating each would take a large part of the deletion's time.
+        let (mut packed, mut ends, mut previous) = (Vec::new(), Vec::new(), Vec::new());
         self.kv
             .visit(&delete.range, ReadRevision::Newest, |key, meta| {
-                keys.push((Bytes::copy_from_slice(key), meta));
+                packed.extend_from_slice(key);
+                ends.push(packed.len());
+                previous.extend(delete.prev_kv.then_some(meta));
                 ControlFlow::Continue(())
             });
-        let mut deleted = DeleteResult::default();
-        for (key, meta) in keys {
-            deleted.deleted += 1;
-            if delete.prev_kv {
-                deleted
-                    .prev_kvs
-                    .push(key_value(key.clone(), meta, self.values.value(meta.at)?));
-            }
-            self.delete(key);
+        let (packed, mut start) = (Bytes::from(packed), 0);
+        let slice = |end| packed.slice(std::mem::replace(&mut start, end)..end);
+        let keys: Vec<Bytes> = ends.into_iter().map(slice).collect();
+        let mut deleted = DeleteResult {
+            deleted: i64::try_from(keys.len()).expect("the number of keys fits in an i64"),
+            ..DeleteResult::default()
+        };
+        for (key, meta) in keys.iter().zip(previous) {
+            let value = self.values.value(meta.at)?;
+            deleted.prev_kvs.push(key_value(key.clone(), meta, value));
         }
+        self.delete_sorted(keys);
         Ok(deleted)
     }
 
-    /// Deletes an existing key.
-    pub(super) fn delete(&mut self, key: Bytes) {
-        let at = self.next_revision();
-        let event = KeyOrAuthChangeEvent::Delete(key.clone(), at.main);
-        let record = KvRecord {
-            key,
-            tombstone: true,
-            ..KvRecord::default()
-        };
-        self.record_change(at, record, event);
+    /// Deletes `keys`, which must exist, and be sorted and distinct.
+    pub(super) fn delete_sorted(&mut self, keys: Vec<Bytes>) {
+        let first = self.next_revision();
+        self.kv.delete_sorted(first, &keys);
+        self.values.changes += keys.len();
+        let event = |key: &Bytes| KeyOrAuthChangeEvent::Delete(key.clone(), first.main);
+        self.effects.events.extend(keys.iter().map(event));
+        // A lease revocation adds one more write.
+        self.effects.writes.reserve(keys.len() + 1);
+        for (sub, key) in (first.sub..).zip(keys) {
+            let record = KvRecord {
+                key,
+                tombstone: true,
+                ..KvRecord::default()
+            };
+            let at = KvRevision { sub, ..first };
+            self.effects.writes.push(StoreWrite::Kv(at, record));
+        }
     }
 
     /// Returns the revision and sub-revision of the next change.
     fn next_revision(&self) -> KvRevision {
-        let sub = i64::try_from(self.values.written.len())
+        let sub = i64::try_from(self.values.changes)
             .expect("the number of changes in one entry fits in an i64");
         KvRevision {
             main: self.values.main,
             sub,
         }
-    }
-
-    fn record_change(&mut self, at: KvRevision, record: KvRecord, event: KeyOrAuthChangeEvent) {
-        self.kv.record(at, &record);
-        self.values.written.push(record.value.clone());
-        self.effects.events.push(event);
-        self.effects.writes.push(StoreWrite::Kv(at, record));
     }
 }

@@ -1,5 +1,6 @@
 //! Conversion between records and rows. Only this program writes rows, so a row that cannot be decoded is corrupt.
 
+use super::row_checksum::CHECKSUM_BYTES;
 use crate::pb::gatehousepb as pb;
 use crate::state::{
     Alarm, KvRecord, LeaseRecord, MaintenanceRoleSet, MemberRecord, MemberRole, PasswordHash,
@@ -231,15 +232,18 @@ pub(crate) fn conf_state(members: &BTreeMap<u64, MemberRecord>) -> ConfState {
 }
 
 pub(in crate::storage) fn encode_kv(record: &KvRecord) -> Vec<u8> {
-    pb::KvRecord {
+    let message = pb::KvRecord {
         key: record.key.clone(),
         create_revision: record.create_revision,
         version: record.version,
         lease: record.lease,
         tombstone: record.tombstone,
         value: record.value.clone(),
-    }
-    .encode_to_vec()
+    };
+    // With room for the checksum, appending it does not move the row.
+    let mut row = Vec::with_capacity(message.encoded_len() + CHECKSUM_BYTES);
+    message.encode_raw(&mut row);
+    row
 }
 
 pub(in crate::storage) fn decode_kv(row: impl bytes::Buf) -> Result<KvRecord, StorageError> {

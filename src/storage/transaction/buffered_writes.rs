@@ -81,6 +81,27 @@ impl Storage {
         self.shared.kv_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    /// Stores the contents of the write buffer and then `writes`, the changes from one applied log entry, in one
+    /// transaction without a disk sync. For many writes, this is much faster than buffering them first. `meta` is the
+    /// state machine's metadata after the entry, and the commit index in `hard_state` must include the entry.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn store_writes(
+        &self,
+        writes: &[StoreWrite],
+        meta: &StateMeta,
+        hard_state: &HardState,
+    ) -> Result<(), StorageError> {
+        let transaction = self.begin(CommitDurability::Deferred)?;
+        let mut tables = transaction.tables();
+        tables.put_writes(writes)?;
+        tables.put_state(meta)?;
+        tables.put_hard_state(hard_state)?;
+        drop(tables);
+        transaction.commit().map(drop)
+    }
+
     /// Adds the state machine's metadata `meta` and raft's `hard_state` to the in-memory write buffer. The commit index
     /// in `hard_state` must be at least the applied index in `meta`.
     ///

@@ -27,6 +27,10 @@ use std::cell::{Cell, RefCell};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+/// Maximum number of key versions that are encoded before they are inserted. It limits the memory that a large
+/// deletion needs.
+const ENCODED_ROWS_MAX: usize = 1024;
+
 /// Selects which files a store transaction syncs when it commits, and therefore when its changes become durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CommitDurability {
@@ -372,7 +376,9 @@ impl<'t> TransactionTables<'t> {
     /// Stores `writes` in the tables, in the given order. They are the state machine's changes from applied log
     /// entries.
     pub(crate) fn put_writes(&mut self, writes: &[StoreWrite]) -> Result<(), StorageError> {
-        self.put_versions(writes)?;
+        for chunk in writes.chunks(ENCODED_ROWS_MAX) {
+            self.put_versions(chunk)?;
+        }
         for write in writes {
             match write {
                 StoreWrite::Kv(..) => {} // Already stored by `put_versions`.

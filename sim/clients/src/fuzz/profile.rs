@@ -70,6 +70,7 @@ impl FuzzProfile {
             | Bug::DefragmentStoresIndexOnly
             | Bug::DefragmentMissesLastWrites
             | Bug::DefragmentBlocksEventLoop
+            | Bug::DeletionStopsHeartbeats
             | Bug::RevisionFromLiveVersions
             | Bug::SnapshotStagingKept
             | Bug::AuditSyncedAfterStore

@@ -13,6 +13,9 @@ const ENTRY_OVERHEAD_BYTES: u64 = 200;
 /// work.
 const COMPACTION_STEP_ROWS: u64 = 8;
 
+/// Number of deleted keys from which a simulated member keeps sending heartbeats during the deletion.
+const LARGE_DELETION_KEYS: u64 = 8;
+
 /// Queueing delay per round trip on a network with limited bandwidth, in milliseconds. Packets wait this long behind
 /// those of other connections.
 const QUEUEING_MS: u64 = 40;
@@ -135,8 +138,15 @@ impl Plan {
     /// Returns the shortest election timeout that is safe for the speed of the plan's network, disks and CPUs, in
     /// milliseconds. The result is the time of five network round trips plus two iterations of a member's event loop.
     pub fn suitable_election_ms(&self) -> u64 {
-        // One iteration applies the work in flight, and runs a compaction step of twice that size.
-        let rows = 3 * self.peak_work().rows + COMPACTION_STEP_ROWS;
+        // One iteration applies the work in flight, which includes a deletion that is too small for extra heartbeats.
+        let deleted = u64::from(self.has_op(may_delete_many_keys)) * LARGE_DELETION_KEYS;
+        let written = self.peak_work().rows + deleted;
+        // It also runs a maintenance step of twice that size.
+        let is_maintenance = |op: &Op| matches!(op, Op::Compact { .. } | Op::Defragment {});
+        let rows = match self.has_op(is_maintenance) || self.cluster.retention.is_some() {
+            true => 3 * written + COMPACTION_STEP_ROWS,
+            false => written,
+        };
         let iteration_ms =
             self.apply_ms(NetworkAndDiskLoadEstimate { bytes: 0, rows }) + 2 * self.sync_ms();
         5 * self.round_trip_ms() + 2 * iteration_ms
@@ -195,24 +205,46 @@ impl Plan {
     /// the transfer of the call's data to the leader and back. It also assumes that the follower must apply the whole
     /// log before it responds.
     fn longest_call_ms(&self) -> u64 {
+        // Each key that was written can be deleted once.
+        let passes = 1 + u64::from(self.has_op(may_delete_many_keys));
         2 * self.transfer_ms(self.peak_work())
-            + self.apply_ms(self.total_work())
+            + passes * self.apply_ms(self.total_work())
             + 6 * (self.round_trip_ms() + 2 * self.sync_ms())
+    }
+
+    fn has_op(&self, is_wanted: impl Fn(&Op) -> bool) -> bool {
+        let clients = self.clients.iter().flat_map(|client| &client.steps);
+        let mut steps = self.setup.iter().chain(clients);
+        steps.any(|step| is_wanted(&step.op))
+    }
+}
+
+/// Returns whether `op` can delete any number of keys.
+pub fn may_delete_many_keys(op: &Op) -> bool {
+    match op {
+        Op::Delete { range_end, .. } => !range_end.is_empty(),
+        Op::Txn {
+            success, failure, ..
+        } => success.iter().chain(failure).any(may_delete_many_keys),
+        Op::LeaseRevoke { .. } => true,
+        _ => false,
     }
 }
 
 /// Returns whether an upper bound on the duration of `op` can be calculated. Both of these must hold:
 ///
-/// - [`NetworkAndDiskLoadEstimate::of`] covers all the work that `op` causes;
+/// - [`NetworkAndDiskLoadEstimate::of`] covers all the work that `op` causes, apart from the keys that it deletes;
 /// - the call waits only for the cluster, and not for another client as a Lock call does.
 fn has_known_cost(op: &Op) -> bool {
     match op {
-        Op::Delete { range_end, .. } => range_end.is_empty(),
         Op::Txn {
             success, failure, ..
         } => success.iter().chain(failure).all(has_known_cost),
         Op::Put { .. }
         | Op::Get { .. }
+        | Op::Delete { .. }
+        | Op::LeaseGrant { .. }
+        | Op::LeaseRevoke { .. }
         | Op::Compact { .. }
         | Op::Defragment {}
         | Op::Login { .. }

@@ -21,7 +21,7 @@ mod write;
 
 pub use audit::AuditLevel;
 pub use check::{MEMBERS_MAX, PlanError};
-pub use cost::NetworkAndDiskLoadEstimate;
+pub use cost::{NetworkAndDiskLoadEstimate, may_delete_many_keys};
 pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
 pub use jwt::{
     ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, ProviderTokenFlaw,

@@ -164,7 +164,7 @@ const PROPERTIES: &[PropertyDescription] = &[
         id: "P23",
         name: "maintenance without elections",
         headline: "maintenance caused an election",
-        rule: "neither a compaction nor a defragmentation causes a leader election",
+        rule: "no compaction, defragmentation or large deletion causes a leader election",
     },
     PropertyDescription {
         id: "P24",

@@ -3,6 +3,7 @@
 
 mod bulk;
 mod keys;
+mod update;
 mod walk;
 
 use super::version::LatestKeyVersion;
