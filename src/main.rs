@@ -13,6 +13,11 @@ mod args;
 #[cfg(not(simulated))]
 mod program;
 
+/// The memory of a write is allocated on one thread and freed on another, which is slow with glibc's allocator.
+#[cfg(not(simulated))]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[cfg(not(simulated))]
 fn main() -> std::process::ExitCode {
     program::run()

@@ -1,8 +1,11 @@
 //! Returns freed memory to the operating system.
 
-/// Gives freed heap memory back to the operating system. Without this call, glibc keeps all free heap memory at
-/// addresses below the highest allocation that is still in use.
+/// Gives freed heap memory back to the operating system. The server's binary allocates with mimalloc, and a program that
+/// embeds the server usually with glibc. Without this call, glibc keeps all free heap memory at addresses below the
+/// highest allocation that is still in use.
 pub(crate) fn release_memory() {
+    #[cfg(not(simulated))]
+    mimalloc::collect(true);
     #[cfg(all(not(simulated), target_os = "linux", target_env = "gnu"))]
     #[expect(
         unsafe_code,

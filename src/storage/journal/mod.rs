@@ -48,6 +48,10 @@ const RECORDS_BETWEEN_STORE_SYNCS_MAX: u64 = if cfg!(simulated) { 8 } else { 1 <
 /// need not update file system metadata.
 const GROWTH_BYTES: usize = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
+/// The piece in which new space is filled. Linux caches a larger write as one unit, and would go through all of that
+/// unit for each small record that is written into it.
+static ZEROS: [u8; 4 << 10] = [0; 4 << 10];
+
 /// Maximum number of bytes that startup checksums while it searches the write-ahead log (journal) for valid records
 /// after a damaged one.
 ///
@@ -240,7 +244,9 @@ impl Journal {
         while self.len < end {
             let len = self.len + GROWTH_BYTES as u64;
             self.file.set_len(len)?;
-            self.file.write(self.len, &vec![0; GROWTH_BYTES])?;
+            for offset in (self.len..len).step_by(ZEROS.len()) {
+                self.file.write(offset, &ZEROS)?;
+            }
             self.len = len;
         }
         Ok(())
