@@ -3,14 +3,12 @@
 
 use crate::client::{GrpcTestClient, block_on};
 use crate::cpu;
+use crate::floor::FloorServer;
 use crate::harness::{GatehouseCluster, GatehouseMember};
 use crate::json::JsonClient;
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
-
-/// Numbers of concurrent clients to measure.
-const CLIENTS: [usize; 3] = [1, 16, 128];
 
 /// Number of measured rounds per server.
 const ROUNDS: usize = 5;
@@ -79,6 +77,45 @@ impl MeasuredCluster {
                 .map(GatehouseMember::address)
                 .collect(),
             processes: cluster.members.iter().map(GatehouseMember::pid).collect(),
+        }
+    }
+}
+
+/// A server that takes part in the rounds of one table row.
+#[derive(Clone, Copy)]
+enum Participant<'a> {
+    Cluster(&'a MeasuredCluster),
+    Floor(&'a FloorServer),
+}
+
+impl Participant<'_> {
+    fn processes(self) -> Vec<u32> {
+        match self {
+            Participant::Cluster(cluster) => cluster.processes.clone(),
+            Participant::Floor(floor) => vec![floor.process.id()],
+        }
+    }
+
+    /// Connects the client with the number `at`. The clients are spread over all members.
+    async fn connect(self, call: BenchmarkedCallKind, at: usize) -> GrpcOrJsonClient {
+        let address = match self {
+            Participant::Cluster(cluster) => &cluster.addresses[at % cluster.addresses.len()],
+            Participant::Floor(floor) => {
+                // The floor ignores the token, but receives the same headers as the other servers.
+                let client = GrpcTestClient::anonymous(&floor.address);
+                let client = client.with_token("token", "abcdefghijklmnop.1");
+                client.get("connect").await.unwrap();
+                return GrpcOrJsonClient::Grpc(client);
+            }
+        };
+        match call {
+            BenchmarkedCallKind::JsonPut => {
+                GrpcOrJsonClient::Json(JsonClient::logged_in(address, "alice", "secret").await)
+            }
+            _ => {
+                let client = GrpcTestClient::anonymous(address);
+                GrpcOrJsonClient::Grpc(client.logged_in("alice", "secret").await)
+            }
         }
     }
 }
@@ -178,50 +215,58 @@ fn enable_auth(addresses: &[String]) {
     });
 }
 
-/// Measures `calls` on both clusters in `servers` and prints a table of the results. `other` is the name that the table
-/// shows for the second cluster.
+/// Measures `calls` with each number of `clients` on both clusters in `servers`, and prints a table of the results.
+/// `other` is the name that the table shows for the second cluster.
 pub(crate) fn print_comparison(
     calls: &[BenchmarkedCallKind],
+    clients: &[usize],
     servers: &[MeasuredCluster; 2],
     other: &str,
 ) {
     servers
         .iter()
         .for_each(|server| enable_auth(&server.addresses));
-    let (members, other) = (
-        servers[0].addresses.len(),
-        format!("same columns for {other}"),
-    );
     println!(
-        "{members} member(s), {:<12} {:>40} {other:>40}",
-        "clients", "ops/s, p50 ms, p99 ms, CPU µs + clients'"
+        "{} member(s): call, clients; ops/s, p50 ms, p99 ms, CPU µs + the clients'; the same for {other}; CPU µs of \
+         the floor; ratios of throughput and CPU to {other}, and of CPU to the floor",
+        servers[0].addresses.len()
     );
+    let floor = FloorServer::start();
+    let [ours, theirs] = servers.each_ref().map(Participant::Cluster);
     for call in calls {
-        print_rows(*call, servers);
+        print_rows(*call, clients, [ours, theirs, Participant::Floor(&floor)]);
     }
 }
 
-/// Measures `call` on both servers, and prints one table row for each number of concurrent clients.
-fn print_rows(call: BenchmarkedCallKind, servers: &[MeasuredCluster; 2]) {
-    for clients in CLIENTS {
-        let mut rounds = [Vec::new(), Vec::new()];
+/// Measures `call` on Gatehouse, the other server and the floor, and prints one table row for each number of concurrent
+/// clients.
+fn print_rows(call: BenchmarkedCallKind, client_counts: &[usize], servers: [Participant<'_>; 3]) {
+    for &clients in client_counts {
+        let mut rounds = [Vec::new(), Vec::new(), Vec::new()];
         for round in 0..=ROUNDS {
             for (server, figures) in servers.iter().zip(&mut rounds) {
-                let new = block_on_multi_thread(run_round(call, clients, server));
+                let new = block_on_multi_thread(run_round(call, clients, *server));
                 // The first round is a warm-up and is not counted.
                 if round > 0 {
                     figures.push(new);
                 }
             }
         }
-        let ratios = rounds[0]
-            .iter()
-            .zip(&rounds[1])
-            .map(|(ours, theirs)| ours.rate / theirs.rate);
-        let ratio = median(ratios.collect());
-        let [ours, theirs] = rounds.map(|rounds| BenchmarkRoundStats::median(&rounds));
-        let call = format!("{call:?}");
-        println!("{call:<18} {clients:>10} {ours} {theirs} {ratio:>7.2}");
+        let ratio = |other: usize, figure: fn(&BenchmarkRoundStats) -> f64| {
+            let pairs = rounds[0].iter().zip(&rounds[other]);
+            median(
+                pairs
+                    .map(|(ours, theirs)| figure(ours) / figure(theirs))
+                    .collect(),
+            )
+        };
+        let rate = ratio(1, |round| round.rate);
+        let [cpu, to_floor] = [1, 2].map(|other| ratio(other, |round| round.server_cpu_us));
+        let [ours, theirs, floor] = rounds.map(|rounds| BenchmarkRoundStats::median(&rounds));
+        let (call, floor) = (format!("{call:?}"), floor.server_cpu_us);
+        println!(
+            "{call:<15} {clients:>3} {ours} {theirs} {floor:>6.0} {rate:>6.2} {cpu:>5.2} {to_floor:>5.2}"
+        );
     }
 }
 
@@ -241,25 +286,15 @@ fn block_on_multi_thread<T>(future: impl Future<Output = T>) -> T {
 async fn run_round(
     call: BenchmarkedCallKind,
     clients: usize,
-    server: &MeasuredCluster,
+    server: Participant<'_>,
 ) -> BenchmarkRoundStats {
-    let addresses = &server.addresses;
     let mut ready = Vec::new();
     for at in 0..clients {
-        let address = &addresses[at % addresses.len()];
-        ready.push(match call {
-            BenchmarkedCallKind::JsonPut => {
-                GrpcOrJsonClient::Json(JsonClient::logged_in(address, "alice", "secret").await)
-            }
-            _ => {
-                let client = GrpcTestClient::anonymous(address);
-                GrpcOrJsonClient::Grpc(client.logged_in("alice", "secret").await)
-            }
-        });
+        ready.push(server.connect(call, at).await);
     }
     let cpu_seconds = || {
         let own = std::process::id();
-        (cpu::seconds(&server.processes), cpu::seconds(&[own]))
+        (cpu::seconds(&server.processes()), cpu::seconds(&[own]))
     };
     let before = cpu_seconds();
     let start = Instant::now();

@@ -1,12 +1,12 @@
 //! Compares the put and get performance of Gatehouse with that of the `etcd` in `PATH`. Both run on a real disk, with
 //! auth enabled and their default sync behaviour.
 //!
-//! Usage: `cargo bench-real --bench beside_etcd -- [members]… [put|get|stale|json]…`. By default, all types of calls
-//! are measured on clusters of one and of three members. If the environment variable `GATEHOUSE_EARLIER` names an
+//! Usage: `cargo bench-real --bench beside_etcd -- [members]… [put|get|stale|json]… [--clients=N]…`. By default,
+//! all types of calls are measured with 1, 16 and 128 clients, on clusters of one and of three members. If the environment variable `GATEHOUSE_EARLIER` names an
 //! earlier build of Gatehouse, that build is measured instead of etcd.
 //!
-//! The same clients alternate between the two servers, so that changes in the machine's speed affect both. The results
-//! are medians over all rounds. Compare the ratios, not the absolute numbers.
+//! The same clients alternate between the two servers and an empty gRPC server (`floor.rs`), so that changes in the
+//! machine's speed affect all of them. The results are medians over all rounds. Compare the ratios, not the absolute numbers.
 
 #![cfg_attr(
     not(simulated),
@@ -34,6 +34,8 @@ mod cpu;
 )]
 mod etcd;
 #[cfg(not(simulated))]
+mod floor;
+#[cfg(not(simulated))]
 #[path = "../../tests/it/harness.rs"]
 #[expect(
     dead_code,
@@ -53,12 +55,18 @@ fn main() {
 
     const FLAGS: &[&str] = &["--bcrypt-cost=4"];
 
+    floor::serve_if_requested();
     let earlier = std::env::var_os("GATEHOUSE_EARLIER");
     if earlier.is_none() && EtcdVersion::installed().is_none() {
         return;
     }
     let args: Vec<String> = std::env::args().skip(1).collect();
     let sizes: Vec<usize> = args.iter().filter_map(|arg| arg.parse().ok()).collect();
+    let count = |arg: &String| arg.strip_prefix("--clients=")?.parse().ok();
+    let mut clients: Vec<usize> = args.iter().filter_map(count).collect();
+    if clients.is_empty() {
+        clients = vec![1, 16, 128];
+    }
     let mut calls = BenchmarkedCallKind::ALL.to_vec();
     if calls.iter().any(|call| args.contains(&call.to_string())) {
         calls.retain(|call| args.contains(&call.to_string()));
@@ -76,14 +84,19 @@ fn main() {
                 member.wait_until_ready(1);
             }
             let both = [MeasuredCluster::of(&ours), MeasuredCluster::of(&theirs)];
-            print_comparison(&calls, &both, "the earlier build");
+            print_comparison(&calls, &clients, &both, "the earlier build");
         } else {
             let etcd = EtcdCluster::start_in(tempfile::TempDir::new().unwrap(), members, &[]);
             let theirs = MeasuredCluster {
                 addresses: etcd.addresses(),
                 processes: etcd.pids(),
             };
-            print_comparison(&calls, &[MeasuredCluster::of(&ours), theirs], "etcd");
+            print_comparison(
+                &calls,
+                &clients,
+                &[MeasuredCluster::of(&ours), theirs],
+                "etcd",
+            );
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Measures Gatehouse and the `etcd` in `PATH` on slow networks and during maintenance: `cargo bench-real --bench
-//! conditions -- [leases] [large-put] [forming] [throughput] [compaction] [defragment]`.
+//! conditions -- [leases] [large-put] [forming] [throughput] [compaction] [defragment] [delete] [delete-3] [revoke]`.
 //! The results are in `docs/performance.md`.
 
 #![cfg_attr(
@@ -12,6 +12,8 @@
 )]
 
 #[cfg(not(simulated))]
+mod bulk_load;
+#[cfg(not(simulated))]
 #[path = "../../tests/it/client.rs"]
 #[expect(
     dead_code,
@@ -22,6 +24,8 @@ mod client;
 mod compaction;
 #[cfg(not(simulated))]
 mod defragmentation;
+#[cfg(not(simulated))]
+mod deletion;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/harness.rs"]
 #[expect(
@@ -34,6 +38,8 @@ mod leases;
 #[cfg(not(simulated))]
 mod links;
 #[cfg(not(simulated))]
+mod longest_call;
+#[cfg(not(simulated))]
 #[path = "../../tests/it/slow_links/relay.rs"]
 mod relay;
 #[cfg(not(simulated))]
@@ -42,6 +48,7 @@ mod relayed_cluster;
 
 #[cfg(not(simulated))]
 fn main() {
+    use deletion::Deletion::{DeleteRange, LeaseRevoke};
     use std::process::Command;
     type Program = fn() -> Command;
 
@@ -57,6 +64,9 @@ fn main() {
         "throughput",
         "compaction",
         "defragment",
+        "delete",
+        "delete-3",
+        "revoke",
     ];
     let args: Vec<String> = std::env::args().skip(1).collect();
     let is_named = |row: &&str| args.iter().any(|arg| arg == row);
@@ -70,7 +80,10 @@ fn main() {
                 "forming" => runtime.block_on(links::forming(program)),
                 "throughput" => runtime.block_on(links::throughput(program)),
                 "compaction" => runtime.block_on(compaction::measure(program)),
-                _ => runtime.block_on(defragmentation::measure(program)),
+                "defragment" => runtime.block_on(defragmentation::measure(program)),
+                "delete" => runtime.block_on(deletion::measure(program, DeleteRange, 1)),
+                "delete-3" => runtime.block_on(deletion::measure(program, DeleteRange, 3)),
+                _ => runtime.block_on(deletion::measure(program, LeaseRevoke, 1)),
             };
             let result = result.unwrap_or_else(|| "the cluster does not form".to_owned());
             println!("{row:<11} {server:<10} {result}");
