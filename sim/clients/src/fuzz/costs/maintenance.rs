@@ -39,6 +39,9 @@ pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
 /// of the keys of a lease. Other calls run meanwhile, and in some plans a member crashes.
 pub(super) fn large_deletion(plan: &mut Plan, rng: &mut Rng) {
     const LEASE: i64 = 1;
+    // With two members, any difference between their speeds puts the quorum at risk.
+    let members = rng.one_of(&[2, 2, 3]);
+    plan.cluster.members = members;
     (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
     plan.cluster.row_us = Some(up_to(rng.between(11_000, 13_000), 20));
     let range = Op::Delete {
@@ -67,10 +70,15 @@ pub(super) fn large_deletion(plan: &mut Plan, rng: &mut Rng) {
     steps.push(labelled(plain_get("k1"), "filled"));
     steps.push(PlanStep::plain(deletion));
     steps.push(repeated(plain_get("k1"), 3, 400));
-    add_client(plan, "bulk", MemberSelector::Rotate(vec![1, 2, 3]), steps);
+    add_client(
+        plan,
+        "bulk",
+        MemberSelector::Rotate((1..=members).collect()),
+        steps,
+    );
     add_small_calls(plan, 6, 800);
     if rng.chance(0.3) {
-        let member = MemberSelector::One(rng.between(1, 3));
+        let member = MemberSelector::One(rng.between(1, members));
         let at_ms = rng.between(0, 1_500);
         add_fault(plan, FaultKind::Kill { member }, Some("filled"), at_ms, 100);
     }

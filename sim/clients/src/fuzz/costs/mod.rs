@@ -48,7 +48,7 @@ pub(super) fn plan(mut plan: Plan, liveness: LivenessCheck, rng: &mut Rng) -> Pl
     match rng.between(1, 10) {
         1..=3 => links::high_latency(&mut plan, rng),
         4 | 5 => links::low_bandwidth(&mut plan, rng),
-        6 | 7 if rng.chance(0.35) => maintenance::large_deletion(&mut plan, rng),
+        6 | 7 if rng.chance(0.5) => maintenance::large_deletion(&mut plan, rng),
         6 | 7 => maintenance::compaction_under_load(&mut plan, rng),
         8 => maintenance::crash_in_compaction(&mut plan, rng),
         9 => maintenance::crash_in_defragmentation(&mut plan, rng),
