@@ -13,7 +13,7 @@ use crate::audit::AuditLog;
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
-use crate::platform::{Clock, Disk, blocking};
+use crate::platform::{Clock, Disk, blocking, drop_in_background};
 use crate::state::{
     Caller, Command, KeyOrAuthChangeEvent, LeaseRecord, Op, PersistedStateRecords, State,
     StoreWrite, Version,
@@ -53,6 +53,8 @@ pub(super) struct AppliedBatchResults {
     planted_all_rejected: bool,
     /// Whether the applied log entries include the first entry of a new raft term.
     pub(super) term_began: bool,
+    /// Whether the applied entries may have deleted so many keys that freeing their effects takes long.
+    pub(super) is_large_deletion: bool,
     /// Whether a raft snapshot was installed.
     pub(super) installed: bool,
     /// The changes that each applied log entry made. They are used to notify watches.
@@ -179,6 +181,7 @@ impl LogEntryApplier {
             }
             if let Some(notify) = before_large_deletion.take_if(|_| deleted >= LARGE_DELETION_KEYS)
             {
+                results.is_large_deletion = true;
                 notify();
             }
             self.apply_one(
@@ -507,6 +510,9 @@ impl LogEntryApplier {
         });
         self.store_writes(&applied.writes, hard_state)?;
         let auth_changed = applied.events.contains(&KeyOrAuthChangeEvent::AuthChanged);
+        if applied.events.len() >= LARGE_DELETION_KEYS {
+            drop_in_background(std::mem::take(&mut applied.events));
+        }
         results.effects.push(AppliedEntryEffects {
             writes: std::mem::take(&mut applied.writes),
             auth: auth_changed.then(|| self.state.clone()),

@@ -1,4 +1,4 @@
-//! Returns freed memory to the operating system.
+//! Frees large amounts of memory.
 
 /// Gives freed heap memory back to the operating system. The server's binary allocates with mimalloc, and a program that
 /// embeds the server usually with glibc. Without this call, glibc keeps all free heap memory at addresses below the
@@ -15,4 +15,12 @@ pub(crate) fn release_memory() {
     unsafe {
         libc::malloc_trim(0);
     }
+}
+
+/// Frees `value` on another thread, because that takes too long for the caller. Needs a tokio runtime.
+pub(crate) fn drop_in_background(value: impl Send + 'static) {
+    #[cfg(not(simulated))]
+    drop(tokio::task::spawn_blocking(move || drop(value)));
+    #[cfg(simulated)]
+    drop(value);
 }

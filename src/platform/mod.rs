@@ -86,7 +86,7 @@ pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
 pub(crate) use cost::charge_rows;
 pub(crate) use disk::{AppendFile, ReplacedFileSpace};
 pub(crate) use hangup::HangupSignal;
-pub(crate) use memory::release_memory;
+pub(crate) use memory::{drop_in_background, release_memory};
 pub(crate) use net::ClientAddress;
 pub(crate) use net::{bind_unix, within_deadline};
 #[cfg(all(test, simulated))]

@@ -141,8 +141,8 @@ impl State {
     /// Runs one step of `sweep`, the incremental scan that removes compacted key versions. The step examines at most
     /// `budget` versions. It does not change the result of any read.
     ///
-    /// Returns the revisions of the removed versions, so that the store can delete them too. The versions of each key
-    /// are listed oldest first.
+    /// Returns the revisions of the removed versions, so that the store can delete them too. A tombstone is listed
+    /// after the versions that it hides.
     pub(crate) fn sweep(
         &mut self,
         sweep: &mut CompactionSweep,

@@ -29,7 +29,7 @@ use super::{NodeStatus, OpenWatches, ReadView};
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
-use crate::platform::{WatchChannelSender, charge_rows};
+use crate::platform::{WatchChannelSender, charge_rows, drop_in_background};
 use crate::storage::StoreSpaceEstimateInputs;
 use crate::window::{self, ServerDelayPoint};
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -427,7 +427,7 @@ impl EventLoop {
             values,
         });
         self.watches.queue_changes_and_publish(
-            results.effects,
+            &results.effects,
             results.installed,
             view,
             &self.view,
@@ -443,6 +443,9 @@ impl EventLoop {
         if self.raft.raft.state == StateRole::Leader {
             // Proposals dropped because of the limit on uncommitted entries may fit now.
             self.proposals.retry_dropped();
+        }
+        if results.is_large_deletion {
+            drop_in_background(results.effects);
         }
         // A leader answers ReadIndex requests only after it has committed an entry in its own term.
         self.deferred.retry_read_index |= results.term_began;

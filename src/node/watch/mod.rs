@@ -113,7 +113,7 @@ impl OpenWatches {
     /// `installed` is true if a raft snapshot replaced the state before these entries were applied.
     pub(super) fn queue_changes_and_publish(
         &self,
-        effects: Vec<AppliedEntryEffects>,
+        effects: &[AppliedEntryEffects],
         installed: bool,
         view: Arc<ReadView>,
         published: &WatchChannelSender<Arc<ReadView>>,
@@ -123,12 +123,12 @@ impl OpenWatches {
             registry.skip_to_snapshot(&view.state, self.cancels_on_permission_loss);
         }
         for AppliedEntryEffects { writes, auth } in effects {
-            registry.queue_changes(&writes);
+            registry.queue_changes(writes);
             if let Some(state) = auth {
                 registry.notify_auth_change();
                 if self.cancels_on_permission_loss {
                     let revision = state.meta().kv_revision;
-                    registry.cancel_unauthorised_watches(&state, revision);
+                    registry.cancel_unauthorised_watches(state, revision);
                 }
             }
         }

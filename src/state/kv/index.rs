@@ -4,6 +4,7 @@
 use super::super::command::KeyAndRangeEnd;
 use super::super::lease::LeaseTable;
 use super::super::record::{KvRecord, KvRevision};
+use super::bulk_deleted::{BULK_KEYS_MIN, BulkDeletedVersions};
 use super::tree::KeyTree;
 use super::version::{KeyVersion, LatestKeyVersion, LiveKeyMetadata, SupersededKeyVersion};
 use crate::planted::{Bug, planted};
@@ -43,9 +44,11 @@ pub(in crate::state) struct KvIndex {
     pub(in crate::state) leases: LeaseTable,
     /// The latest version of every key, including tombstones.
     pub(super) newest: KeyTree,
-    /// All key versions that are no longer the latest version of their key. The map key consists of the key's numeric
-    /// id and the revision of the version.
+    /// The key versions that are no longer the latest version of their key, except those in `bulk_deleted`. The map key
+    /// consists of the key's numeric id and the revision of the version.
     pub(super) older: OrdMap<(u64, KvRevision), SupersededKeyVersion>,
+    /// The key versions that large deletions have superseded.
+    pub(super) bulk_deleted: BulkDeletedVersions,
     /// The numeric id that will be assigned to the next new key. The map `older` identifies keys by these ids.
     next_key_id: u64,
     /// Number of obsolete tombstones that have moved from `newest` (the latest version of each key) to `older` (the
@@ -81,6 +84,7 @@ impl KvIndex {
             leases,
             newest: KeyTree::default(),
             older: OrdMap::new(),
+            bulk_deleted: BulkDeletedVersions::default(),
             next_key_id: 0,
             moved_tombstones: 0,
         };
@@ -121,7 +125,7 @@ impl KvIndex {
     /// Returns the number of key versions in the index, both current and superseded ones. A tombstone is not counted if
     /// it is the latest version of its key.
     pub(in crate::state) fn version_count(&self) -> usize {
-        self.key_count() + self.older.len()
+        self.key_count() + self.older.len() + self.bulk_deleted.len()
     }
 
     /// Returns a record for each key version, in revision order. The records contain no values. Compacted versions are
@@ -140,6 +144,8 @@ impl KvIndex {
                 let versions = versions.map(|((_, at), old)| (*at, old.version.record(key)));
                 records.extend(versions);
             }
+            let deleted = self.bulk_deleted.deleted_after(latest.id, compacted);
+            records.extend(deleted.map(|old| (old.at, old.version.record(key))));
         });
         records
     }
@@ -177,19 +183,25 @@ impl KvIndex {
     /// Adds a tombstone for each of `keys`, which must be live, sorted and distinct. The first tombstone gets the
     /// revision `first`, and the others the following sub-revisions.
     pub(super) fn delete_sorted(&mut self, first: KvRevision, keys: &[Bytes]) {
-        let (mut next, mut superseded) = (first, Vec::with_capacity(keys.len()));
+        let is_bulk = keys.len() >= BULK_KEYS_MIN;
+        let mut bulk = Vec::with_capacity(if is_bulk { keys.len() } else { 0 });
+        let mut next = first;
         self.newest.update_sorted(keys, |key, latest| {
-            self.leases.attach(key, latest.version.lease, 0);
-            superseded.push(*latest);
+            let LatestKeyVersion { id, at, version } = *latest;
+            self.leases.attach(key, version.lease, 0);
+            // A version that the same entry has written becomes obsolete one revision later than the others.
+            if is_bulk && at.main < first.main {
+                bulk.push(*latest);
+            } else {
+                let until = first.main;
+                self.older
+                    .insert((id, at), SupersededKeyVersion { version, until });
+            }
             (latest.at, latest.version) = (next, KeyVersion::TOMBSTONE);
             next.sub += 1;
         });
-        // Neighbouring insertions touch the same nodes, which are then in the CPU's cache.
-        superseded.sort_unstable_by_key(|old| old.id);
-        for LatestKeyVersion { id, at, version } in superseded {
-            let until = first.main;
-            self.older
-                .insert((id, at), SupersededKeyVersion { version, until });
+        if !bulk.is_empty() {
+            self.bulk_deleted.add(first, bulk);
         }
     }
 
@@ -227,6 +239,11 @@ impl KvIndex {
         let older = older.into_iter().map(|(_, at)| at);
         let newest = newest.into_iter().map(|(_, latest)| latest.at);
         let mut revisions: Vec<KvRevision> = older.chain(newest).collect();
+        let bulk = &mut self.bulk_deleted;
+        while bulk
+            .remove_obsolete(revision, 0, usize::MAX, &mut revisions)
+            .is_some()
+        {}
         revisions.sort_unstable();
         revisions
     }
@@ -280,6 +297,10 @@ impl KvIndex {
         let last = read.last();
         if latest.at.main <= last {
             return latest.version.live(latest.at);
+        }
+        let mut deleted_later = self.bulk_deleted.deleted_after(latest.id, last);
+        if let Some(old) = deleted_later.find(|old| old.at.main <= last) {
+            return old.version.live(old.at);
         }
         let mut versions = self.older.range(versions_until(latest.id, last));
         let ((_, at), old) = versions.next_back()?;

@@ -1,6 +1,7 @@
 //! The multi-version key-value state: the index, range reads, puts, deletions and transactions. Permissions are checked
 //! before any code here runs. This module checks only the existence of keys, leases and revisions.
 
+mod bulk_deleted;
 mod compact;
 mod compare;
 mod index;

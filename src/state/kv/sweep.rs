@@ -1,9 +1,8 @@
 //! The compaction sweep: an incremental scan that removes the key versions that a compaction has made obsolete from the
 //! index. It runs in bounded steps between log entries.
 //!
-//! A sweep changes nothing that a read, a watch or a hash can observe, so every member runs it at its own pace. The
-//! versions of a key are removed oldest first, because removing a tombstone first would resurrect the version before
-//! it.
+//! A sweep changes nothing that a read, a watch or a hash can observe, so every member runs it at its own pace. A
+//! tombstone is removed after the versions that it hides, because they would otherwise reappear.
 
 use super::index::KvIndex;
 use crate::state::record::KvRevision;
@@ -27,6 +26,9 @@ pub(crate) struct CompactionSweep {
 
 #[derive(Debug)]
 enum CompactionSweepPosition {
+    /// The sweep is going through the versions that large deletions have superseded. The field is the position in the
+    /// oldest deletion's list at which it resumes.
+    BulkDeleted(usize),
     /// The sweep is scanning the key versions that are no longer the latest of their key. The field is the position at
     /// which the scan resumes.
     Older(Bound<(u64, KvRevision)>),
@@ -45,7 +47,7 @@ impl CompactionSweep {
         CompactionSweep {
             revision: index.compact_revision,
             moved_tombstones: index.moved_tombstones,
-            position: CompactionSweepPosition::Older(Bound::Unbounded),
+            position: CompactionSweepPosition::BulkDeleted(0),
         }
     }
 
@@ -72,6 +74,15 @@ impl CompactionSweep {
         let mut removed = Vec::new();
         while *budget > 0 {
             self.position = match &self.position {
+                CompactionSweepPosition::BulkDeleted(start) => {
+                    let (bulk, before) = (&mut index.bulk_deleted, removed.len());
+                    let next = bulk.remove_obsolete(self.revision, *start, *budget, &mut removed);
+                    *budget -= removed.len() - before;
+                    next.map_or(
+                        CompactionSweepPosition::Older(Bound::Unbounded),
+                        CompactionSweepPosition::BulkDeleted,
+                    )
+                }
                 CompactionSweepPosition::Older(from) => {
                     self.sweep_older(index, *from, budget, &mut removed).map_or(
                         CompactionSweepPosition::Newest(Vec::new()),

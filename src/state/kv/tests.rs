@@ -195,7 +195,11 @@ fn incremental_compaction_stays_correct_across_writes_and_restarts() {
         }
     };
     for restart_at in [None, Some(30), Some(100), None] {
-        write(&mut model, 6_000);
+        write(&mut model, 3_000);
+        model.delete_many(0.5);
+        write(&mut model, 3_000);
+        // This deletion is after the compacted revision.
+        model.delete_many(0.1);
         let revision = model.index.revision - 500;
         model.index.compact_revision = revision;
         let mut sweep = CompactionSweep::new(&model.index);
@@ -230,6 +234,9 @@ fn incremental_compaction_gives_the_same_index_as_compacting_at_once() {
     let mut model = KvIndexWithReferenceModel::new(2);
     for number in 0..10_000 {
         model.write(number % 3 == 0);
+        if [4_000, 8_996, 9_500].contains(&number) {
+            model.delete_many(0.3);
+        }
     }
     let mut at_once = model.index.clone();
     let expected = at_once.compact_in_one_step(9_000, 8_999);

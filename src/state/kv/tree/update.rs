@@ -5,10 +5,10 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 impl KeyTree {
-    /// Calls `update` with each of `keys` and its latest version, in order. The keys must be sorted and distinct.
+    /// Calls `update` with each of `keys` and its latest version, in order. The keys must be live, sorted and distinct.
     ///
     /// # Panics
-    /// Panics if one of the keys is not in the tree.
+    /// Panics if one of the keys is not live.
     pub(in crate::state::kv) fn update_sorted(
         &mut self,
         keys: &[Bytes],
@@ -28,6 +28,12 @@ impl Subtree {
     ) {
         let node = Arc::make_mut(&mut self.node);
         match node {
+            KeyTreeNode::Leaf { latest, .. } if wanted.len() == latest.len() => {
+                wanted
+                    .iter()
+                    .zip(latest)
+                    .for_each(|(key, latest)| update(key, latest));
+            }
             KeyTreeNode::Leaf { keys, latest } => {
                 let mut indices = 0..keys.len();
                 for key in wanted {
@@ -41,10 +47,15 @@ impl Subtree {
             } => {
                 while let Some(first) = wanted.first() {
                     let index = child_of(separators, first);
-                    let count = match index + 1 < separators.len() {
-                        true => wanted.partition_point(|key| &key[..] < separators.get(index + 1)),
-                        false => wanted.len(),
+                    // Usually all live keys of the child are wanted, and one comparison confirms that.
+                    let mut count = wanted.len().min(children[index].stats.live);
+                    assert!(count > 0, "the key is live");
+                    let is_in_child = |key: &Bytes| {
+                        index + 1 == separators.len() || &key[..] < separators.get(index + 1)
                     };
+                    if !is_in_child(&wanted[count - 1]) {
+                        count = wanted[..count].partition_point(is_in_child);
+                    }
                     children[index].update_sorted(&wanted[..count], update);
                     wanted = &wanted[count..];
                 }
