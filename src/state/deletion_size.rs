@@ -1,5 +1,5 @@
-//! Estimates how many keys a log entry deletes, before it is applied. A deletion is the only entry whose work is not
-//! limited by its own size.
+//! Estimates how many keys of the v3 API a log entry deletes, before it is applied. Unlike that of a put, the work of a
+//! deletion is not limited by the size of its entry.
 
 use super::State;
 use super::command::{DeleteRange, Op, Txn, TxnOp};
@@ -15,7 +15,28 @@ impl State {
             Op::LeaseRevoke(id) | Op::LeaseExpire(id, _) => {
                 self.kv.leases.keys(*id).take(limit).count()
             }
-            _ => 0,
+            Op::Put(_)
+            | Op::Compact(_)
+            | Op::LeaseGrant(_)
+            | Op::LeaseRenew(_)
+            | Op::LeaseCheckpoint(_)
+            | Op::Member(_)
+            | Op::AuthEnable
+            | Op::AuthDisable
+            | Op::Authenticate(_)
+            | Op::UserAdd(_)
+            | Op::UserDelete(_)
+            | Op::UserChangePassword(..)
+            | Op::UserGrantRole(..)
+            | Op::UserRevokeRole(..)
+            | Op::RoleAdd(_)
+            | Op::RoleDelete(_)
+            | Op::RoleGrantPermission(..)
+            | Op::RoleRevokePermission(..)
+            | Op::TokenRefresh(_)
+            | Op::TokenExpire(_)
+            | Op::V2(_)
+            | Op::ClusterVersion(_) => 0,
         };
         keys.min(limit)
     }
