@@ -8,13 +8,16 @@ use crate::harness::{GatehouseCluster, GatehouseMember};
 use crate::json::JsonClient;
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::{Duration, Instant};
-use tokio::task::JoinSet;
 
 /// Number of measured rounds per server.
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 40;
 
-/// Duration of one measurement round, during which the clients send calls without pause.
-const ROUND_DURATION: Duration = Duration::from_millis(1500);
+/// Number of rounds per server before the measurement.
+const WARM_UP_ROUNDS: usize = 5;
+
+/// Duration of one round, during which the clients of one server send calls without pause. The speed of a shared
+/// machine changes within seconds, so only short rounds affect all servers equally.
+const ROUND_DURATION: Duration = Duration::from_millis(100);
 
 /// Number of distinct keys per client.
 const KEYS: usize = 100;
@@ -120,9 +123,9 @@ impl Participant<'_> {
     }
 }
 
-/// Measurements of one round.
+/// Results of one server in one table row.
 #[derive(Clone, Copy, Debug)]
-struct BenchmarkRoundStats {
+struct LoadStats {
     /// Calls per second.
     rate: f64,
     /// Median latency, in milliseconds.
@@ -135,22 +138,7 @@ struct BenchmarkRoundStats {
     client_cpu_us: f64,
 }
 
-impl BenchmarkRoundStats {
-    /// Returns the median of each field over all rounds.
-    fn median(rounds: &[BenchmarkRoundStats]) -> BenchmarkRoundStats {
-        let of =
-            |figure: fn(&BenchmarkRoundStats) -> f64| median(rounds.iter().map(figure).collect());
-        BenchmarkRoundStats {
-            rate: of(|round| round.rate),
-            p50: of(|round| round.p50),
-            p99: of(|round| round.p99),
-            server_cpu_us: of(|round| round.server_cpu_us),
-            client_cpu_us: of(|round| round.client_cpu_us),
-        }
-    }
-}
-
-impl std::fmt::Display for BenchmarkRoundStats {
+impl std::fmt::Display for LoadStats {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
@@ -241,28 +229,21 @@ pub(crate) fn print_comparison(
 /// Measures `call` on Gatehouse, the other server and the floor, and prints one table row for each number of concurrent
 /// clients.
 fn print_rows(call: BenchmarkedCallKind, client_counts: &[usize], servers: [Participant<'_>; 3]) {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
     for &clients in client_counts {
-        let mut rounds = [Vec::new(), Vec::new(), Vec::new()];
-        for round in 0..=ROUNDS {
-            for (server, figures) in servers.iter().zip(&mut rounds) {
-                let new = block_on_multi_thread(run_round(call, clients, *server));
-                // The first round is a warm-up and is not counted.
-                if round > 0 {
-                    figures.push(new);
-                }
+        let mut loads =
+            servers.map(|server| runtime.block_on(ServerLoad::connect(call, clients, server)));
+        for rounds in [WARM_UP_ROUNDS, ROUNDS] {
+            loads.iter_mut().for_each(ServerLoad::reset);
+            for _ in 0..rounds {
+                loads
+                    .iter_mut()
+                    .for_each(|load| runtime.block_on(load.run_round()));
             }
         }
-        let ratio = |other: usize, figure: fn(&BenchmarkRoundStats) -> f64| {
-            let pairs = rounds[0].iter().zip(&rounds[other]);
-            median(
-                pairs
-                    .map(|(ours, theirs)| figure(ours) / figure(theirs))
-                    .collect(),
-            )
-        };
-        let rate = ratio(1, |round| round.rate);
-        let [cpu, to_floor] = [1, 2].map(|other| ratio(other, |round| round.server_cpu_us));
-        let [ours, theirs, floor] = rounds.map(|rounds| BenchmarkRoundStats::median(&rounds));
+        let [ours, theirs, floor] = loads.map(ServerLoad::into_stats);
+        let rate = ours.rate / theirs.rate;
+        let [cpu, to_floor] = [theirs, floor].map(|other| ours.server_cpu_us / other.server_cpu_us);
         let (call, floor) = (format!("{call:?}"), floor.server_cpu_us);
         println!(
             "{call:<15} {clients:>3} {ours} {theirs} {floor:>6.0} {rate:>6.2} {cpu:>5.2} {to_floor:>5.2}"
@@ -270,62 +251,90 @@ fn print_rows(call: BenchmarkedCallKind, client_counts: &[usize], servers: [Part
     }
 }
 
-fn median(mut figures: Vec<f64>) -> f64 {
-    figures.sort_by(f64::total_cmp);
-    figures[figures.len() / 2]
-}
-
-fn block_on_multi_thread<T>(future: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .unwrap()
-        .block_on(future)
-}
-
-async fn run_round(
+/// The clients of one server, and what has been measured since the last reset.
+struct ServerLoad {
     call: BenchmarkedCallKind,
-    clients: usize,
-    server: Participant<'_>,
-) -> BenchmarkRoundStats {
-    let mut ready = Vec::new();
-    for at in 0..clients {
-        ready.push(server.connect(call, at).await);
+    /// Each client with the number of calls that it has made.
+    clients: Vec<(GrpcOrJsonClient, usize)>,
+    processes: Vec<u32>,
+    /// CPU seconds of the server at the last reset. Work that it postpones until after a round is thus counted too.
+    server_cpu_before: f64,
+    client_cpu: f64,
+    elapsed: Duration,
+    latencies: Vec<Duration>,
+}
+
+impl ServerLoad {
+    async fn connect(
+        call: BenchmarkedCallKind,
+        count: usize,
+        server: Participant<'_>,
+    ) -> ServerLoad {
+        let mut clients = Vec::new();
+        for at in 0..count {
+            clients.push((server.connect(call, at).await, 0));
+        }
+        ServerLoad {
+            call,
+            clients,
+            processes: server.processes(),
+            server_cpu_before: 0.0,
+            client_cpu: 0.0,
+            elapsed: Duration::ZERO,
+            latencies: Vec::new(),
+        }
     }
-    let cpu_seconds = || {
-        let own = std::process::id();
-        (cpu::seconds(&server.processes()), cpu::seconds(&[own]))
-    };
-    let before = cpu_seconds();
-    let start = Instant::now();
-    let mut tasks = JoinSet::new();
-    for (at, mut client) in ready.into_iter().enumerate() {
-        tasks.spawn(async move {
-            let mut latencies = Vec::new();
-            while start.elapsed() < ROUND_DURATION {
-                let key = format!("bench/{at}/{}", latencies.len() % KEYS);
-                let sent = Instant::now();
-                match &mut client {
-                    GrpcOrJsonClient::Grpc(client) => send_call(call, client, key).await,
-                    GrpcOrJsonClient::Json(client) => client.put(&key, &[b'v'; VALUE_BYTES]).await,
+
+    fn reset(&mut self) {
+        self.server_cpu_before = cpu::seconds(&self.processes);
+        (self.client_cpu, self.elapsed) = (0.0, Duration::ZERO);
+        self.latencies.clear();
+    }
+
+    async fn run_round(&mut self) {
+        let own_cpu = || cpu::seconds(&[std::process::id()]);
+        let (call, cpu_before, start) = (self.call, own_cpu(), Instant::now());
+        let run = |(at, (mut client, mut calls)): (usize, (GrpcOrJsonClient, usize))| {
+            tokio::spawn(async move {
+                let mut latencies = Vec::new();
+                while start.elapsed() < ROUND_DURATION {
+                    let (key, sent) = (format!("bench/{at}/{}", calls % KEYS), Instant::now());
+                    match &mut client {
+                        GrpcOrJsonClient::Grpc(client) => send_call(call, client, key).await,
+                        GrpcOrJsonClient::Json(client) => {
+                            client.put(&key, &[b'v'; VALUE_BYTES]).await
+                        }
+                    }
+                    latencies.push(sent.elapsed());
+                    calls += 1;
                 }
-                latencies.push(sent.elapsed());
-            }
-            latencies
-        });
+                ((client, calls), latencies)
+            })
+        };
+        let tasks: Vec<_> = self.clients.drain(..).enumerate().map(run).collect();
+        for task in tasks {
+            let (client, latencies) = task.await.unwrap();
+            self.clients.push(client);
+            self.latencies.extend(latencies);
+        }
+        self.elapsed += start.elapsed();
+        self.client_cpu += own_cpu() - cpu_before;
     }
-    let mut latencies: Vec<Duration> = tasks.join_all().await.into_iter().flatten().collect();
-    let seconds = start.elapsed().as_secs_f64();
-    let after = cpu_seconds();
-    latencies.sort();
-    let at = |percent: usize| latencies[latencies.len() * percent / 100].as_secs_f64() * 1000.0;
-    let count = u32::try_from(latencies.len()).unwrap();
-    BenchmarkRoundStats {
-        rate: f64::from(count) / seconds,
-        p50: at(50),
-        p99: at(99),
-        server_cpu_us: (after.0 - before.0) * 1e6 / f64::from(count),
-        client_cpu_us: (after.1 - before.1) * 1e6 / f64::from(count),
+
+    fn into_stats(mut self) -> LoadStats {
+        let server_cpu = cpu::seconds(&self.processes) - self.server_cpu_before;
+        self.latencies.sort();
+        let count = self.latencies.len();
+        let percentile_ms =
+            |percent: usize| self.latencies[count * percent / 100].as_secs_f64() * 1e3;
+        let calls = f64::from(u32::try_from(count).unwrap());
+        LoadStats {
+            rate: calls / self.elapsed.as_secs_f64(),
+            p50: percentile_ms(50),
+            p99: percentile_ms(99),
+            server_cpu_us: server_cpu * 1e6 / calls,
+            client_cpu_us: self.client_cpu * 1e6 / calls,
+        }
     }
 }
 

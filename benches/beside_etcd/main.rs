@@ -2,11 +2,11 @@
 //! auth enabled and their default sync behaviour.
 //!
 //! Usage: `cargo bench-real --bench beside_etcd -- [members]… [put|get|stale|json]… [--clients=N]…`. By default,
-//! all types of calls are measured with 1, 16 and 128 clients, on clusters of one and of three members. If the environment variable `GATEHOUSE_EARLIER` names an
-//! earlier build of Gatehouse, that build is measured instead of etcd.
+//! all types of calls are measured with 1, 16 and 128 clients, on clusters of one and of three members. If the
+//! environment variable `GATEHOUSE_EARLIER` names an earlier build of Gatehouse, that build is measured instead of etcd.
 //!
 //! The same clients alternate between the two servers and an empty gRPC server (`floor.rs`), so that changes in the
-//! machine's speed affect all of them. The results are medians over all rounds. Compare the ratios, not the absolute numbers.
+//! machine's speed affect all of them. Compare the ratios, not the absolute numbers.
 
 #![cfg_attr(
     not(simulated),
