@@ -1,6 +1,6 @@
 //! Passes each HTTP/2 request to the gRPC service that its path names, and all others to an HTTP router.
 //!
-//! tonic's own `Routes` goes through axum, which allocates about ten times for each call, for path parameters and
+//! tonic's own `Routes` goes through axum, which allocates about fifteen times for each call, for path parameters and
 //! middleware that gRPC does not need.
 
 use super::client_address::ClientAddress;
