@@ -105,10 +105,11 @@ impl KeyAndRangeEnd {
         }
     }
 
-    /// Whether the range may contain a key from `first` to `last`, both inclusive.
-    pub(crate) fn overlaps(&self, first: &Bytes, last: &Bytes) -> bool {
-        let KeyRange { start, end } = self.interval();
-        start <= *last && end.is_above(first)
+    /// Whether the range contains a key from `first` to `last`, both inclusive.
+    pub(crate) fn overlaps(&self, first: &[u8], last: &[u8]) -> bool {
+        // The lowest candidate is the start of the range or `first`, whichever is greater.
+        let lowest = first.max(&self.key[..]);
+        lowest <= last && self.contains(lowest)
     }
 
     /// Whether the range contains no key.
