@@ -1,5 +1,5 @@
 //! Heartbeats that a separate task sends while the event loop applies a large deletion, so that the deletion causes no
-//! election, however long it takes.
+//! election.
 //!
 //! A leader repeats a heartbeat, and a follower repeats a heartbeat response. Neither message has a commit index or a
 //! ReadIndex context, so it commits no entry and confirms no read. It only restarts the receiver's election timeout. A
