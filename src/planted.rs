@@ -414,11 +414,32 @@ pub enum Bug {
     /// A member sends no heartbeats while it applies a large deletion or lease revocation. Detected by property P23
     /// (maintenance without elections).
     DeletionStopsHeartbeats,
+    /// Variant f of the planted bug `maintenance-role`: a deleted maintenance role stays marked as active. Detected by
+    /// property P10 (derived data).
+    MaintenanceRoleF,
+    /// Variant a of the planted bug `running-backup`: a backup continues after its user has lost the permission.
+    /// Detected by property P16 (administration).
+    RunningBackupA,
+    /// Variant b of the planted bug `running-backup`: a backup fails when its token expires or is evicted. Detected by
+    /// property P16 (administration).
+    RunningBackupB,
+    /// Variant a of the planted bug `backup-contents`: a backup lacks the revision of the last compaction. Detected by
+    /// property P26 (backups).
+    BackupContentsA,
+    /// Variant b of the planted bug `backup-contents`: the checksum of a backup is not verified. Detected by property
+    /// P26 (backups).
+    BackupContentsB,
+    /// A member logs simple tokens at the debug level. Detected by property P27 (metrics and log).
+    TokenInLog,
+    /// Watches stay registered after their stream has closed. Detected by property P27 (metrics and log).
+    WatchOutlivesStream,
+    /// A deletion without a key passes validation. Detected by property P28 (invalid requests).
+    EmptyKeyDeleted,
 }
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 120] = [
+    pub const ALL: [Bug; 128] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -539,6 +560,14 @@ impl Bug {
         Bug::RecoveryKeepsTokensA,
         Bug::RecoveryKeepsTokensB,
         Bug::DeletionStopsHeartbeats,
+        Bug::MaintenanceRoleF,
+        Bug::RunningBackupA,
+        Bug::RunningBackupB,
+        Bug::BackupContentsA,
+        Bug::BackupContentsB,
+        Bug::TokenInLog,
+        Bug::WatchOutlivesStream,
+        Bug::EmptyKeyDeleted,
     ];
 
     /// Returns the bug's name, as used on the command line and in reports. An example is `root-unprotected`. If a bug
@@ -666,6 +695,14 @@ impl Bug {
             Bug::RecoveryKeepsTokensA => "recovery-keeps-tokens/a",
             Bug::RecoveryKeepsTokensB => "recovery-keeps-tokens/b",
             Bug::DeletionStopsHeartbeats => "deletion-stops-heartbeats",
+            Bug::MaintenanceRoleF => "maintenance-role/f",
+            Bug::RunningBackupA => "running-backup/a",
+            Bug::RunningBackupB => "running-backup/b",
+            Bug::BackupContentsA => "backup-contents/a",
+            Bug::BackupContentsB => "backup-contents/b",
+            Bug::TokenInLog => "token-in-log",
+            Bug::WatchOutlivesStream => "watch-outlives-stream",
+            Bug::EmptyKeyDeleted => "empty-key-deleted",
         }
     }
 
@@ -783,6 +820,11 @@ impl Bug {
             Bug::RecoveryDropsLogTail | Bug::RecoveryKeepsTokensA | Bug::RecoveryKeepsTokensB => {
                 &["P25"]
             }
+            Bug::MaintenanceRoleF => &["P10"],
+            Bug::RunningBackupA | Bug::RunningBackupB => &["P16"],
+            Bug::BackupContentsA | Bug::BackupContentsB => &["P26"],
+            Bug::TokenInLog | Bug::WatchOutlivesStream => &["P27"],
+            Bug::EmptyKeyDeleted => &["P28"],
         }
     }
 

@@ -19,17 +19,20 @@ pub enum ServerDelayPoint {
     CommitToPublish,
     /// On the leader, after a snapshot part is acknowledged and before the next part is sent.
     SnapshotPartToNext,
+    /// In a Snapshot call, before each chunk of the backup is read.
+    BackupChunkToNext,
 }
 
 impl ServerDelayPoint {
     /// All delay points, in the order in which the simulator's coverage reports list them.
-    pub const ALL: [ServerDelayPoint; 6] = [
+    pub const ALL: [ServerDelayPoint; 7] = [
         ServerDelayPoint::PasswordCheckedToProposed,
         ServerDelayPoint::TokenResolvedToProposed,
         ServerDelayPoint::ReadIndexToCheck,
         ServerDelayPoint::CheckToRead,
         ServerDelayPoint::CommitToPublish,
         ServerDelayPoint::SnapshotPartToNext,
+        ServerDelayPoint::BackupChunkToNext,
     ];
 
     /// Returns the name of this delay point, as used in the simulator's plan files and reports.
@@ -41,6 +44,7 @@ impl ServerDelayPoint {
             ServerDelayPoint::CheckToRead => "check-to-read",
             ServerDelayPoint::CommitToPublish => "commit-to-publish",
             ServerDelayPoint::SnapshotPartToNext => "snapshot-part-to-next",
+            ServerDelayPoint::BackupChunkToNext => "backup-chunk-to-next",
         }
     }
 }

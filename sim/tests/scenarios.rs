@@ -6,6 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 use gatehouse::planted::Bug;
+use gatehouse_judge::assess_briefly;
 use gatehouse_judge::history_file::save_history;
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_judge::verdict::VerdictKind;
@@ -38,8 +39,7 @@ fn trials() -> Result<Vec<Trial>, Box<dyn Error>> {
         let seeds = chosen.as_ref().unwrap_or(&scenario.plan.seeds);
         trials.extend(passing_tests(scenario, seeds));
         trials.extend(bug_detection_tests(scenario));
-        trials.push(determinism_test(scenario));
-        trials.push(password_leak_test(scenario));
+        trials.push(determinism_and_secrets_test(scenario));
     }
     trials.push(bug_coverage_test(&scenarios));
     trials.push(seed_variables_test());
@@ -125,11 +125,8 @@ fn passing_tests(scenario: &Scenario, seeds: &[u64]) -> impl Iterator<Item = Tri
     })
 }
 
-/// Builds two tests for each planted bug that the scenario file lists. Both run the scenario's first seed with the bug
-/// enabled, and require that the bug is detected. They differ in the checks that may detect it:
-///
-/// - one test uses only the correctness properties that apply to every run;
-/// - the other also uses the expected outcomes written in the scenario file.
+/// Builds a test for each planted bug that the scenario file lists. It runs the scenario's first seed with the bug
+/// enabled. One of the bug's general properties must detect it, in the checker's full mode and in its fast mode.
 fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     let bugs_of = |shown: &ExpectedBug| {
         let by = shown.by.clone();
@@ -138,44 +135,36 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
             .map(move |bug| (bug, by.clone()))
     };
     let bugs = scenario.plan.shows.iter().flat_map(bugs_of);
-    bugs.flat_map(|(bug, by)| [(bug, by.clone(), false), (bug, by, true)])
-        .map(|(bug, by, general)| {
-            let scenario = scenario.clone();
-            let mode = if general { "general" } else { "scenario" };
-            let name = test_name("finds", &scenario, &format!("{}::{mode}", bug.slug()));
-            Trial::test(name, move || {
-                let seed = first_seed(&scenario)?;
-                let run = run(
-                    &scenario.plan,
-                    seed,
-                    &RunOptions {
-                        bug: Some(bug),
-                        general,
-                        // The linearizability search is the slowest part, so only one of the two variants runs it.
-                        brief: general,
-                        ..RunOptions::default()
-                    },
-                );
-                let property = run.verdict.property.as_deref().unwrap_or_default();
-                let client = run
-                    .verdict
-                    .calls
-                    .first()
-                    .and_then(|call| caller(&run, *call));
-                let is_expected_client =
-                    by.is_empty() || client.is_some_and(|name| by.iter().any(|by| by == name));
-                if run.found_bug() && bug.properties().contains(&property) && is_expected_client {
-                    Ok(())
-                } else {
-                    let expected = bug.properties().join(" or ");
-                    Err(format!(
-                        "expected a violation of {expected} by one of the clients {by:?}, got {}",
-                        describe_verdict(&run)
-                    )
-                    .into())
-                }
-            })
+    bugs.map(|(bug, by)| {
+        let scenario = scenario.clone();
+        Trial::test(test_name("finds", &scenario, bug.slug()), move || {
+            let options = RunOptions {
+                bug: Some(bug),
+                ..RunOptions::default()
+            };
+            let mut run = run(&scenario.plan, first_seed(&scenario)?, &options);
+            expect_detection(&run, bug, &by)?;
+            run.verdict = assess_briefly(&run.history).verdict;
+            expect_detection(&run, bug, &by)
         })
+    })
+}
+
+/// Checks that the verdict of `run` names a property of `bug`, and first a call by one of the clients `by`, if any.
+fn expect_detection(run: &FinishedRun, bug: Bug, by: &[String]) -> Result<(), Failed> {
+    let property = run.verdict.property.as_deref().unwrap_or_default();
+    let first_call = run.verdict.calls.first();
+    let client = first_call.and_then(|call| caller(run, *call));
+    let is_expected_client =
+        by.is_empty() || client.is_some_and(|name| by.iter().any(|by| by == name));
+    if run.found_bug() && bug.properties().contains(&property) && is_expected_client {
+        return Ok(());
+    }
+    let (expected, got) = (bug.properties().join(" or "), describe_verdict(run));
+    Err(
+        format!("expected a violation of {expected} by one of the clients {by:?}, got {got}")
+            .into(),
+    )
 }
 
 /// Returns the name of the client that made the call with this number.
@@ -189,70 +178,49 @@ fn caller(run: &FinishedRun, number: u64) -> Option<&str> {
         })
 }
 
-/// Returns a determinism test for the scenario. The same seed must always produce the same trace hash, with or without
-/// logging and regardless of earlier runs in the process. A different seed must produce a different hash.
-fn determinism_test(scenario: &Scenario) -> Trial {
+/// Builds a test which runs the scenario's first seed without a log, then another seed, and then the first seed with a
+/// log at trace level. Only the same seed may give the same trace hash, and no password may appear in the log or in
+/// the history.
+fn determinism_and_secrets_test(scenario: &Scenario) -> Trial {
     let scenario = scenario.clone();
-    Trial::test(test_name("repeats", &scenario, "same_hash"), move || {
+    let name = test_name("repeats", &scenario, "same_hash_and_no_secrets");
+    Trial::test(name, move || {
         let seed = first_seed(&scenario)?;
-        let hash = |seed, options: &RunOptions| run(&scenario.plan, seed, options).trace_hash;
         let quiet = RunOptions {
             brief: true,
             ..RunOptions::default()
         };
-        let logged = RunOptions {
-            log: Some(log_lines::to("trace", io::sink)),
-            ..RunOptions::default()
-        };
-        let first = hash(seed, &quiet);
-        let other = hash(seed.wrapping_add(1), &quiet);
-        if hash(seed, &quiet) != first {
-            return Err("the same seed produced different trace hashes".into());
-        }
-        if hash(seed, &logged) != first {
-            return Err("enabling the log changed the trace hash".into());
-        }
-        if other == first {
+        let first = run(&scenario.plan, seed, &quiet).trace_hash;
+        if run(&scenario.plan, seed.wrapping_add(1), &quiet).trace_hash == first {
             return Err("two different seeds produced the same trace hash".into());
         }
-        Ok(())
+        let lines = LogBuffer::default();
+        let written = lines.clone();
+        let options = RunOptions {
+            log: Some(log_lines::to("trace", move || written.clone())),
+            ..RunOptions::default()
+        };
+        let logged = run(&scenario.plan, seed, &options);
+        if logged.trace_hash != first {
+            return Err("the same seed produced another trace hash with the log enabled".into());
+        }
+        expect_no_password(&lines.text(), &logged)
     })
 }
 
-/// Builds a test which checks that no password appears in the scenario's history or in Gatehouse's log. The test
-/// enables logging at trace level.
-fn password_leak_test(scenario: &Scenario) -> Trial {
-    let scenario = scenario.clone();
-    Trial::test(
-        test_name("keeps_secrets", &scenario, "log_and_history"),
-        move || {
-            let lines = LogBuffer::default();
-            let written = lines.clone();
-            let log = log_lines::to("warn,gatehouse=trace,gatehouse_sim=trace", move || {
-                written.clone()
-            });
-            let options = RunOptions {
-                log: Some(log),
-                ..RunOptions::default()
-            };
-            let run = run(&scenario.plan, first_seed(&scenario)?, &options);
-            let directory = tempfile::tempdir().map_err(|error| error.to_string())?;
-            let file = directory.path().join("history.jsonl");
-            save_history(&file, &run.history).map_err(|error| error.to_string())?;
-            let history = std::fs::read_to_string(&file).map_err(|error| error.to_string())?;
-            let log = lines.text();
-            if log.is_empty() || history.is_empty() {
-                return Err("cannot search for passwords: the log or the history is empty".into());
-            }
-            if log.contains(PASSWORD_MARKER) {
-                return Err("the log contains a password".into());
-            }
-            if history.contains(PASSWORD_MARKER) {
-                return Err("the history contains a password".into());
-            }
-            Ok(())
-        },
-    )
+fn expect_no_password(log: &str, run: &FinishedRun) -> Result<(), Failed> {
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("history.jsonl");
+    save_history(&file, &run.history)?;
+    for (name, text) in [("log", log), ("history", &std::fs::read_to_string(&file)?)] {
+        if text.is_empty() {
+            return Err(format!("cannot search for passwords: the {name} is empty").into());
+        }
+        if text.contains(PASSWORD_MARKER) {
+            return Err(format!("the {name} contains a password").into());
+        }
+    }
+    Ok(())
 }
 
 /// Builds a test which checks that every planted bug is covered by a scenario. A scenario covers a bug if it lists the

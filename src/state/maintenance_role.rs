@@ -90,7 +90,7 @@ impl MaintenanceRoleSet {
         self.0 == 0
     }
 
-    pub(crate) fn contains(self, role: MaintenanceRole) -> bool {
+    pub fn contains(self, role: MaintenanceRole) -> bool {
         self.0 & role.bit() != 0
     }
 

@@ -43,6 +43,8 @@ pub enum RngPurpose {
     KeyRotation,
     /// Random numbers that decide the formats of JWT keys and tokens.
     KeyFormats,
+    /// Random numbers that decide the members and requests of the checks at the end of a run.
+    ExtraChecks,
 }
 
 impl RngPurpose {
@@ -55,6 +57,7 @@ impl RngPurpose {
             RngPurpose::Processors => 0x6370_7573,
             RngPurpose::KeyRotation => 0x6b65_7973,
             RngPurpose::KeyFormats => 0x666f_726d,
+            RngPurpose::ExtraChecks => 0x6368_6563_6b73,
             RngPurpose::Links => 0x006c_696e_6b73,
             RngPurpose::Messages => 0x006d_6573_7361_6765,
             RngPurpose::Disk(member) => mix(0x6469_736b ^ mix(member)),
@@ -91,7 +94,7 @@ impl Rng {
     }
 
     /// Returns a random element of `choices`, which must not be empty.
-    pub(crate) fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
+    pub fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
         *self.pick(choices).expect("choices must not be empty")
     }
 

@@ -35,12 +35,13 @@ const OTHER_PATHS: [&str; 4] = [
 ];
 
 /// Parts of the paths of files that the real server or the simulated one does not contain.
-const EXCLUDED_PATHS: [&str; 5] = [
+const EXCLUDED_PATHS: [&str; 6] = [
     "/tests/",
     "/tests.rs",
     "/planted_",
     "/bcrypt_cache.rs",
     "/metrics/process.rs",
+    "/snapshot/stored_state.rs",
 ];
 
 /// Longest piece of code in the name of a mutant, in characters.

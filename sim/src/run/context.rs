@@ -153,6 +153,7 @@ impl ClientEnvironment for RunContext {
     }
 
     fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<IssuedJwt> {
+        self.recorder.note_token(token);
         self.cluster.jwt_keys().decode(call, token, is_forged)
     }
 

@@ -57,18 +57,18 @@ const RECOVERY_ROUND_TRIPS: u64 = 12 + CALL_ROUND_TRIPS;
 
 /// Time limits of the liveness check, in virtual time.
 #[derive(Clone, Copy)]
-struct LivenessCheckTimeouts {
+pub(super) struct LivenessCheckTimeouts {
     /// Maximum time that a member may take to serve requests again, counted from the moment at which all faults were
     /// healed.
-    service: Duration,
+    pub(super) service: Duration,
     /// Maximum time that the liveness check waits for all members to report the same applied index.
-    same_index: Duration,
+    pub(super) same_index: Duration,
     /// Timeout of a single call.
-    call: Duration,
+    pub(super) call: Duration,
 }
 
 impl LivenessCheckTimeouts {
-    fn of(plan: &Plan) -> LivenessCheckTimeouts {
+    pub(super) fn of(plan: &Plan) -> LivenessCheckTimeouts {
         // The constants already cover the round trips of a local network.
         let is_high_latency = plan.long_round_trip_ms().is_some();
         let round_trip = plan.sync_ms()
@@ -96,7 +96,7 @@ impl LivenessCheckTimeouts {
 }
 
 /// Delay before the liveness check retries a failed attempt.
-const RETRY_DELAY: Duration = Duration::from_millis(50);
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 
@@ -438,7 +438,8 @@ fn request_hashes(
     tasks.collect()
 }
 
-async fn log_in(
+/// Returns a token for `user` from `member`, or `None` if the attempt fails.
+pub(super) async fn log_in(
     context: &Arc<RunContext>,
     member: u64,
     user: &LivenessCheck,

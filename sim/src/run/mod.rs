@@ -12,6 +12,7 @@ mod credentials;
 mod delay_points;
 mod delay_windows;
 mod expectations;
+mod extra_checks;
 mod faults;
 mod health;
 mod liveness;
@@ -25,12 +26,14 @@ pub use recorder::{InjectedDelay, MemberState, RunDiagnostics};
 
 use cluster::{SimulatedCluster, latency_range};
 use context::RunContext;
+use credentials::key_files::ExpectedKeyLogLines;
 use delay_windows::InjectedDelayTracker;
 use expectations::{CallOutcomeCounts, longest_gap};
+use extra_checks::server_log::{self, CapturedLog};
 use gatehouse::planted::{Bug, plant};
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::labels::PlanStepProgressByLabel;
-use gatehouse_clients::plan::Plan;
+use gatehouse_clients::plan::{ExtraCheck, Plan};
 use gatehouse_judge::RevokedAccessStats;
 use gatehouse_judge::marks;
 use gatehouse_judge::marks::CoverageCounts;
@@ -144,6 +147,7 @@ impl FinishedRun {
 const PANIC: &str = "panic";
 const PROGRESS: &str = "P17";
 const JWT_KEYS: &str = "P7";
+const DERIVED_DATA: &str = "P10";
 const DURABILITY: &str = "P11";
 const SCENARIO: &str = "scenario";
 const COVERAGE: &str = "coverage";
@@ -155,11 +159,15 @@ struct SetupAndLivenessResults {
     liveness: Result<(), liveness::LivenessFailure>,
     /// First violation of the promises about loading JWT keys, in any phase.
     jwt_key_violation: Option<String>,
+    /// First violation that the plan's extra checks found at the end of the run.
+    extra_checks: Result<(), Verdict>,
+    key_log_lines: ExpectedKeyLogLines,
 }
 
 /// Simulates `plan` with `seed`, checks the history, and returns the result.
 pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     syscall_shim::install();
+    server_log::prepare_process();
     let start = Instant::now();
     let plan_bug = || {
         plan.bug
@@ -175,7 +183,11 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         recorder.keep_messages();
     }
     recorder.prepare_notes(&plan.variation, options.inspect_at);
-    let (phase_results, mut marks) = simulate(plan, seed, bug, options, &recorder);
+    if !plan.checks.is_empty() {
+        recorder.keep_states();
+    }
+    let log = CapturedLog::default();
+    let (phase_results, mut marks) = simulate(plan, seed, bug, options, &recorder, &log);
     let mut record = recorder.take();
     let trace = record.trace.take_lines();
     let mut header = Header::new(&plan.name, plan.cluster.machines());
@@ -189,7 +201,8 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     header.leader_restarts_leases = true;
     header.retention = plan.cluster.retention;
     let (trace_hash, ops, virtual_time) = (record.trace.digest(), record.calls, record.elapsed);
-    let run_failure = simulator_failure(plan, &phase_results, &record);
+    let run_failure = simulator_failure(plan, &phase_results, &record)
+        .or_else(|| extra_check_failure(plan, phase_results.ok()?, &record, &log));
     let step_failure = unmet_step_expectation(options, &record);
     let mut history = record.into_history(header);
     history.events.push(history.ending(run_failure.as_ref()));
@@ -230,10 +243,14 @@ fn simulate(
     bug: Option<Bug>,
     options: &RunOptions,
     recorder: &HistoryRecorder,
+    captured: &CapturedLog,
 ) -> (thread::Result<SetupAndLivenessResults>, CoverageCounts) {
     let (tracker_sender, marks) = std::sync::mpsc::channel();
     let watched = recorder;
-    let (plan, recorder, log) = (Arc::clone(plan), recorder.clone(), options.log.clone());
+    let (plan, recorder, mut log) = (Arc::clone(plan), recorder.clone(), options.log.clone());
+    if plan.checks.contains(&ExtraCheck::Log) {
+        log = Some(captured.subscriber(log));
+    }
     let simulation = move || {
         plant(bug);
         let tracker = InjectedDelayTracker::install(&plan, seed, recorder.clone());
@@ -296,8 +313,15 @@ async fn run_phases(
     } else {
         Ok(())
     };
+    let mut extra_checks = Ok(());
     if setup.is_ok() && liveness.is_ok() {
         context.cluster.record_audit_logs(&context.plan).await;
+        if !context.plan.checks.is_empty() {
+            let context = Arc::clone(&context);
+            let checks = clients.spawn(async move { extra_checks::run(&context).await });
+            // The task is never aborted, and its panic would end the whole simulation.
+            extra_checks = checks.await.unwrap_or(Ok(()));
+        }
     }
     context
         .recorder
@@ -308,6 +332,8 @@ async fn run_phases(
         setup,
         liveness,
         jwt_key_violation: context.cluster.jwt_keys().violation(),
+        extra_checks,
+        key_log_lines: context.cluster.jwt_keys().expected_log_lines(),
     }
 }
 
@@ -418,6 +444,25 @@ fn simulator_failure(
         return Some(failure_verdict(VerdictKind::Undecided, "history", sentence));
     }
     None
+}
+
+/// Returns the first violation that the checks of the stored records, of the log and at the end of the run found.
+fn extra_check_failure(
+    plan: &Plan,
+    results: SetupAndLivenessResults,
+    record: &RecordedRun,
+    log: &CapturedLog,
+) -> Option<Verdict> {
+    if let Some(sentence) = record.states.first_inconsistency.clone() {
+        return Some(failure_verdict(
+            VerdictKind::Violation,
+            DERIVED_DATA,
+            sentence,
+        ));
+    }
+    let log = plan.checks.contains(&ExtraCheck::Log).then_some(log);
+    let check_log = || log?.check(&record.events, &record.tokens, results.key_log_lines);
+    results.extra_checks.err().or_else(check_log)
 }
 
 /// Returns the verdict for a cluster that did not serve requests although no fault was active.

@@ -70,6 +70,9 @@ impl Api {
                 }
             };
         }
+        if planted(Bug::TokenInLog) {
+            tracing::debug!(token = text, "looking up a token");
+        }
         let Some(key) = simple_token::parse(text) else {
             return self.resolve_invalid_token(call, view);
         };

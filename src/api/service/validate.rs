@@ -3,6 +3,7 @@
 
 use super::error::RequestError;
 use crate::pb::etcdserverpb as pb;
+use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use pb::request_op::Request;
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,6 +61,9 @@ pub(in crate::api) fn put(request: &pb::PutRequest) -> Result<(), RequestError> 
 
 /// Validates a `DeleteRange` request.
 pub(in crate::api) fn delete_range(request: &pb::DeleteRangeRequest) -> Result<(), RequestError> {
+    if planted(Bug::EmptyKeyDeleted) {
+        return Ok(());
+    }
     non_empty(&request.key)
 }
 

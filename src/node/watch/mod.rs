@@ -426,6 +426,9 @@ impl Drop for WatchStream {
     fn drop(&mut self) {
         let mut registry = self.watches.lock();
         let stream = registry.streams.remove(&self.id);
+        if planted(Bug::WatchOutlivesStream) {
+            return;
+        }
         for number in stream.into_iter().flat_map(|stream| stream.watches) {
             registry.close(number);
         }

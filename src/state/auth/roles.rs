@@ -60,6 +60,9 @@ impl AuthStore {
         self.bump_revision(effects);
         if let Some(role) = MaintenanceRole::named(&name) {
             self.maintenance_roles.remove(role);
+            if planted(Bug::MaintenanceRoleF) {
+                self.maintenance_roles.insert(role);
+            }
         }
         for holder in self.permissions.holders(&name) {
             let mut user = self

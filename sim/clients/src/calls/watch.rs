@@ -9,6 +9,7 @@ use gatehouse_judge::record::{Op, Reply, WatchOptions};
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout};
 use tonic::{Code, Response, Status, Streaming};
 
@@ -59,7 +60,9 @@ impl CallContext<'_> {
             ..Default::default()
         };
         let listening = Duration::from_millis(*for_ms);
-        let mut request = self.request(requests(create, options, listening));
+        // The stream is cancelled only when both of its directions are dropped, so the requests end with this call.
+        let (_is_open, closed) = oneshot::channel::<()>();
+        let mut request = self.request(requests(create, options, listening).take_until(closed));
         request.set_timeout(self.timeout.saturating_add(listening));
         let mut watches = self.watches.clone();
         let opened = async {
@@ -88,7 +91,7 @@ impl CallContext<'_> {
     }
 }
 
-/// Returns the request stream of a watch. The stream stays open forever, because closing it would end the watch.
+/// Returns the request stream of a watch. The stream does not end by itself, because that would end the watch.
 fn requests(
     create: pb::WatchCreateRequest,
     options: WatchOptions,

@@ -45,6 +45,7 @@ pub(super) enum GeneratedPlanPart {
     Audit = 67,
     WholeApi = 71,
     SpecialFocus = 72,
+    ExtraChecks = 73,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {
@@ -68,6 +69,7 @@ pub(super) fn empty_plan(
         race: crate::plan::DelayExplorationSettings::default(),
         bug: None,
         shows: Vec::new(),
+        checks: Vec::new(),
         limit_ms: LIMIT_MS,
         setup: Vec::new(),
         tokens: SimpleTokenConfig::default(),

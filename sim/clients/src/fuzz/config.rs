@@ -146,7 +146,8 @@ pub(super) fn repeat_steps(clients: &mut [ClientSpec], rng: &mut Rng) {
 pub(super) fn windows(cluster: &ClusterSpec, rng: &mut Rng) -> Vec<DelayWindow> {
     let mut windows = Vec::new();
     for window in window::ServerDelayPoint::ALL {
-        if rng.chance(0.75) {
+        // Only the workload of `topics::running_backups` allows for slow backups.
+        if window == window::ServerDelayPoint::BackupChunkToNext || rng.chance(0.75) {
             continue;
         }
         let high = rng.one_of(&[5, 30, 150, 400]);

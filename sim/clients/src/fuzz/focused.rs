@@ -8,8 +8,8 @@ use super::focused_builder::SingleFeaturePlanBuilder;
 use super::initial_state::InitialKeysAndPermissions;
 use super::profile::FuzzProfile;
 use super::topics::{
-    auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers, stale_reads,
-    token_lifetime, tokens, watches,
+    auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers, running_backups,
+    stale_reads, token_lifetime, tokens, watches,
 };
 use crate::plan::{Plan, RandomRange};
 use crate::rng::Rng;
@@ -28,6 +28,7 @@ enum FeatureUnderTest {
     Maintenance,
     KeepAlives,
     MaintenanceRoles,
+    RunningBackups,
     Administration,
     TokenLifetime,
 }
@@ -56,7 +57,11 @@ pub(super) fn plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
 /// Fills an empty plan with one random fault scenario and a workload that tests maintenance roles. These are roles such
 /// as `gatehouse:compact`, with which Gatehouse lets a non-admin make certain maintenance calls.
 pub(super) fn maintenance_roles_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
-    plan_about(Some(FeatureUnderTest::MaintenanceRoles), profile, plan, rng)
+    let topic = match rng.chance(0.3) {
+        true => FeatureUnderTest::RunningBackups,
+        false => FeatureUnderTest::MaintenanceRoles,
+    };
+    plan_about(Some(topic), profile, plan, rng)
 }
 
 /// Fills an empty plan with one random fault scenario and a workload of unusual users, roles and administrative requests.
@@ -85,6 +90,8 @@ fn plan_about(
         FeatureUnderTest::Maintenance => Nemesis::None,
         // This workload schedules its own faults, relative to the lifetime of its tokens.
         FeatureUnderTest::TokenLifetime => Nemesis::None,
+        // A backup must end on time only while the cluster is stable.
+        FeatureUnderTest::RunningBackups if rng.chance(0.7) => Nemesis::None,
         FeatureUnderTest::KeepAlives => {
             rng.one_of(&[Nemesis::None, Nemesis::None, Nemesis::Elections])
         }
@@ -96,6 +103,14 @@ fn plan_about(
         // Only a lagging member can check a call's permissions without having applied a revocation that has already
         // returned.
         FeatureUnderTest::MaintenanceRoles if rng.chance(0.3) => Nemesis::Lag,
+        FeatureUnderTest::Keys
+        | FeatureUnderTest::Auth
+        | FeatureUnderTest::Leases
+        | FeatureUnderTest::LocksAndElections
+            if profile == FuzzProfile::Disk && rng.chance(0.2) =>
+        {
+            Nemesis::Upgrade
+        }
         _ => Nemesis::choose(profile, rng),
     };
     let mut initial_state = InitialKeysAndPermissions::generate(rng);
@@ -115,6 +130,7 @@ fn plan_about(
         FeatureUnderTest::Maintenance => maintenance::add_focused(&mut builder, rng),
         FeatureUnderTest::KeepAlives => leases::add_focused_keep_alives(&mut builder, rng),
         FeatureUnderTest::MaintenanceRoles => maintenance_roles::add_focused(&mut builder, rng),
+        FeatureUnderTest::RunningBackups => running_backups::add_focused(&mut builder, rng),
         FeatureUnderTest::Administration => auth::administration::add_focused(&mut builder, rng),
         FeatureUnderTest::TokenLifetime => token_lifetime::add_focused(&mut builder, rng),
     }

@@ -172,6 +172,7 @@ fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
     plan.tokens = SimpleTokenConfig::default();
     plan.expect = RunExpectations::default();
     plan.windows.clear();
+    plan.checks.clear();
     let mut omitted = 0;
     let mut adapt_step = |step: &mut PlanStep| {
         step.when.expect = None;

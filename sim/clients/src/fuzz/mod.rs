@@ -15,6 +15,7 @@ mod choices;
 mod clients;
 mod config;
 mod costs;
+mod extra_checks;
 mod faults;
 mod focused;
 mod focused_builder;
@@ -46,6 +47,15 @@ pub use crate::deprecated::fuzz::*;
 
 /// Generates the plan for `profile` and `seed`. The result passes [`Plan::check`].
 pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
+    let mut plan = plan_without_extra_checks(profile, seed);
+    extra_checks::add(
+        &mut plan,
+        &mut part_rng(profile, seed, GeneratedPlanPart::ExtraChecks),
+    );
+    plan
+}
+
+fn plan_without_extra_checks(profile: FuzzProfile, seed: u64) -> Plan {
     let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Costs);
     if costs::is_slow_cluster_plan(profile, rng) {
         let base_plan = empty_plan(
@@ -124,7 +134,7 @@ const FOCUSED_SHARE: f64 = 0.55;
 /// `gatehouse:compact`, with which Gatehouse lets a non-admin make certain maintenance calls.
 ///
 /// The choice has its own random number generator, so it does not affect the plans that are not chosen.
-const MAINTENANCE_ROLES_SHARE: f64 = 0.07;
+const MAINTENANCE_ROLES_SHARE: f64 = 0.1;
 
 /// Fraction of the remaining focused plans that test unusual users, roles and administrative requests.
 const ADMINISTRATION_SHARE: f64 = 0.12;

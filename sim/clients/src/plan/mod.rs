@@ -8,6 +8,8 @@
 mod audit;
 mod check;
 mod cost;
+mod expected_bug;
+mod extra_check;
 mod fault;
 mod jwt;
 mod read;
@@ -22,6 +24,8 @@ mod write;
 pub use audit::AuditLevel;
 pub use check::{MEMBERS_MAX, PlanError};
 pub use cost::{NetworkAndDiskLoadEstimate, may_delete_many_keys};
+pub use expected_bug::ExpectedBug;
+pub use extra_check::ExtraCheck;
 pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
 pub use jwt::{
     ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, ProviderTokenFlaw,
@@ -74,6 +78,9 @@ pub struct Plan {
     /// The planted bugs that this plan was written to expose.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shows: Vec<ExpectedBug>,
+    /// Checks that the simulator makes in addition to those of every run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<ExtraCheck>,
     /// Virtual time after which the run counts as stuck, in milliseconds.
     #[serde(default = "default_limit_ms", skip_serializing_if = "is_default_limit")]
     pub limit_ms: u64,
@@ -216,59 +223,6 @@ impl Default for ClusterSpec {
             signed_tokens: None,
             audit: None,
             v2_checked_by_receiver: false,
-        }
-    }
-}
-
-/// A planted bug that a plan is expected to expose. In a plan file, it is written as the bug's name, or as `{ bug =
-/// "…", by = ["client"] }`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "ExpectedBugTomlValue", into = "ExpectedBugTomlValue")]
-pub struct ExpectedBug {
-    /// Name (slug) of the planted bug.
-    pub bug: String,
-    /// Names of the clients that are expected to expose the bug when the plan runs with its first seed. The first
-    /// offending call in the checker's verdict must come from one of these clients. If this list is empty, the call may
-    /// come from any client.
-    pub by: Vec<String>,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(
-    untagged,
-    expecting = "expected a planted bug's slug or { bug = \"slug\", by = [\"client\"] }"
-)]
-enum ExpectedBugTomlValue {
-    Slug(String),
-    By(ExpectedBugTomlTable),
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ExpectedBugTomlTable {
-    bug: String,
-    by: Vec<String>,
-}
-
-impl From<ExpectedBugTomlValue> for ExpectedBug {
-    fn from(form: ExpectedBugTomlValue) -> ExpectedBug {
-        match form {
-            ExpectedBugTomlValue::Slug(bug) => ExpectedBug {
-                bug,
-                by: Vec::new(),
-            },
-            ExpectedBugTomlValue::By(ExpectedBugTomlTable { bug, by }) => ExpectedBug { bug, by },
-        }
-    }
-}
-
-impl From<ExpectedBug> for ExpectedBugTomlValue {
-    fn from(shown: ExpectedBug) -> ExpectedBugTomlValue {
-        let ExpectedBug { bug, by } = shown;
-        if by.is_empty() {
-            ExpectedBugTomlValue::Slug(bug)
-        } else {
-            ExpectedBugTomlValue::By(ExpectedBugTomlTable { bug, by })
         }
     }
 }

@@ -7,7 +7,7 @@
 //! 2. [`replay`] applies that log to the model and checks every log entry. The module [`pass`] holds the state of the
 //!    replay.
 //! 3. After each replayed entry, [`view_reads`], [`rejections`] and [`watches`] check responses that have no log entry,
-//!    [`queues`] checks lock holders, and [`observers`] checks election observers.
+//!    [`queues`] checks lock holders, [`observers`] election observers, and [`running_backups`] long backups.
 //! 4. [`member_status`] checks the members' status and health responses.
 //! 5. The last checks need the complete replay. [`token_lifetimes`] checks the expiry of simple tokens in virtual time,
 //!    [`jwt_expiry`] the expiry of JWTs on the members' clocks, and [`lease_expiry`] the expiry of leases.
@@ -38,6 +38,7 @@ mod queues;
 mod rejections;
 mod replay;
 mod retention;
+mod running_backups;
 mod serializable_reads;
 mod staleness;
 mod state_summary;
@@ -62,6 +63,7 @@ use findings::CheckFindings;
 use observers::ElectionObserveRpcChecker;
 use queues::LockQueueChecker;
 use rejections::RejectedCallChecker;
+use running_backups::RunningBackupChecker;
 use view_reads::ReadResponseChecker;
 use watches::WatchChecker;
 
@@ -94,16 +96,19 @@ impl<'h> ParsedHistory<'h> {
         let mut watches = WatchChecker::of(&evidence);
         let mut queues = LockQueueChecker::of(&evidence);
         let mut observers = ElectionObserveRpcChecker::of(&evidence);
+        let mut backups = RunningBackupChecker::of(&evidence);
         let pass = replay::replay(&evidence, &mut findings, |pass, indices, findings| {
             view_reads.visit_state(pass, indices.clone(), findings);
             rejections.visit_state(pass, indices.clone(), findings);
             watches.visit_state(pass, indices.clone());
             observers.visit_state(pass, indices.clone());
+            backups.visit_state(pass, indices.clone());
             queues.visit_state(pass, indices, findings);
         });
         view_reads.finish(&pass, &mut findings);
         watches.finish(&pass, &mut findings);
         observers.finish(&pass, &mut findings);
+        backups.finish(&pass, &mut findings);
         member_status::check(&evidence, &mut findings);
         token_lifetimes::check(
             &pass,

@@ -179,6 +179,24 @@ const PROPERTIES: &[PropertyDescription] = &[
         rule: "a forced new cluster has every entry that its member had applied, and accepts no earlier token",
     },
     PropertyDescription {
+        id: "P26",
+        name: "backups",
+        headline: "a backup did not restore the state that it was taken from",
+        rule: "a backup restores all keys, leases, users and roles but no token, and a damaged backup is rejected",
+    },
+    PropertyDescription {
+        id: "P27",
+        name: "metrics and log",
+        headline: "a member's metrics or its log are wrong",
+        rule: "metrics agree with what the member did, and the log names each caller and contains no secret",
+    },
+    PropertyDescription {
+        id: "P28",
+        name: "invalid requests",
+        headline: "an invalid request did not get its error",
+        rule: "a malformed request is rejected with the error that names its defect",
+    },
+    PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
         headline: "a step of the scenario had an unexpected outcome",

@@ -5,7 +5,7 @@
 //! use is *out of service*: it stays down and is exempt from the liveness check.
 
 use super::SimulatedCluster;
-use gatehouse::platform::DiskOperation;
+use gatehouse::platform::{Disk, DiskOperation};
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -75,6 +75,13 @@ impl SimulatedCluster {
         self.recorder
             .fault(format!("restart n{member}, without data"));
         self.machine(member).start();
+    }
+
+    /// Cuts the power of a member at the end of a run, and returns its disk. The history does not record this.
+    pub(crate) fn stop_for_good(&self, member: u64) -> Disk {
+        let machine = self.machine(member);
+        machine.cut_power();
+        Disk::simulated(machine.disk().clone())
     }
 
     /// Makes one kind of operation, either writes or syncs, fail on a member's disk. If `next` is `Some(n)`, the next

@@ -30,6 +30,8 @@ pub(super) struct KeyFileContents {
     pub(super) files: BTreeMap<&'static str, String>,
     /// Number of keys in the files that can verify tokens.
     pub(super) trusted_keys: u64,
+    /// Number of entries in the JWKS file that members must skip.
+    pub(super) unusable_keys: u64,
 }
 
 /// An invalid version of one key file, which a member must not load.
@@ -56,7 +58,7 @@ impl KeyFileContents {
         if formats.sometimes() {
             public.reverse();
         }
-        let (jwks, listed) = provider.key_file(trusted, &config.method, formats);
+        let (jwks, listed, unusable) = provider.key_file(trusted, &config.method, formats);
         let mut files = BTreeMap::from([(PUBLIC_FILE, public.concat()), (JWKS_FILE, jwks)]);
         if !config.verify_only.contains(&member) {
             files.insert(
@@ -68,6 +70,7 @@ impl KeyFileContents {
             ids,
             files,
             trusted_keys: (public.len() + listed) as u64,
+            unusable_keys: unusable as u64,
         }
     }
 

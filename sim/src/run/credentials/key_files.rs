@@ -41,6 +41,17 @@ struct MemberJwtKeyFiles {
     reader: Weak<()>,
 }
 
+/// The events that the members must have logged. `docs/jwt.md`: "Each reload increases
+/// `gatehouse_jwt_key_reloads_total` and logs the keys".
+#[derive(Clone, Copy, Default)]
+pub(crate) struct ExpectedKeyLogLines {
+    /// Whether the members read their keys from files.
+    pub(crate) has_key_files: bool,
+    pub(crate) reloads: u64,
+    /// Sum of the unusable JWKS entries over all reloads.
+    pub(crate) skipped_keys: u64,
+}
+
 struct JwtKeyState {
     config: JwtConfig,
     formats: FormatChooser,
@@ -53,6 +64,7 @@ struct JwtKeyState {
     external_tokens: BTreeMap<String, (u64, Option<IssuedJwt>)>,
     /// First violation of the promises about loading keys.
     violation: Option<String>,
+    log_lines: ExpectedKeyLogLines,
 }
 
 impl JwtKeyState {
@@ -137,6 +149,7 @@ impl SimulatedJwtKeys {
                 external_key: 1,
                 external_tokens: BTreeMap::new(),
                 violation: None,
+                log_lines: ExpectedKeyLogLines::default(),
             }))
         });
         SimulatedJwtKeys {
@@ -262,6 +275,13 @@ impl SimulatedJwtKeys {
         self.state()?.violation.clone()
     }
 
+    /// Returns the events about key files that the members must have logged.
+    pub(crate) fn expected_log_lines(&self) -> ExpectedKeyLogLines {
+        self.state()
+            .map(|state| state.log_lines)
+            .unwrap_or_default()
+    }
+
     /// Selects, by its number, the key with which the simulator signs JWTs when it acts as an issuer outside the cluster.
     pub(crate) fn sign_externally_with(&self, key: u64) {
         self.key_files().external_key = key;
@@ -344,7 +364,14 @@ impl KeyFileReader for MemberJwtKeyFileReader {
     fn loaded(&mut self) {
         let mut state = self.keys.key_files();
         let files = state.member(self.member);
+        let reloads = u64::from(files.monitor.has_loaded());
+        let skipped_keys = reloads * files.written.unusable_keys;
         let (ids, checked) = (files.written.ids, files.monitor.load());
+        state.log_lines = ExpectedKeyLogLines {
+            has_key_files: true,
+            reloads: state.log_lines.reloads + reloads,
+            skipped_keys: state.log_lines.skipped_keys + skipped_keys,
+        };
         state.report(self.member, checked);
         drop(state);
         (self.keys.record)(HistoryEventKind::KeysLoaded {

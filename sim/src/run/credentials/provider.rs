@@ -75,18 +75,18 @@ impl IdentityProvider {
         (method, JwtKey::of(method, PROVIDER_KEY))
     }
 
-    /// Returns a valid file for the option `jwks` that holds the keys with `numbers`, and the count of usable keys in
-    /// it. `cluster_method` is the signing method of the cluster's own keys.
+    /// Returns a valid file for the option `jwks` that holds the keys with `numbers`, and the counts of usable and
+    /// unusable keys in it. `cluster_method` is the signing method of the cluster's own keys.
     pub(super) fn key_file(
         &self,
         numbers: RangeInclusive<u64>,
         cluster_method: &str,
         formats: &mut FormatChooser,
-    ) -> (String, usize) {
+    ) -> (String, usize, usize) {
         if self.key_ids == KeyIds::Absent && formats.sometimes() {
             let pem = |number| formats.one_of(&self.key(number).1.public_pems());
             let blocks: Vec<String> = numbers.map(pem).collect();
-            return (blocks.concat(), blocks.len());
+            return (blocks.concat(), blocks.len(), 0);
         }
         let mut entries = Vec::new();
         for number in numbers {
@@ -107,7 +107,11 @@ impl IdentityProvider {
             _ => json!({ "keys": entries }),
         };
         let byte_order_mark = formats.one_of(&["", "", "", "\u{feff}"]);
-        (format!("{byte_order_mark}{json}"), usable)
+        (
+            format!("{byte_order_mark}{json}"),
+            usable,
+            entries.len() - usable,
+        )
     }
 
     /// Signs the token that `issue` describes with the key `number`. `expiry` is a Unix time. Returns the token, and

@@ -69,6 +69,11 @@ impl KeyReloadMonitor {
         self.changes += 1;
     }
 
+    /// Whether the member has loaded the files since it booted.
+    pub(super) fn has_loaded(&self) -> bool {
+        self.loads > 0
+    }
+
     /// Notes that the member has loaded the files.
     ///
     /// # Errors

@@ -2,6 +2,7 @@
 //! recorder also updates the trace hash, which is used to detect nondeterminism, and tracks the current leader. It
 //! never waits, and uses an RNG only at a branch of the run, because recording must not affect the run otherwise.
 
+mod applied;
 mod expiry;
 mod lock_steps;
 mod members;
@@ -9,6 +10,8 @@ mod messages;
 mod note_hooks;
 mod notes;
 mod recovery;
+mod state_access;
+mod states;
 mod stop_reason;
 mod trace;
 mod votes;
@@ -18,21 +21,20 @@ pub(crate) use messages::LinkOrMemberOutage;
 pub use notes::{InjectedDelay, MemberState, RunDiagnostics};
 pub(crate) use stop_reason::MemberStopReason;
 
-use expiry::{expired_lease, token_notes};
+use applied::applied_entry;
 use gatehouse::message_hooks::{
     self, MessageDeliveryDecision, MessageObserver, RaftMessageSummary,
 };
 use gatehouse::observer::{ObservedEvent, Observer};
-use gatehouse::state::{self, ApplyResponse, Caller, CallerIdentity, Command, StateMeta};
-use gatehouse_judge::record::{
-    EntryAppliedEvent, Event, History, HistoryEventKind, Op, SnapshotInstalledEvent,
-};
+use gatehouse::state::{self, StateMeta};
+use gatehouse_judge::record::{Event, History, HistoryEventKind, Op, SnapshotInstalledEvent};
 use gatehouse_judge::text::Text;
 use madsim::net::NetSim;
 use madsim::time::TimeHandle;
 use members::MembershipTracker;
 use messages::RaftMessageLog;
 use notes::RunDiagnosticsCollector;
+use states::PublishedStates;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -71,6 +73,10 @@ pub(crate) struct RecordedRun {
     pub(crate) unexpected_stops: Vec<(u64, MemberStopReason, String)>,
     /// Collector of diagnostic data that is not part of the history, such as the injected delays.
     pub(crate) collector: RunDiagnosticsCollector,
+    /// States that the members have published.
+    pub(crate) states: PublishedStates,
+    /// Tokens that the clients have received. They never enter the history.
+    pub(crate) tokens: Vec<String>,
     /// Raft votes cast by the members.
     pub(crate) votes: VoteTracker,
     /// The client name and auth token of each call to the Lock or Election service, keyed by call number.
@@ -329,7 +335,10 @@ impl Observer for MemberEventRecorder {
     }
 
     fn published_state(&self, state: &state::State) {
-        let collector = &mut self.recorder.record().collector;
+        let RecordedRun {
+            collector, states, ..
+        } = &mut *self.recorder.record();
+        states.publish(self.member, state);
         collector.update_member(self.member, |member| member.state = Some(state.clone()));
     }
 
@@ -405,6 +414,7 @@ impl Observer for MemberEventRecorder {
                 if let Some(command) = command.filter(|_| applied.result.is_ok()) {
                     record.members.applied(member, &command.op);
                 }
+                record.states.apply(applied);
                 record.push(applied_entry(member, term, command, applied, &meta));
             }
             ObservedEvent::TailRemoved { .. }
@@ -459,36 +469,6 @@ fn storage_event(
     })
 }
 
-fn applied_entry(
-    member: u64,
-    term: u64,
-    command: Option<&Command>,
-    applied: &state::AppliedEntry,
-    meta: &StateMeta,
-) -> HistoryEventKind {
-    HistoryEventKind::Applied(Box::new(EntryAppliedEvent {
-        member,
-        index: applied.index,
-        term,
-        request_id: command.map_or(0, |command| command.request_id),
-        kind: command.map_or("", op_name).into(),
-        user: command.map(user).unwrap_or_default(),
-        header_auth_revision: command.map_or(0, |command| command.caller.auth_revision),
-        decision: decision(applied),
-        auth_revision: meta.auth_revision,
-        auth_enabled: meta.auth_enabled,
-        compacted: command
-            .and_then(auto_compaction_revision)
-            .unwrap_or_default(),
-        kv_revision: meta.kv_revision,
-        digest: meta.digest,
-        tokens: command
-            .map(|command| token_notes(&command.op).into())
-            .unwrap_or_default(),
-        lease: command.and_then(|command| expired_lease(&command.op)),
-    }))
-}
-
 impl RecordedRun {
     fn update_leader(&mut self, member: u64, term: u64, is_leader: bool) {
         self.collector.update_member(member, |noted| {
@@ -514,78 +494,4 @@ fn parse_call_number(call: &str) -> Option<u64> {
         .parse::<u64>()
         .ok()?
         .checked_add(position.parse().ok()?)
-}
-
-fn user(command: &Command) -> Text {
-    match &command.caller.identity {
-        CallerIdentity::User(user, _) => user.as_str().into(),
-        CallerIdentity::Anonymous | CallerIdentity::Internal => Text::default(),
-    }
-}
-
-fn decision(applied: &state::AppliedEntry) -> Text {
-    match &applied.result {
-        Ok(ApplyResponse::AuthenticateAgain) => "again".into(),
-        Ok(_) => "ok".into(),
-        Err(refusal) => refusal.to_string().into(),
-    }
-}
-
-/// Returns the target revision if `command` is an automatic compaction.
-fn auto_compaction_revision(command: &Command) -> Option<u32> {
-    match command {
-        Command {
-            caller: Caller::INTERNAL,
-            op: state::Op::Compact(revision),
-            ..
-        } => Some(
-            u32::try_from(*revision)
-                .expect("a revision fits in u32, because the number of events in a run is limited"),
-        ),
-        _ => None,
-    }
-}
-
-/// Returns the name of the command's operation, as used in plans and histories.
-fn op_name(command: &Command) -> &'static str {
-    match &command.op {
-        state::Op::Compact(_) if command.caller == Caller::INTERNAL => "auto-compact",
-        state::Op::Put(_) => "put",
-        state::Op::DeleteRange(_) => "delete",
-        state::Op::Txn(_) => "txn",
-        state::Op::Compact(_) => "compact",
-        state::Op::AuthEnable => "auth-enable",
-        state::Op::AuthDisable => "auth-disable",
-        state::Op::Authenticate(_) => "login",
-        state::Op::UserAdd(_) => "user-add",
-        state::Op::UserDelete(_) => "user-delete",
-        state::Op::UserChangePassword(..) => "change-password",
-        state::Op::UserGrantRole(..) => "grant-role",
-        state::Op::UserRevokeRole(..) => "revoke-role",
-        state::Op::RoleAdd(_) => "role-add",
-        state::Op::RoleDelete(_) => "role-delete",
-        state::Op::RoleGrantPermission(..) => "grant-permission",
-        state::Op::RoleRevokePermission(..) => "revoke-permission",
-        state::Op::TokenRefresh(_) => "token-refresh",
-        state::Op::TokenExpire(_) => "token-expire",
-        state::Op::LeaseGrant(_) => "lease-grant",
-        state::Op::LeaseRevoke(_) => "lease-revoke",
-        state::Op::LeaseRenew(_) => "lease-keep-alive",
-        state::Op::LeaseExpire(..) => "lease-expire",
-        state::Op::LeaseCheckpoint(_) => "lease-checkpoint",
-        state::Op::V2(_) => "v2",
-        state::Op::ClusterVersion(_) => "cluster-version",
-        state::Op::Member(op) => match op.change() {
-            state::MemberOp::Publish(_) => "member-publish",
-            state::MemberOp::Add(_) => "member-add",
-            state::MemberOp::Remove(_) => "member-remove",
-            state::MemberOp::Update(..) => "member-update",
-            state::MemberOp::Promote(_) => "member-promote",
-            state::MemberOp::Alarm(change) if change.active => "alarm-raise",
-            state::MemberOp::Alarm(_) => "alarm-disarm",
-            state::MemberOp::Unchecked(_) => unreachable!(
-                "the planted bug's wrapper around a v2 change was removed before this point"
-            ),
-        },
-    }
 }

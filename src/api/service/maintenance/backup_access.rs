@@ -9,6 +9,7 @@ use crate::api::service::error::ApiError;
 use crate::node::{Node, NodeError};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
+use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, Caller, RpcAuthorisationRequirement, State};
 use tokio::sync::mpsc;
 
@@ -100,6 +101,12 @@ fn check_running_backup(state: &State, caller: &Caller) -> Result<(), ApplyError
             caller,
         )
     };
+    if planted(Bug::RunningBackupA) {
+        return Ok(());
+    }
+    if planted(Bug::RunningBackupB) {
+        return check(caller);
+    }
     check(caller).or_else(|error| {
         let renewed = state.revalidate_caller(caller);
         renewed.and_then(|caller| check(&caller)).map_err(|_| error)

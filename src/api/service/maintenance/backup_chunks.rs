@@ -5,6 +5,7 @@ use crate::node::{BackupStream, NodeError};
 use crate::pb::etcdserverpb as pb;
 use crate::platform::BackgroundPool;
 use crate::state::Version;
+use crate::window::{self, ServerDelayPoint};
 use bytes::Bytes;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
@@ -34,6 +35,7 @@ impl BackupChunkStream {
     /// Returns the next chunk of the backup, or `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<pb::SnapshotResponse>, ApiError> {
         if self.buffer.is_empty() {
+            window::pass(ServerDelayPoint::BackupChunkToNext, self.header.member_id).await;
             let mut backup = self.backup.take().ok_or(NodeError::Stopped)?;
             let began = Instant::now();
             let read = self.background.run(move || (backup.read(), backup)).await;

@@ -4,6 +4,7 @@ use super::error::BackupError;
 use super::etcd::EtcdSnapshotFile;
 use super::legacy::{self, LegacyBackupFile};
 use super::status::BackupStatus;
+use crate::planted::{Bug, planted};
 use crate::storage::snapshot::EncodedSnapshotRow;
 use std::io::{Read, Seek, SeekFrom};
 
@@ -29,6 +30,7 @@ impl<F: Read + Seek> BackupFile<F> {
     /// # Errors
     /// Fails in the same cases as [`BackupFile::open`].
     pub fn open_with(mut file: F, verify: bool) -> Result<BackupFile<F>, BackupError> {
+        let verify = verify && !planted(Bug::BackupContentsB);
         let length = file.seek(SeekFrom::End(0))?;
         file.rewind()?;
         let kind = if legacy::has_magic(&mut file)? {

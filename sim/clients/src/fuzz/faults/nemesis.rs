@@ -9,6 +9,7 @@ use crate::fuzz::steps::{LEADER, after, set_delay};
 use crate::fuzz::topics::membership;
 use crate::plan::{FaultKind, LinkDirection, MemberSelector, RandomRange};
 use crate::rng::Rng;
+use gatehouse::state::Version;
 use gatehouse_judge::record::Op;
 
 /// The pattern of faults in a focused plan, which is a short generated test plan with one workload. The name comes from
@@ -32,6 +33,8 @@ pub(in crate::fuzz) enum Nemesis {
     Outage,
     /// A new member joins.
     Join,
+    /// The members start with an earlier release, and are upgraded one after the other.
+    Upgrade,
 }
 
 impl Nemesis {
@@ -77,6 +80,7 @@ impl Nemesis {
             Nemesis::Elections => elections(builder, rng),
             Nemesis::Outage => outage(builder, rng),
             Nemesis::Join => membership::add_focused(builder, rng),
+            Nemesis::Upgrade => upgrade(builder, rng),
         }
     }
 }
@@ -97,6 +101,23 @@ fn restarts(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     // log (WAL).
     if rng.chance(0.5) {
         builder.add_client("root", MemberSelector::One(1), vec![Op::Defragment {}; 2]);
+    }
+}
+
+fn upgrade(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
+    let earlier = rng.one_of(&[Version::OLDEST, Version::V0_2, Version::V0_3, Version::V0_4]);
+    builder.plan.cluster.versions = vec![earlier.to_string(); 3];
+    builder.duration_ms = 3_000;
+    let first = rng.between(0, 2);
+    // Some plans end with mixed versions.
+    for turn in 0..rng.one_of(&[1, 2, 3, 3, 3]) {
+        let restart = FaultKind::Restart {
+            member: MemberSelector::One((first + turn) % 3 + 1),
+            version: Some(Version::CURRENT.to_string()),
+        };
+        builder
+            .add_fault(restart, 600 * turn + rng.between(100, 500), 0)
+            .for_ms = None;
     }
 }
 

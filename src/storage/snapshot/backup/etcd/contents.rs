@@ -3,6 +3,7 @@
 use super::maintenance_roles;
 use super::version::encode_revision;
 use crate::pb::{authpb, etcdserverpb, leasepb};
+use crate::planted::{Bug, planted};
 use crate::state::{
     KvRevision, MemberRecord, MemberRole, Permission, PersistedStateRecords, RoleName, UserRecord,
     merge_role_rows,
@@ -115,6 +116,9 @@ fn meta(image: &PersistedStateRecords) -> BucketContents {
             ("finishedCompactRev", revision.clone()),
             ("scheduledCompactRev", revision),
         ]));
+    }
+    if planted(Bug::BackupContentsA) {
+        rows.retain(|name, _| !name.ends_with(b"CompactRev"));
     }
     rows
 }

@@ -1,0 +1,92 @@
+//! Keeps the states that the members publish, for the checks that a history is not enough for. Also checks the stored
+//! records of users and roles (P10).
+
+use gatehouse::state::{
+    AppliedEntry, KvRecord, KvRevision, MaintenanceRole, PersistedStateRecords, State, StoreWrite,
+};
+use std::collections::BTreeMap;
+
+/// The published states of one run.
+#[derive(Default)]
+pub(crate) struct PublishedStates {
+    /// Whether states and values are kept. Only plans with extra checks need them.
+    pub(super) is_kept: bool,
+    latest_by_member: BTreeMap<u64, State>,
+    by_index: BTreeMap<u64, State>,
+    /// Every version of every key that a member has applied. A state does not contain the values.
+    versions: BTreeMap<KvRevision, KvRecord>,
+    /// Highest auth revision whose records have been checked.
+    checked_auth_revision: u64,
+    /// Description of the first inconsistent record, if any.
+    pub(crate) first_inconsistency: Option<String>,
+}
+
+impl PublishedStates {
+    pub(super) fn publish(&mut self, member: u64, state: &State) {
+        let meta = state.meta();
+        if self.is_kept {
+            self.latest_by_member.insert(member, state.clone());
+            self.by_index.insert(meta.applied_index, state.clone());
+        }
+        if meta.auth_revision > self.checked_auth_revision && self.first_inconsistency.is_none() {
+            self.checked_auth_revision = meta.auth_revision;
+            let problem = inconsistency(&state.image());
+            self.first_inconsistency =
+                problem.map(|problem| format!("at index {}, {problem}", meta.applied_index));
+        }
+    }
+
+    pub(super) fn apply(&mut self, entry: &AppliedEntry) {
+        for write in entry.writes.iter().filter(|_| self.is_kept) {
+            if let StoreWrite::Kv(at, record) = write {
+                self.versions.insert(*at, record.clone());
+            }
+        }
+    }
+
+    /// Returns the state that `member` published last.
+    pub(crate) fn of_member(&self, member: u64) -> Option<&State> {
+        self.latest_by_member.get(&member)
+    }
+
+    /// Returns the records and values at the applied index `index`, if a member has published that state.
+    pub(crate) fn records_at(&self, index: u64) -> Option<PersistedStateRecords> {
+        self.by_index
+            .get(&index)
+            .map(|state| self.records_of(state))
+    }
+
+    /// Returns the records of `state`, including the values of its keys.
+    pub(crate) fn records_of(&self, state: &State) -> PersistedStateRecords {
+        let mut records = state.image();
+        for (at, record) in &mut records.history {
+            record.value = self
+                .versions
+                .get(at)
+                .map(|applied| applied.value.clone())
+                .unwrap_or_default();
+        }
+        records
+    }
+}
+
+/// Describes the first record of a user or role that contradicts another one. No response shows such a record at once,
+/// but backups and later releases would.
+fn inconsistency(records: &PersistedStateRecords) -> Option<String> {
+    let is_stale = |role: &MaintenanceRole| {
+        records.meta.maintenance_roles.contains(*role)
+            && !records.roles.contains_key(&role.name().into())
+    };
+    if let Some(role) = MaintenanceRole::ALL.into_iter().find(is_stale) {
+        return Some(format!(
+            "the role {} does not exist, but is marked as active",
+            role.name()
+        ));
+    }
+    let mut users = records.users.iter();
+    let (name, _) = users.find(|(_, user)| user.no_password && !user.password.0.is_empty())?;
+    Some(format!(
+        "the user {} has no password, but a password hash is stored",
+        name.as_str()
+    ))
+}
