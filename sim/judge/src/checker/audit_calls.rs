@@ -41,11 +41,10 @@ pub(super) fn missing_call_record<'c>(
     };
     calls.find_map(|call| {
         let fields = expected_fields(evidence, call, level)?;
-        // A call that was allowed or denied was decided at some index, even if the history does not say at which.
-        let has_index = !fields.contains(&("decision", json!("failed")));
+        // A call that succeeded was decided at some index, even if the history does not say at which.
         let is_match = |record: &Value| {
             fields.iter().all(|(name, value)| record[name] == *value)
-                && (!has_index || record["index"].is_u64())
+                && (!call.is_ok() || record["index"].is_u64())
         };
         if records.iter().any(is_match) {
             return None;

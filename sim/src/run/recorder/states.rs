@@ -1,8 +1,9 @@
-//! Keeps the states that the members publish, for the checks that a history is not enough for. Also checks the stored
-//! records of users and roles (P10).
+//! Keeps the states that the members publish, for the checks that a history is not enough for. Also checks which
+//! maintenance roles are marked as active (P10).
 
 use gatehouse::state::{
-    AppliedEntry, KvRecord, KvRevision, MaintenanceRole, PersistedStateRecords, State, StoreWrite,
+    AppliedEntry, Caller, KvRecord, KvRevision, MaintenanceRole, PersistedStateRecords, State,
+    StoreWrite,
 };
 use std::collections::BTreeMap;
 
@@ -30,7 +31,7 @@ impl PublishedStates {
         }
         if meta.auth_revision > self.checked_auth_revision && self.first_inconsistency.is_none() {
             self.checked_auth_revision = meta.auth_revision;
-            let problem = inconsistency(&state.image());
+            let problem = inconsistency(state);
             self.first_inconsistency =
                 problem.map(|problem| format!("at index {}, {problem}", meta.applied_index));
         }
@@ -70,23 +71,17 @@ impl PublishedStates {
     }
 }
 
-/// Describes the first record of a user or role that contradicts another one. No response shows such a record at once,
-/// but backups and later releases would.
-fn inconsistency(records: &PersistedStateRecords) -> Option<String> {
+/// Describes the first maintenance role that is marked as active but does not exist. No response shows such a mark at
+/// once, but it decides the cluster version after a restore.
+fn inconsistency(state: &State) -> Option<String> {
     let is_stale = |role: &MaintenanceRole| {
-        records.meta.maintenance_roles.contains(*role)
-            && !records.roles.contains_key(&role.name().into())
+        state.meta().maintenance_roles.contains(*role)
+            && state
+                .role_get(&Caller::INTERNAL, &role.name().into())
+                .is_err()
     };
-    if let Some(role) = MaintenanceRole::ALL.into_iter().find(is_stale) {
-        return Some(format!(
-            "the role {} does not exist, but is marked as active",
-            role.name()
-        ));
-    }
-    let mut users = records.users.iter();
-    let (name, _) = users.find(|(_, user)| user.no_password && !user.password.0.is_empty())?;
+    let name = MaintenanceRole::ALL.into_iter().find(is_stale)?.name();
     Some(format!(
-        "the user {} has no password, but a password hash is stored",
-        name.as_str()
+        "the role {name} does not exist, but is marked as active"
     ))
 }

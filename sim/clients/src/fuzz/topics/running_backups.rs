@@ -28,10 +28,8 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
     }
     let name = ServerDelayPoint::BackupChunkToNext.name();
     set_delay(&mut builder.plan.windows, name, None, CHUNK_DELAY_MS);
-    if rng.chance(0.5) {
-        // A second login then evicts the token of the backup.
-        builder.plan.tokens.per_user_max = 1;
-    }
+    // A second login then evicts the token of the backup.
+    builder.plan.tokens.per_user_max = 1;
     let (mut backups, mut changes) = (Vec::new(), vec![login_step("root")]);
     for round in 0..BACKUPS {
         let (started, undone) = (format!("backup-{round}"), format!("undone-{round}"));
@@ -63,7 +61,7 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
 /// Returns a random auth change, and the calls that restore the user's access afterwards.
 fn change_and_undo(round: u64, rng: &mut Rng) -> (Op, Vec<Op>) {
     let (user, grant) = (USER.into(), grant_role(USER, ROLE));
-    match rng.between(1, 8) {
+    match rng.between(1, 9) {
         1 => (revoke_role(USER, ROLE), vec![grant]),
         2 => (
             Op::RoleDelete { role: ROLE.into() },
@@ -74,7 +72,7 @@ fn change_and_undo(round: u64, rng: &mut Rng) -> (Op, Vec<Op>) {
             let password = password(USER, 1).into();
             (Op::ChangePassword { user, password }, Vec::new())
         }
-        6 => (role_add(&format!("unrelated-{round}")), Vec::new()),
+        6 | 7 => (role_add(&format!("unrelated-{round}")), Vec::new()),
         _ => (login_as(USER), Vec::new()),
     }
 }
