@@ -59,6 +59,11 @@ impl SimulatedCluster {
         ));
     }
 
+    /// Whether bit rot has ever hit a member's disk.
+    pub(crate) fn has_damaged_disk(&self, member: u64) -> bool {
+        self.machine(member).disk().is_rotten()
+    }
+
     /// Kills a member and wipes its disk. The member takes no further part in the run, because its peers correctly
     /// reject a member that has lost its data.
     pub(crate) fn lose_disk(&self, member: u64) {

@@ -24,7 +24,7 @@ const INVALID_REQUESTS: &str = "P28";
 /// Returns the first violation.
 pub(super) async fn run(context: &Arc<RunContext>) -> Result<(), Verdict> {
     let voters = (1..=context.cluster.size()).filter(|member| context.cluster.must_serve(*member));
-    let voters: Vec<u64> = voters.collect();
+    let mut voters: Vec<u64> = voters.collect();
     let (mut session, checks) = (RootSession::new(context), &context.plan.checks);
     let rng = &mut Rng::new(context.seed, RngPurpose::ExtraChecks);
     if checks.contains(&ExtraCheck::Metrics) {
@@ -33,6 +33,9 @@ pub(super) async fn run(context: &Arc<RunContext>) -> Result<(), Verdict> {
             checked.map_err(violation_of(METRICS_AND_LOG))?;
         }
     }
+    // A member may notice damage only when a backup reads it. `docs/server.md`: "It refuses to start with a damaged or
+    // outdated store".
+    voters.retain(|member| !context.cluster.has_damaged_disk(*member));
     let Some(&member) = rng.pick(&voters) else {
         return Ok(());
     };

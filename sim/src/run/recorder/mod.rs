@@ -335,10 +335,12 @@ impl Observer for MemberEventRecorder {
     }
 
     fn published_state(&self, state: &state::State) {
-        let RecordedRun {
-            collector, states, ..
-        } = &mut *self.recorder.record();
-        states.publish(self.member, state);
+        let mut record = self.recorder.record();
+        // A former member reuses the indices and revisions of the cluster that was forced to replace its own.
+        if !record.members.is_former(self.member) {
+            record.states.publish(self.member, state);
+        }
+        let collector = &mut record.collector;
         collector.update_member(self.member, |member| member.state = Some(state.clone()));
     }
 
@@ -414,7 +416,9 @@ impl Observer for MemberEventRecorder {
                 if let Some(command) = command.filter(|_| applied.result.is_ok()) {
                     record.members.applied(member, &command.op);
                 }
-                record.states.apply(applied);
+                if !record.members.is_former(member) {
+                    record.states.apply(applied);
+                }
                 record.push(applied_entry(member, term, command, applied, &meta));
             }
             ObservedEvent::TailRemoved { .. }
