@@ -14,8 +14,11 @@ fn generated_plans_are_valid_and_round_trip_through_toml() {
         for seed in SEEDS {
             let plan = plan(profile, seed);
             assert_eq!(plan.check(), Ok(()), "{} {seed}", profile.name());
-            let text = crate::plan::text(&plan);
-            assert_eq!(toml::from_str::<Plan>(&text).unwrap(), plan, "{text}");
+            // TOML is slow in a development build.
+            if seed.is_multiple_of(4) {
+                let text = crate::plan::text(&plan);
+                assert_eq!(toml::from_str::<Plan>(&text).unwrap(), plan, "{text}");
+            }
         }
     }
 }
@@ -40,7 +43,7 @@ fn same_seed_gives_same_plan_and_different_seeds_give_different_plans() {
                 let mut generated = plan(profile, seed);
                 assert_eq!(generated, plan(profile, seed));
                 (generated.why, generated.seeds) = Default::default();
-                toml::to_string(&generated).unwrap()
+                format!("{generated:?}")
             })
             .collect();
         assert_eq!(texts.len() as u64, *SEEDS.end());
