@@ -8,7 +8,7 @@
 //! one delay, then all with two, and so on. The first failure that it finds has the fewest delays.
 
 use crate::run::{FinishedRun, RunOptions, RunSpec, run_each};
-use gatehouse_clients::plan::{Plan, RunExpectations};
+use gatehouse_clients::plan::Plan;
 use gatehouse_judge::verdict::VerdictKind;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -127,10 +127,6 @@ fn extensions(schedule: &Schedule, points: u64) -> impl Iterator<Item = Schedule
 fn spec(base: &RunSpec, schedule: &Schedule) -> RunSpec {
     let mut plan = Plan::clone(&base.plan);
     plan.variation.delays.clone_from(schedule);
-    if !schedule.is_empty() {
-        // The minimum activity in `[expect]` is stated for a run without delays.
-        plan.expect = RunExpectations::default();
-    }
     RunSpec {
         plan: Arc::new(plan),
         seed: base.seed,

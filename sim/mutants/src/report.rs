@@ -52,7 +52,7 @@ impl SearchReport {
     pub(crate) fn read(path: &Path) -> Result<Self, MutantsError> {
         let text = fs::read_to_string(path).map_err(|error| MutantsError::file(path, error))?;
         serde_json::from_str(text.trim_start_matches('\u{feff}'))
-            .map_err(|error| MutantsError::file(path, error))
+            .map_err(|error| MutantsError::file(path, format!("not a results file: {error}")))
     }
 
     /// Replaces the file at `path` with the report, so that an interruption leaves a whole file.

@@ -530,6 +530,10 @@ fn unmet_run_expectation(
     history: &History,
     marks: &CoverageCounts,
 ) -> Option<Verdict> {
+    // The section describes a run without chosen delays.
+    if !plan.variation.delays.is_empty() {
+        return None;
+    }
     if let Some(max_gap_ms) = plan.expect.max_gap_ms.filter(|_| !options.general)
         && let Some(gap) = longest_gap(plan, history)
         && gap.duration > Duration::from_millis(max_gap_ms)

@@ -226,4 +226,17 @@ fn replay_command_shows_member_states_at_the_requested_time() {
         (&follower["role"], &follower["tokens"]),
         (&json!("follower"), &json!([]))
     );
+    assert_eq!(follower["term"], leader["term"]);
+}
+
+#[test]
+fn failing_schedule_passes_without_the_planted_bug() {
+    let report = tempfile::tempdir().unwrap();
+    let explore = "explore race-login --bug authn-changepw-toctou/a";
+    let found = json_result(report.path(), explore, 0);
+    let replay = format!(
+        "replay race-login --seed {}",
+        found["run"].as_str().unwrap()
+    );
+    assert_eq!(json_result(report.path(), &replay, 0)["verdict"], "ok");
 }

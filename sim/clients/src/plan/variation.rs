@@ -87,6 +87,9 @@ impl FromStr for RunVariation {
         }
         let branches = branches.map(parse_branch).collect::<Result<Vec<_>, _>>()?;
         let point = |text: &str| {
+            if text.contains('/') {
+                return Err("write the branches before the delays, as in 1/62:3+7".to_owned());
+            }
             let point = text.parse().ok().filter(|point| *point > 0);
             point.ok_or_else(|| {
                 format!(

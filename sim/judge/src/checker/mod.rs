@@ -27,6 +27,7 @@ mod audit_log;
 mod disturbances;
 mod evidence;
 mod findings;
+mod ignored_tokens;
 mod jwt_expiry;
 mod key_rotation;
 mod lease_expiry;

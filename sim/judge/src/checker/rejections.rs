@@ -5,6 +5,7 @@
 
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
+use super::ignored_tokens::may_ignore_token;
 use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
@@ -177,10 +178,7 @@ fn is_justified(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>, refusal: R
         }
         // A member ignores a token while auth is disabled, so the call waits as an anonymous call. It fails with this
         // error once auth is enabled.
-        Refusal::UserEmpty
-            if call.op.place().is_some()
-                && call.token.is_some_and(|login| !model.is_token_valid(login)) =>
-        {
+        Refusal::UserEmpty if call.op.place().is_some() && may_wait_anonymously(pass, call) => {
             model.accounts().is_enabled()
         }
         refusal => {
@@ -188,6 +186,18 @@ fn is_justified(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>, refusal: R
             refuses(call.caller()) || call.op.place().is_some() && refuses(call.caller().waiting())
         }
     }
+}
+
+/// Whether the member may have ignored the token of `call`. A JWT that claims a future auth revision is ignored while
+/// auth is disabled, and can become valid while the call waits.
+fn may_wait_anonymously(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
+    let oldest_index = pass.evidence.bounds.of_call(call.number).local_low;
+    call.token.is_some_and(|login| {
+        !pass.model.is_token_valid(login)
+            || call.has_jwt
+                && pass.last_auth_disabled >= oldest_index
+                && may_ignore_token(pass, call, login, 0)
+    })
 }
 
 /// Whether the user named by the call's credential does not exist.

@@ -341,7 +341,11 @@ impl Observer for MemberEventRecorder {
             record.states.publish(self.member, state);
         }
         let collector = &mut record.collector;
-        collector.update_member(self.member, |member| member.state = Some(state.clone()));
+        collector.update_member(self.member, |member| {
+            // Only a leader reports its term. A follower is at least in the term of its last entry.
+            member.term = member.term.max(state.meta().applied_term);
+            member.state = Some(state.clone());
+        });
     }
 
     fn audit_log_lagged(&self, first_index: u64, index: u64) {

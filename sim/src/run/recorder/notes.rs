@@ -50,7 +50,7 @@ pub struct MemberState {
     pub is_stopped: bool,
     /// Whether the member believes that it is the leader.
     pub is_leader: bool,
-    /// The member's raft term.
+    /// The member's raft term, as far as its leaderships and applied entries show it.
     pub term: u64,
     /// The state machine contents from which the member serves requests. `None` if the member has started but has not
     /// reported a state yet.

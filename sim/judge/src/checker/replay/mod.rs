@@ -12,8 +12,8 @@ mod step;
 use super::attribution::{self, ExpectedAndActualDecision, responses};
 use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
+use super::ignored_tokens::may_ignore_token;
 use super::pass::{AuthChange, RaftLogReplayState, TokenUse};
-use super::{jwt_expiry, key_rotation};
 use crate::model::{Caller, Refusal};
 use crate::record::{IssuedJwt, Op, Reply};
 use std::ops::RangeInclusive;
@@ -246,7 +246,7 @@ impl<'e> LogReplayer<'_, 'e> {
                     return Ok(Caller::Bearer { login });
                 }
                 // A token is ignored while auth is disabled, and the member may still have been in such a state.
-                if named.is_empty() && self.may_ignore_token(call, login, issued) {
+                if named.is_empty() && may_ignore_token(&self.pass, call, login, issued) {
                     return Ok(Caller::Anonymous);
                 }
                 let named = if named.is_empty() { "no user" } else { named };
@@ -273,33 +273,6 @@ impl<'e> LogReplayer<'_, 'e> {
 }
 
 impl LogReplayer<'_, '_> {
-    /// Whether the member was allowed to ignore the call's token and treat the caller as anonymous. A member does this
-    /// only while auth is disabled.
-    ///
-    /// A simple token may be ignored if auth was disabled at any time since `issued`, the log index of the token's
-    /// login.
-    ///
-    /// A valid JWT identifies its user even while auth is disabled. A JWT may therefore be ignored only in these cases:
-    /// - It is forged or has expired.
-    /// - It was signed with a key that the member does not trust.
-    /// - It claims an auth revision that the member may not have reached yet, however far the member lags.
-    fn may_ignore_token(&self, call: &ClientCall<'_>, login: u64, issued: u64) -> bool {
-        let evidence = self.pass.evidence;
-        if call.token.is_none() {
-            return false; // A certificate identifies its user even while auth is disabled.
-        }
-        let Some(signed) = evidence.run.signed.get(&login) else {
-            return self.pass.last_auth_disabled >= issued;
-        };
-        let seen = evidence.bounds.of_call(call.number).local_low;
-        let then = evidence.log.entry(seen);
-        let revision = then.map_or(0, |entry| entry.applied.auth_revision);
-        signed.forged
-            || signed.revision > revision && signed.revision != IssuedJwt::NO_REVISION
-            || jwt_expiry::may_be_expired(evidence, call)
-            || key_rotation::may_be_untrusted(evidence, call)
-    }
-
     /// Whether the call's token was issued by an external identity provider and not by the cluster. Such a token claims
     /// no auth revision, so the auth revision in the header of the call's log entry is only a placeholder.
     fn has_provider_token(&self, call: &ClientCall<'_>) -> bool {
