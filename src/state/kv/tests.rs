@@ -267,3 +267,19 @@ fn key_index_can_be_restored_with_very_long_keys() {
         assert_eq!(index.newest(&record.key).unwrap().at, at);
     }
 }
+
+#[test]
+fn restored_tombstone_is_not_attached_to_a_lease() {
+    let record = |key: &'static str, tombstone| KvRecord {
+        key: key.into(),
+        lease: 7,
+        tombstone,
+        ..KvRecord::default()
+    };
+    let records = BTreeMap::from([
+        (KvRevision { main: 2, sub: 0 }, record("deleted", true)),
+        (KvRevision { main: 3, sub: 0 }, record("live", false)),
+    ]);
+    let index = KvIndex::restore(3, -1, LeaseTable::default(), records);
+    assert_eq!(Vec::from_iter(index.leases.keys(7)), ["live"]);
+}

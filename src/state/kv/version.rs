@@ -38,7 +38,8 @@ impl KeyVersion {
         KeyVersion {
             create_revision: record.create_revision,
             version: record.version,
-            lease: record.lease,
+            // A crafted backup can have a tombstone with a lease, whose revocation would delete the key a second time.
+            lease: if record.tombstone { 0 } else { record.lease },
             tombstone: record.tombstone,
         }
     }
