@@ -161,11 +161,12 @@ impl Api {
         let password = PlainPassword::new(message.password);
         // If the password is empty, the hash sent by the client is used. If that is empty too, the user can no longer
         // log in.
-        let hash = if password.is_empty() {
-            self.decode_client_hash(call, &name, &message.hashed_password)
-                .await?
-        } else {
+        let hash = if !password.is_empty() {
             self.hash_password(call, password).await?
+        } else if let Ok(decoded) = BASE64.decode(&message.hashed_password) {
+            PasswordHash(Bytes::from(decoded))
+        } else {
+            return self.answer_malformed_hash(call, &name).await;
         };
         let op = Op::UserChangePassword(name, hash);
         Ok(pb::AuthUserChangePasswordResponse {
@@ -320,33 +321,30 @@ impl Api {
         Ok(self.passwords.hash(password, call.deadline()).await?)
     }
 
-    /// Decodes the base64 password hash that a client sent instead of a password.
-    ///
-    /// If `encoded` is not valid base64, the result matches etcd's. The first case that applies decides:
+    /// Answers a password change whose hash is not valid base64. The response matches etcd's. The first case that
+    /// applies decides:
     ///
     /// 1. The caller is not an admin: the caller is rejected.
     /// 2. The user `name` does not exist: the result is `UserNotFound`.
-    /// 3. The user was created without a password: the invalid hash is ignored.
+    /// 3. The user was created without a password: the call succeeds.
     /// 4. Otherwise the result is `NoPasswordUser`.
-    async fn decode_client_hash(
+    ///
+    /// Nothing is proposed, because the user could be replaced by one with a password before the entry is applied.
+    async fn answer_malformed_hash(
         &self,
         call: &CallContext,
         name: &UserName,
-        encoded: &str,
-    ) -> Result<PasswordHash, ApiError> {
-        if let Ok(decoded) = BASE64.decode(encoded) {
-            return Ok(PasswordHash(Bytes::from(decoded)));
-        }
+    ) -> Result<pb::AuthUserChangePasswordResponse, ApiError> {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         view.state.check_admin(&caller)?;
         let record = view
             .state
             .login_record(name)
             .ok_or(ApplyError::UserNotFound)?;
-        if record.no_password {
-            Ok(PasswordHash::default())
-        } else {
-            Err(ApplyError::NoPasswordUser.into())
+        if !record.no_password {
+            return Err(ApplyError::NoPasswordUser.into());
         }
+        let header = Some(self.view_header(&view));
+        Ok(pb::AuthUserChangePasswordResponse { header })
     }
 }

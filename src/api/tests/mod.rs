@@ -11,6 +11,7 @@ mod http;
 mod leases;
 mod logins;
 mod observer;
+mod password_changes;
 mod queues;
 mod range_stream;
 mod test_cluster;
