@@ -86,6 +86,9 @@ pub(crate) fn text(run: &FinishedRun, at: Duration) -> String {
             run.virtual_time.as_secs_f64()
         );
     }
+    if run.notes.members.is_empty() {
+        text.push_str(": none has started yet");
+    }
     let list = |items: Vec<String>| {
         if items.is_empty() {
             "none".to_owned()

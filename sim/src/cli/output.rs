@@ -155,16 +155,15 @@ impl ResultsTable {
     pub(crate) fn add(&mut self, run: &RunSummary<'_>, jobs: u32) {
         let bug = run.bug.map(|bug| format!(" +{bug}")).unwrap_or_default();
         let name = format!("{}{bug}", run.scenario);
-        if self.rows.last().is_none_or(|row| row.name != name) {
+        let known = self.rows.iter().rposition(|row| row.name == name);
+        let position = known.unwrap_or_else(|| {
             self.rows.push(ResultsRow {
                 name,
                 ..ResultsRow::default()
             });
-        }
-        let row = self
-            .rows
-            .last_mut()
-            .expect("the results table has at least one row at this point");
+            self.rows.len() - 1
+        });
+        let row = &mut self.rows[position];
         row.seeds += 1;
         *row.verdicts.entry(run.verdict.word()).or_default() += 1;
         self.failed += u64::from(run.verdict != VerdictKind::Ok);

@@ -177,11 +177,16 @@ fn report_command_summarises_a_directory_and_writes_a_page_per_history() {
         "1",
     ];
     simulate(report.path(), &bug);
+    // By file name, the history of the planted bug lies between these two.
+    for seed in ["0", "2"] {
+        simulate(report.path(), &["run", "new-enemy", "--seed", seed]);
+    }
     let summary = simulate(report.path(), &["report", report_dir]);
     assert_eq!(summary.status.code(), Some(0), "{}", stderr(&summary));
     for expected in [
         "single-member ",
         "ok 1",
+        "ok 2",
         "new-enemy +serializable-no-recheck/a",
         "violation 1",
     ] {

@@ -110,6 +110,30 @@ fn explore_command_finds_planted_race_between_write_and_role_revocation() {
 }
 
 #[test]
+fn explore_command_says_if_there_is_nothing_to_resume() {
+    let report = tempfile::tempdir().unwrap();
+    let arguments = [
+        "explore",
+        "race-revoked-write",
+        "--shard",
+        "900/900",
+        "--resume",
+    ];
+    let output = simulate(report.path(), &arguments);
+    let (out, err) = (stdout(&output), stderr(&output));
+    assert!(err.contains("nothing to resume in "), "{err}");
+    assert!(out.contains("no violation in the only schedule"), "{out}");
+}
+
+#[test]
+fn replay_command_says_if_no_member_has_started_by_the_given_time() {
+    let report = tempfile::tempdir().unwrap();
+    let arguments = ["replay", "race-revoked-write", "--until", "0s"];
+    let out = stdout(&simulate(report.path(), &arguments));
+    assert!(out.contains("at 0.000 s: none has started yet"), "{out}");
+}
+
+#[test]
 fn explore_command_resumes_an_interrupted_search() {
     let report = tempfile::tempdir().unwrap();
     let command = "explore race-revoked-write --shard 2/8 --bug lock-key-stays";

@@ -109,6 +109,12 @@ pub(crate) fn execute(
         delays: 0,
         write_result: Ok(()),
     };
+    if command.resume && monitor.log.resumed.is_empty() {
+        let directory = args.report.display();
+        print_stderr(&format!(
+            "nothing to resume in {directory}; starting from the beginning"
+        ));
+    }
     let mut result = explore(&spec, command.delays.into(), args.jobs, &mut monitor);
     monitor.progress.clear();
     monitor.write_result?;
@@ -249,10 +255,13 @@ fn print_bound(
         .map(|shard| format!(" of shard {shard}"))
         .unwrap_or_default();
     let delays = delay_count(output.delays.into());
+    let schedules = match schedules {
+        1 => "the only schedule".to_owned(),
+        _ => format!("all {schedules} schedules"),
+    };
     writeln!(
         out,
-        "no violation in all {schedules} schedules{shard} with up to {delays} of {delay_ms} ms ({delay_points} delay \
-         points)"
+        "no violation in {schedules}{shard} with up to {delays} of {delay_ms} ms ({delay_points} delay points)"
     )?;
     match output.bug {
         Some(bug) => writeln!(out, "no schedule found the planted bug: {bug}"),
