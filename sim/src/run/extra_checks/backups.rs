@@ -33,7 +33,8 @@ pub(super) async fn check(
             .of_member(member)
             .map_or(0, |it| it.meta().applied_index)
     });
-    let (source, taken) = if rng.chance(0.6) {
+    let is_running = rng.chance(0.6);
+    let (source, taken) = if is_running {
         let downloaded = session.send(member, &RawRequest::Snapshot).await;
         (
             "running",
@@ -58,9 +59,14 @@ pub(super) async fn check(
             "ends at index {index}, but the member had applied index {oldest_index}"
         )));
     }
-    // The log of a stopped member may end with entries that no member has applied yet.
     let Some(mut original) = recorder.with_states(|states| states.records_at(index)) else {
-        return Ok(());
+        // The log of a stopped member may end with entries that no member has applied yet.
+        return match is_running {
+            true => Err(about(format!(
+                "ends at index {index}, which no member has published"
+            ))),
+            false => Ok(()),
+        };
     };
     if revision_bump > 0 {
         original = bumped(original, revision_bump);
