@@ -435,11 +435,17 @@ pub enum Bug {
     WatchOutlivesStream,
     /// A deletion without a key passes validation. Detected by property P28 (invalid requests).
     EmptyKeyDeleted,
+    /// The leader expires a lease although its renewal is waiting at a member that applies a large deletion. Detected by
+    /// property P21 (lease renewals).
+    DeletionExpiresLeases,
+    /// The last step of a defragmentation copies all changed rows on the event loop and without heartbeats, even after a
+    /// large deletion. Detected by property P23 (maintenance without elections).
+    DefragmentUnboundedLastStep,
 }
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 128] = [
+    pub const ALL: [Bug; 130] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -568,6 +574,8 @@ impl Bug {
         Bug::TokenInLog,
         Bug::WatchOutlivesStream,
         Bug::EmptyKeyDeleted,
+        Bug::DeletionExpiresLeases,
+        Bug::DefragmentUnboundedLastStep,
     ];
 
     /// Returns the bug's name, as used on the command line and in reports. An example is `root-unprotected`. If a bug
@@ -695,6 +703,8 @@ impl Bug {
             Bug::RecoveryKeepsTokensA => "recovery-keeps-tokens/a",
             Bug::RecoveryKeepsTokensB => "recovery-keeps-tokens/b",
             Bug::DeletionStopsHeartbeats => "deletion-stops-heartbeats",
+            Bug::DeletionExpiresLeases => "deletion-expires-leases",
+            Bug::DefragmentUnboundedLastStep => "defragment-unbounded-last-step",
             Bug::MaintenanceRoleF => "maintenance-role/f",
             Bug::RunningBackupA => "running-backup/a",
             Bug::RunningBackupB => "running-backup/b",
@@ -799,12 +809,13 @@ impl Bug {
             | Bug::WatchGoesBack
             | Bug::WatchEventDuplicated
             | Bug::WatchEventStarved => &["P11"],
-            Bug::KeepAlivesOneAtATime => &["P21"],
+            Bug::KeepAlivesOneAtATime | Bug::DeletionExpiresLeases => &["P21"],
             Bug::CompactedReadInTxn => &["P1"],
             Bug::FixedPeerTimeouts => &["P22"],
             Bug::HeartbeatsBehindAppends => &["P22"],
             Bug::CompactionInOneStep
             | Bug::DefragmentBlocksEventLoop
+            | Bug::DefragmentUnboundedLastStep
             | Bug::DeletionStopsHeartbeats => &["P23"],
             Bug::DefragmentStoresIndexOnly | Bug::DefragmentMissesLastWrites => {
                 &["LIN", "P9", "P11"]

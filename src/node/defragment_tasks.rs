@@ -68,10 +68,20 @@ impl DatabaseCopyTask {
         member_id: u64,
     ) -> Result<DatabaseCopyTask, DefragmentError> {
         check_free_space(&disk)?;
-        let mut copy = storage.begin_copy(disk.open_replacement()?)?;
+        let copy = storage.begin_copy(disk.open_replacement()?)?;
+        Ok(DatabaseCopyTask::resume(copy, disk, member_id))
+    }
+
+    /// Continues `copy` in the background until it has caught up with the store.
+    pub(super) fn resume(mut copy: StoreCopy, disk: Disk, member_id: u64) -> DatabaseCopyTask {
         let (keep_running, mut stopped) = oneshot::channel();
         let task = spawn_on_own_thread(async move {
-            while let Some(rows) = copy.step()? {
+            let mut is_caught_up = false;
+            while !is_caught_up {
+                let rows = copy.step()?;
+                // This is checked before the simulated time passes, so that a simulated member can also write to the
+                // store between the check and the last step.
+                is_caught_up = copy.is_caught_up();
                 charge_rows(member_id, rows).await;
                 disk.barrier().await?;
                 if stopped.try_recv() != Err(TryRecvError::Empty) {
@@ -81,7 +91,7 @@ impl DatabaseCopyTask {
             }
             Ok(copy)
         });
-        Ok(DatabaseCopyTask { task, keep_running })
+        DatabaseCopyTask { task, keep_running }
     }
 
     /// Waits until the task has copied the whole database except for the most recently changed rows, and returns the

@@ -1,5 +1,5 @@
-//! Estimates how many keys of the v3 API a log entry deletes, before it is applied. Unlike that of a put, the work of a
-//! deletion is not limited by the size of its entry.
+//! Estimates how many keys a log entry deletes, before it is applied. Unlike that of a put, the work of a deletion
+//! is not limited by the size of its entry.
 
 use super::State;
 use super::command::{DeleteRange, Op, Txn, TxnOp};
@@ -15,6 +15,7 @@ impl State {
             Op::LeaseRevoke(id) | Op::LeaseExpire(id, _) => {
                 self.kv.leases.keys(*id).take(limit).count()
             }
+            Op::V2(command) => self.v2().keys_deleted_by(&command.op, limit),
             Op::Put(_)
             | Op::Compact(_)
             | Op::LeaseGrant(_)
@@ -35,7 +36,6 @@ impl State {
             | Op::RoleRevokePermission(..)
             | Op::TokenRefresh(_)
             | Op::TokenExpire(_)
-            | Op::V2(_)
             | Op::ClusterVersion(_) => 0,
         };
         keys.min(limit)

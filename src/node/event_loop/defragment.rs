@@ -74,7 +74,7 @@ impl EventLoop {
             DefragmentPhase::Syncing { passes } => self.sync_for_defragmentation(passes).await,
             DefragmentPhase::MovingBlobs { mover, passes } => self.move_blobs(mover, passes).await,
             DefragmentPhase::CreatingCopy => Ok(self.start_copy().await),
-            DefragmentPhase::CaughtUp(copy) => self.switch_to_copy(*copy).await,
+            DefragmentPhase::CaughtUp(copy) => self.switch_or_catch_up(*copy).await,
             waiting => Ok(waiting),
         }
     }
@@ -132,6 +132,30 @@ impl EventLoop {
             Ok(task) => DefragmentPhase::Copying(task),
             Err(cause) => DefragmentPhase::Failed(cause),
         }
+    }
+
+    /// Switches the store to `copy`, unless many rows have changed since the background task ended, for example by a
+    /// large deletion. In that case, the task continues.
+    async fn switch_or_catch_up(
+        &mut self,
+        copy: StoreCopy,
+    ) -> Result<DefragmentPhase, MemberError> {
+        if planted(Bug::DefragmentUnboundedLastStep) {
+            return self.switch_to_copy(copy).await;
+        }
+        if !copy.is_caught_up() {
+            let (disk, member_id) = (self.applier.disk.clone(), self.raft.raft.id);
+            let task = DatabaseCopyTask::resume(copy, disk, member_id);
+            return Ok(DefragmentPhase::Copying(task));
+        }
+        let (term, leader) = (self.raft.raft.term, self.raft.raft.leader_id);
+        let heartbeats = match copy.has_much_left() {
+            Ok(is_long) => is_long.then(|| self.peers.send_heartbeats_in_background(term, leader)),
+            Err(cause) => return Ok(DefragmentPhase::Failed(cause.into())),
+        };
+        let next = self.switch_to_copy(copy).await;
+        self.end_long_step(heartbeats);
+        next
     }
 
     /// Switches the store to `copy`, the defragmented copy of the database. The most recently changed rows are first

@@ -18,6 +18,7 @@ use super::failure::MemberError;
 use super::lease::LeaseExpirer;
 use super::log::RaftLogStore;
 use super::peer::PeerTransport;
+use super::peer::background_heartbeats::{BackgroundHeartbeats, follower_busy_time};
 use super::peer::guard;
 use super::proposal::{Proposal, ProposalTracker};
 use super::snapshot::inbox::SnapshotInbox;
@@ -275,6 +276,9 @@ impl EventLoop {
 
     fn step(&mut self, mut message: Message) -> Result<(), MemberError> {
         self.peers.record_received(&message);
+        if let Some(duration) = follower_busy_time(&message) {
+            self.lease_keeper.member_was_busy(duration);
+        }
         if guard::admit(&self.raft, &message)? {
             let is_leader = self.raft.raft.state == StateRole::Leader;
             if is_leader && message.get_msg_type() == MessageType::MsgReadIndex {
@@ -371,13 +375,12 @@ impl EventLoop {
         let (term, leader) = (self.raft.raft.term, self.raft.raft.leader_id);
         let (log, proposals) = (self.raft.mut_store(), &mut self.proposals);
         let observer = self.observer.as_ref();
-        // The heartbeats continue until this function returns.
-        let mut _heartbeats = None;
+        let mut heartbeats = None;
         let results = self
             .applier
             .apply(committed, log, proposals, observer, || {
                 if !planted(Bug::DeletionStopsHeartbeats) {
-                    _heartbeats = Some(self.peers.send_heartbeats_in_background(term, leader));
+                    heartbeats = Some(self.peers.send_heartbeats_in_background(term, leader));
                 }
             })?;
         let rows = results.effects.iter().map(|entry| entry.writes.len()).sum();
@@ -393,7 +396,17 @@ impl EventLoop {
             self.check_raft_membership();
         }
         // Publish before responding, so that a caller sees its own write in every later view.
-        self.publish(results).await
+        self.publish(results).await?;
+        self.end_long_step(heartbeats);
+        Ok(())
+    }
+
+    /// Stops the `heartbeats` that were sent during a long step of the event loop, if there were any. The lease renewals
+    /// that have waited for the step get time to reach the log.
+    fn end_long_step(&mut self, heartbeats: Option<BackgroundHeartbeats>) {
+        if let Some(heartbeats) = heartbeats {
+            self.lease_keeper.member_was_busy(heartbeats.stop());
+        }
     }
 
     async fn publish(&mut self, results: AppliedBatchResults) -> Result<(), MemberError> {

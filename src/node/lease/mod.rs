@@ -6,6 +6,7 @@
 //! the remaining time of long leases in the log, so that a restart does not reset them to their full TTL.
 
 pub(in crate::node) mod deadlines;
+mod grace;
 
 use crate::config::Config;
 use crate::node::proposal::internal::{
@@ -17,6 +18,7 @@ use crate::platform::Clock;
 use crate::state::v2::{self, V2State};
 use crate::state::{LeaseRecord, Op, State};
 use deadlines::{ExpiredLease, LeaseDeadlines};
+use grace::BusyPeriods;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -77,6 +79,7 @@ pub(in crate::node) struct LeaseExpirer {
     checkpoint: Option<InternalProposalHandle>,
     /// Pending proposal to expire keys of the v2 API. Such keys have their own expiry times instead of leases.
     v2_expiry: Option<InternalProposalHandle>,
+    busy_periods: BusyPeriods,
     last_tick: Duration,
 }
 
@@ -96,6 +99,7 @@ impl LeaseExpirer {
             expiries: BTreeMap::new(),
             checkpoint: None,
             v2_expiry: None,
+            busy_periods: BusyPeriods::new(config.heartbeat, config.election),
             last_tick: Duration::ZERO,
         }
     }
@@ -154,6 +158,14 @@ impl LeaseExpirer {
         *self.clock.deadlines() = LeaseDeadlines::restore(now, state.leases());
     }
 
+    /// Records that this member or a follower has been unable to process renewals for the last `duration`. Leases and
+    /// v2 keys that became due in that time get one more election timeout, in which the waiting renewals arrive.
+    pub(in crate::node) fn member_was_busy(&mut self, duration: Duration) {
+        if !planted(Bug::DeletionExpiresLeases) {
+            self.busy_periods.record(self.clock.clock.mono(), duration);
+        }
+    }
+
     /// Returns the proposals that are due now. They expire leases, or record the remaining TTL of leases in the log
     /// (lease checkpoints).
     pub(in crate::node) fn tick(&mut self, state: &State) -> Vec<Proposal> {
@@ -161,22 +173,24 @@ impl LeaseExpirer {
         // After a process pause, skip one tick to first handle the renewals that arrived meanwhile.
         let was_paused = self.last_tick + self.election_timeout < now;
         self.last_tick = now;
+        let cutoff = self.busy_periods.expiry_cutoff(now);
         if self.leader_term.is_none() || was_paused {
             return Vec::new();
         }
-        let mut proposals = self.expire(now);
+        let mut proposals = self.expire(cutoff);
         if self.uses_checkpoints {
             proposals.extend(self.propose_checkpoint(now));
         }
-        proposals.extend(self.expire_v2_keys(state.v2()));
+        proposals.extend(self.expire_v2_keys(state.v2(), now - cutoff));
         proposals
     }
 
-    /// Returns a proposal to delete those keys of etcd's v2 API that have expired, or `None` if no key has expired. The
-    /// expiry time of a v2 key is a wall-clock time.
-    fn expire_v2_keys(&mut self, state: &V2State) -> Option<Proposal> {
-        let now = self.clock.clock.unix_nanos();
-        if state.next_expiry().is_none_or(|end| end > now) {
+    /// Returns a proposal to delete those keys of etcd's v2 API that expired at least `delay` ago, or `None` if there
+    /// are none. The expiry time of a v2 key is a wall-clock time.
+    fn expire_v2_keys(&mut self, state: &V2State, delay: Duration) -> Option<Proposal> {
+        let delay = i64::try_from(delay.as_nanos()).unwrap_or(i64::MAX);
+        let cutoff = self.clock.clock.unix_nanos().saturating_sub(delay);
+        if state.next_expiry().is_none_or(|end| end > cutoff) {
             return None;
         }
         if let Some(InternalProposalStatus::Pending) =
@@ -184,14 +198,15 @@ impl LeaseExpirer {
         {
             return None;
         }
-        let (caller, op) = (v2::Caller::Decided, v2::Op::Expire(now));
+        let (caller, op) = (v2::Caller::Decided, v2::Op::Expire(cutoff));
         let command = Box::new(v2::Command { caller, op });
         let (pending, proposal) = self.proposer.begin(Op::V2(command));
         self.v2_expiry = Some(pending);
         Some(proposal)
     }
 
-    fn expire(&mut self, now: Duration) -> Vec<Proposal> {
+    /// Returns proposals to expire the leases whose deadline is at or before `cutoff`.
+    fn expire(&mut self, cutoff: Duration) -> Vec<Proposal> {
         let deadlines = self.clock.deadlines();
         self.expiries
             .retain(|_, (_, pending)| matches!(pending.status(), InternalProposalStatus::Pending));
@@ -200,7 +215,11 @@ impl LeaseExpirer {
             let proposed = self.expiries.get(&due.id);
             proposed.is_none_or(|(proposed, _)| proposed != due)
         };
-        let due: Vec<ExpiredLease> = deadlines.due(now).filter(not_proposed).take(free).collect();
+        let due: Vec<ExpiredLease> = deadlines
+            .due(cutoff)
+            .filter(not_proposed)
+            .take(free)
+            .collect();
         drop(deadlines);
         due.into_iter()
             .map(|due| {

@@ -1,12 +1,16 @@
-//! Heartbeats that a separate task sends while the event loop applies a large deletion, so that the deletion causes no
-//! election.
+//! Heartbeats that a separate task sends while the event loop takes a long step, such as a large deletion, so that the
+//! step causes no election.
 //!
 //! A leader repeats a heartbeat, and a follower repeats a heartbeat response. Neither message has a commit index or a
 //! ReadIndex context, so it commits no entry and confirms no read. It only restarts the receiver's election timeout. A
 //! busy member does not tick, so it starts no election itself.
+//!
+//! In the field `index`, which raft leaves unused in both messages, the member reports for how many milliseconds it has
+//! been busy. The leader needs this to delay the expiry of leases. Earlier releases ignore the field.
 
 use super::message_info::summarise_message;
 use crate::message_hooks::{self, MessageDeliveryDecision, TrackedRaftMessageId};
+use crate::platform::Clock;
 use raft::eraftpb::{Message, MessageType};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -20,7 +24,11 @@ const ELECTION_TIMEOUTS_MAX: u32 = 60;
 pub(super) type SendQueue = mpsc::Sender<(Message, TrackedRaftMessageId)>;
 
 /// The task that sends the heartbeats. Dropping this value stops it.
-pub(in crate::node) struct BackgroundHeartbeats(JoinHandle<()>);
+pub(in crate::node) struct BackgroundHeartbeats {
+    task: JoinHandle<()>,
+    clock: Clock,
+    started: Duration,
+}
 
 impl BackgroundHeartbeats {
     /// Puts each message into its queue now, and again after every `interval`.
@@ -28,24 +36,41 @@ impl BackgroundHeartbeats {
         messages: Vec<(Message, SendQueue)>,
         interval: Duration,
         election_ticks: u32,
+        clock: Clock,
     ) -> BackgroundHeartbeats {
-        BackgroundHeartbeats(tokio::spawn(async move {
+        let (started, task_clock) = (clock.mono(), clock.clone());
+        let task = tokio::spawn(async move {
             for _ in 0..election_ticks.saturating_mul(ELECTION_TIMEOUTS_MAX) {
+                let busy_ms = task_clock.mono().saturating_sub(started).as_millis();
                 for (message, queue) in &messages {
-                    let summary = || summarise_message(message);
+                    let message = Message {
+                        index: u64::try_from(busy_ms).unwrap_or(u64::MAX),
+                        ..message.clone()
+                    };
+                    let summary = || summarise_message(&message);
                     let id = message_hooks::sent(MessageDeliveryDecision::Sent, summary);
                     // As with any message, a full queue drops it.
-                    let _ = queue.try_send((message.clone(), id));
+                    let _ = queue.try_send((message, id));
                 }
                 tokio::time::sleep(interval).await;
             }
-        }))
+        });
+        BackgroundHeartbeats {
+            task,
+            clock,
+            started,
+        }
+    }
+
+    /// Stops the heartbeats, and returns the time since they started.
+    pub(in crate::node) fn stop(self) -> Duration {
+        self.clock.mono().saturating_sub(self.started)
     }
 }
 
 impl Drop for BackgroundHeartbeats {
     fn drop(&mut self) {
-        self.0.abort();
+        self.task.abort();
     }
 }
 
@@ -63,4 +88,10 @@ pub(super) fn heartbeat(from: u64, to: u64, term: u64, leader: u64) -> Option<Me
         term,
         ..Message::default()
     })
+}
+
+/// Returns for how long the follower that sent `message` has been busy, or `None` if it does not report that.
+pub(in crate::node) fn follower_busy_time(message: &Message) -> Option<Duration> {
+    let is_report = message.msg_type == MessageType::MsgHeartbeatResponse && message.index > 0;
+    is_report.then(|| Duration::from_millis(message.index))
 }

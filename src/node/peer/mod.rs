@@ -5,7 +5,7 @@
 //! and the peer is reported as unreachable. A broken stream loses the messages in flight and is reopened. Proposals are
 //! forwarded to the leader in batches, as separate RPCs on the same connection.
 
-mod background_heartbeats;
+pub(in crate::node) mod background_heartbeats;
 mod connection_log;
 pub(in crate::node) mod guard;
 mod lane;
@@ -381,6 +381,7 @@ impl PeerTransport {
             messages.collect(),
             self.heartbeat_interval,
             self.election_ticks(),
+            self.clock.clone(),
         )
     }
 

@@ -1,13 +1,49 @@
-//! Tests that a deletion which takes several election timeouts causes no election, whichever members are slow.
+//! Tests that a long deletion causes no election, whichever members are slow, and that it does not let renewals come too
+//! late.
 
 use super::cluster::{NodeTestCluster, put, read, simulate};
-use crate::platform::set_row_costs;
-use crate::state::{Caller, Command, DeleteRange, KeyAndRangeEnd, Op};
+use crate::node::Node;
+use crate::platform::{Clock, set_row_costs};
+use crate::state::{Caller, Command, DeleteRange, KeyAndRangeEnd, LeaseGrant, Op, v2};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const KEYS: u32 = 20;
 const DELETION_TIME: Duration = Duration::from_secs(10);
+
+async fn propose(node: &Node, op: Op) {
+    let command = Command {
+        request_id: node.next_request_id(),
+        caller: Caller::ANONYMOUS,
+        op,
+    };
+    let deadline = Instant::now() + 3 * DELETION_TIME;
+    node.propose(command, deadline).await.unwrap();
+}
+
+async fn fill(node: &Node) {
+    for key in 0..KEYS {
+        propose(node, put(node, &format!("k{key}"), "v").op).await;
+    }
+}
+
+fn delete_all() -> Op {
+    let range = KeyAndRangeEnd {
+        key: "k".into(),
+        range_end: "l".into(),
+    };
+    let prev_kv = false;
+    Op::DeleteRange(DeleteRange { range, prev_kv })
+}
+
+/// Returns a write that gives the v2 key `/lock` two more seconds. With `must_exist`, it fails for an expired key.
+fn write_v2_key(must_exist: bool) -> Op {
+    let mut write = v2::KeyWrite::new(v2::V2WriteMethod::Put, v2::Path::new("/lock").unwrap());
+    write.expires = Some(Clock::system().unix_nanos() + 2_000_000_000);
+    write.conditions.exists = Some(must_exist);
+    let (caller, op) = (v2::Caller::Guest, v2::Op::Write(write));
+    Op::V2(Box::new(v2::Command { caller, op }))
+}
 
 /// Deletes all keys, which takes either the leader or both followers [`DELETION_TIME`]. Returns the number of new terms.
 fn elections_during_deletion(is_leader_slow: bool) -> u64 {
@@ -15,27 +51,13 @@ fn elections_during_deletion(is_leader_slow: bool) -> u64 {
         let cluster = NodeTestCluster::start(3, 1);
         let leader = cluster.leader().await;
         let node = cluster.node(leader).await;
-        let deadline = Instant::now() + 3 * DELETION_TIME;
-        for key in 0..KEYS {
-            let put = put(&node, &format!("k{key}"), "v");
-            node.propose(put, deadline).await.unwrap();
-        }
+        fill(&node).await;
         cluster.converge().await;
         let term = node.status().term;
         let is_slow = |id| (id == leader) == is_leader_slow;
         let cost = |id| DELETION_TIME / KEYS * u32::from(is_slow(id));
         set_row_costs(cluster.ids().map(cost).collect());
-        let range = KeyAndRangeEnd {
-            key: "k".into(),
-            range_end: "l".into(),
-        };
-        let prev_kv = false;
-        let deletion = Command {
-            request_id: node.next_request_id(),
-            caller: Caller::ANONYMOUS,
-            op: Op::DeleteRange(DeleteRange { range, prev_kv }),
-        };
-        node.propose(deletion, deadline).await.unwrap();
+        propose(&node, delete_all()).await;
         sleep(2 * DELETION_TIME).await;
         assert_eq!(read(&node, "k0"), None);
         node.status().term - term
@@ -50,4 +72,35 @@ fn leader_that_is_busy_with_a_deletion_is_not_replaced() {
 #[test]
 fn leader_does_not_step_down_while_its_followers_are_busy_with_a_deletion() {
     assert_eq!(elections_during_deletion(false), 0);
+}
+
+/// The deletion is shorter than an election timeout, so the leader does not take it for a pause of its process.
+#[test]
+fn lease_and_v2_key_survive_if_their_renewals_wait_for_a_deletion_at_the_leader() {
+    simulate(1, 0.0, || async {
+        let cluster = NodeTestCluster::start(1, 1);
+        let node = cluster.node(cluster.leader().await).await;
+        let remaining = || {
+            let state = node.view().state.clone();
+            (state.leases().len(), state.v2().next_expiry().is_some())
+        };
+        fill(&node).await;
+        propose(&node, Op::LeaseGrant(LeaseGrant { id: 7, ttl: 2 })).await;
+        propose(&node, write_v2_key(false)).await;
+        sleep(Duration::from_millis(1_500)).await;
+        set_row_costs(vec![Duration::from_millis(700) / KEYS]);
+        let renew = async |op| {
+            sleep(Duration::from_millis(200)).await;
+            propose(&node, op).await;
+        };
+        tokio::join!(
+            propose(&node, delete_all()),
+            renew(Op::LeaseRenew(7)),
+            renew(write_v2_key(true)),
+        );
+        sleep(Duration::from_millis(500)).await;
+        assert_eq!(remaining(), (1, true));
+        sleep(Duration::from_secs(3)).await;
+        assert_eq!(remaining(), (0, false));
+    });
 }

@@ -202,6 +202,39 @@ fn non_recursive_directory_delete_requires_an_empty_directory() {
 }
 
 #[test]
+fn size_of_a_v2_deletion_or_expiry_includes_the_descendants() {
+    let mut fixture = V2Fixture::default();
+    fixture.write(KeyWrite {
+        directory: true,
+        expires: Some(10),
+        ..put("/a", "")
+    });
+    for key in ["/a/b", "/a/c/d", "/ab"] {
+        fixture.write(put(key, "1"));
+    }
+    let delete = |recursive| {
+        Op::Write(KeyWrite {
+            recursive,
+            ..KeyWrite::new(V2WriteMethod::Delete, path("/a"))
+        })
+    };
+    for (op, limit, expected) in [
+        (delete(true), 100, 4),
+        (delete(true), 2, 2),
+        (delete(false), 100, 1),
+        (Op::Expire(9), 100, 0),
+        (Op::Expire(10), 100, 4),
+        (Op::Write(put("/a/b", "2")), 100, 0),
+    ] {
+        assert_eq!(
+            fixture.state.keys_deleted_by(&op, limit),
+            expected,
+            "{op:?}"
+        );
+    }
+}
+
+#[test]
 fn v2_keys_and_directories_expire_in_order_of_their_expiry_time() {
     let mut fixture = V2Fixture::default();
     let until = |write, expiry| KeyWrite {

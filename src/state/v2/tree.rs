@@ -97,15 +97,23 @@ impl V2KeyTree {
         self.by_expiry.get_min()
     }
 
-    /// Returns the paths of all descendants of `path`.
-    pub(super) fn descendants(&self, path: &Path) -> Vec<Path> {
+    /// Iterates over the paths of the nodes that have expired by `now`.
+    pub(super) fn expired(&self, now: i64) -> impl Iterator<Item = &Path> {
+        let expired = self.by_expiry.iter().take_while(move |(at, _)| *at <= now);
+        expired.map(|(_, path)| path)
+    }
+
+    /// Iterates over the paths of all descendants of `path`.
+    pub(super) fn descendants<'a>(
+        &'a self,
+        path: &Path,
+    ) -> impl Iterator<Item = &'a Path> + use<'a> {
         let first = path.child_prefix();
         let range = self
             .nodes
             .range::<_, [u8]>((Bound::Excluded(first.as_slice()), Bound::Unbounded));
         let below = range.map(|(path, _)| path);
-        let below = below.take_while(|path| path.as_bytes().starts_with(&first));
-        below.cloned().collect()
+        below.take_while(move |path| path.as_bytes().starts_with(&first))
     }
 
     /// Iterates over the direct children of `path`, sorted by path.
@@ -163,8 +171,8 @@ mod tests {
         assert_eq!(children("/a"), ["/a/b", "/a/c", "/a/c-d", "/a/c0"]);
         assert_eq!(children("/a/c"), ["/a/c/e"]);
         assert_eq!(children("/a/b"), [""; 0]);
-        assert_eq!(tree.descendants(&Path::new("/a").unwrap()).len(), 5);
-        assert_eq!(tree.descendants(&Path::root()).len(), 8);
+        assert_eq!(tree.descendants(&Path::new("/a").unwrap()).count(), 5);
+        assert_eq!(tree.descendants(&Path::root()).count(), 8);
     }
 
     #[test]

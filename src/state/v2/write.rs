@@ -1,7 +1,7 @@
 //! Writes of v2 keys and directories, with the semantics of etcd's v2 store. A rejected write changes nothing.
 
 use super::V2State;
-use super::command::{KeyWrite, V2WriteMethod};
+use super::command::{KeyWrite, Op, V2WriteMethod};
 use super::error::{KeyError, KeyErrorKind};
 use super::path::Path;
 use super::record::{V2EventAction, V2KeyEvent, V2NodeContent, V2Row, V2TreeNode, text};
@@ -31,6 +31,24 @@ impl V2State {
             V2EventAction::Delete | V2EventAction::CompareAndDelete | V2EventAction::Expire => {
                 self.delete(write, action, rows)
             }
+        }
+    }
+
+    /// Returns an upper bound on the number of keys and directories that `op` deletes, or `limit` if that is lower.
+    pub(in crate::state) fn keys_deleted_by(&self, op: &Op, limit: usize) -> usize {
+        let subtree = |path| self.tree.descendants(path).chain([path]);
+        match op {
+            Op::Write(write) if write.method == V2WriteMethod::Delete => {
+                let limit = if write.recursive { limit } else { 1 };
+                subtree(&write.path).take(limit).count()
+            }
+            Op::Expire(now) => self
+                .tree
+                .expired(*now)
+                .flat_map(subtree)
+                .take(limit)
+                .count(),
+            Op::Write(_) | Op::Change(_) | Op::Store(_) => 0,
         }
     }
 
@@ -190,12 +208,8 @@ impl V2State {
         before: V2TreeNode,
         rows: &mut Vec<V2Row>,
     ) -> V2KeyEvent {
-        for removed in self
-            .tree
-            .descendants(&path)
-            .into_iter()
-            .chain([path.clone()])
-        {
+        let subtree = self.tree.descendants(&path).chain([&path]);
+        for removed in subtree.cloned().collect::<Vec<Path>>() {
             self.tree.remove(&removed);
             rows.push(V2Row::Node(removed, None));
         }

@@ -100,19 +100,36 @@ impl Storage {
 }
 
 impl StoreCopy {
+    /// Whether the caller should call [`StoreCopy::finish`] instead of another [`StoreCopy::step`]: either few rows are
+    /// left, or the copy has used all its rounds. A later write to the store can make this false again.
+    pub(crate) fn is_caught_up(&self) -> bool {
+        match &self.stage {
+            StoreCopyStage::CatchingUp { rounds, keys } if keys.is_empty() => {
+                self.changed.count() <= FINAL_ROWS_MAX || *rounds >= CATCH_UP_ROUNDS_MAX
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether [`StoreCopy::finish`] may take long, because many rows have changed or a raft snapshot is arriving.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`StoreCopy::step`].
+    pub(crate) fn has_much_left(&self) -> Result<bool, StorageError> {
+        let old = self.storage.store_file();
+        let has_snapshot = guard(|| has_staged_tables(&old.database.begin_read()?))?;
+        Ok(has_snapshot || self.changed.count() > FINAL_ROWS_MAX)
+    }
+
     /// Copies the next batch of rows to the new database file, and syncs that file. Returns the number of copied rows.
-    /// If only a few rows are left, copies nothing and returns `None`; the caller should then call
-    /// [`StoreCopy::finish`]. May run while another thread writes to the store.
+    /// May run while another thread writes to the store.
     ///
     /// # Errors
     /// May return any [`StorageError`]. The store remains usable, except after [`StorageError::Corrupt`].
-    pub(crate) fn step(&mut self) -> Result<Option<usize>, StorageError> {
+    pub(crate) fn step(&mut self) -> Result<usize, StorageError> {
         if let StoreCopyStage::CatchingUp { rounds, keys } = &mut self.stage
             && keys.is_empty()
         {
-            if self.changed.count() <= FINAL_ROWS_MAX || *rounds == CATCH_UP_ROUNDS_MAX {
-                return Ok(None);
-            }
             *rounds += 1;
             *keys = take_changed_keys(&self.changed);
         }
@@ -135,7 +152,7 @@ impl StoreCopy {
                 let (rounds, keys) = (0, Vec::new());
                 self.stage = StoreCopyStage::CatchingUp { rounds, keys };
             }
-            Ok(Some(step.rows))
+            Ok(step.rows)
         })
     }
 

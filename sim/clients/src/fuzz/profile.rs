@@ -70,7 +70,9 @@ impl FuzzProfile {
             | Bug::DefragmentStoresIndexOnly
             | Bug::DefragmentMissesLastWrites
             | Bug::DefragmentBlocksEventLoop
+            | Bug::DefragmentUnboundedLastStep
             | Bug::DeletionStopsHeartbeats
+            | Bug::DeletionExpiresLeases
             | Bug::RevisionFromLiveVersions
             | Bug::SnapshotStagingKept
             | Bug::AuditSyncedAfterStore

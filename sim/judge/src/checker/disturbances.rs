@@ -63,6 +63,9 @@ pub(super) struct ClusterInstabilityPeriods {
     /// The intervals in which the cluster was unstable, as `(start, end)` in microseconds, sorted by start. Each `end`
     /// is raised to the highest `end` among the preceding intervals, so the list is sorted by end too.
     intervals: Vec<(u64, u64)>,
+    /// The intervals in which a member applied a large deletion, as `(start, end)` in microseconds, sorted by start.
+    /// The cluster counts as stable during them.
+    deletions: Vec<(u64, u64)>,
     /// Time of the history's last event, in microseconds.
     end_us: u64,
 }
@@ -76,6 +79,11 @@ impl ClusterInstabilityPeriods {
         let mut disturbed_since = Some(0);
         for Event { at_us, what } in &history.events {
             disturbances.end_us = *at_us;
+            if let Some(length_us) = finished_deletion_us(what) {
+                let interval = (at_us.saturating_sub(length_us), *at_us);
+                disturbances.deletions.push(interval);
+                continue;
+            }
             let held_us = injected_delay_us(what);
             if held_us.is_none() && !state.observe(what) {
                 continue;
@@ -89,6 +97,7 @@ impl ClusterInstabilityPeriods {
         if let Some(since) = disturbed_since {
             disturbances.add(since, u64::MAX);
         }
+        disturbances.deletions.sort_unstable();
         disturbances
     }
 
@@ -119,6 +128,17 @@ impl ClusterInstabilityPeriods {
         }
         let after_us = since_us.checked_add(length_us)?;
         (after_us <= self.end_us).then_some(after_us)
+    }
+
+    /// Extends the time limit `due_us`, so that it leaves [`SLACK_US`] of stable time after each large deletion that
+    /// begins before the limit. Returns `None` if the history ends before the extended limit.
+    pub(super) fn extend_for_deletions(&self, mut due_us: u64) -> Option<u64> {
+        for (start_us, end_us) in &self.deletions {
+            if *start_us < due_us && end_us.saturating_add(SLACK_US) > due_us {
+                due_us = self.first_stable_for(*end_us, SLACK_US)?;
+            }
+        }
+        Some(due_us)
     }
 
     fn add(&mut self, from: u64, to: u64) {
@@ -237,6 +257,17 @@ fn injected_delay_us(what: &HistoryEventKind) -> Option<u64> {
         return None;
     };
     let (_, length) = what.strip_prefix("hold ")?.rsplit_once(" for ")?;
+    let ms: u64 = length.strip_suffix(" ms")?.parse().ok()?;
+    Some(ms.saturating_mul(1_000))
+}
+
+/// Returns how long a large deletion took in microseconds, or `None` if the event does not report the end of one (see
+/// `sim/src/run/recorder/deletions.rs`).
+fn finished_deletion_us(what: &HistoryEventKind) -> Option<u64> {
+    let HistoryEventKind::Fault { what } = what else {
+        return None;
+    };
+    let (_, length) = what.split_once(" deleted ")?.1.split_once(" keys in ")?;
     let ms: u64 = length.strip_suffix(" ms")?.parse().ok()?;
     Some(ms.saturating_mul(1_000))
 }

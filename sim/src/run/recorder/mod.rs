@@ -3,6 +3,7 @@
 //! never waits, and uses an RNG only at a branch of the run, because recording must not affect the run otherwise.
 
 mod applied;
+mod deletions;
 mod expiry;
 mod lock_steps;
 mod members;
@@ -22,6 +23,7 @@ pub use notes::{InjectedDelay, MemberState, RunDiagnostics};
 pub(crate) use stop_reason::MemberStopReason;
 
 use applied::applied_entry;
+use deletions::DeletionTimer;
 use gatehouse::message_hooks::{
     self, MessageDeliveryDecision, MessageObserver, RaftMessageSummary,
 };
@@ -84,6 +86,7 @@ pub(crate) struct RecordedRun {
     /// A member executes such a call as several raft proposals. The history attributes each proposal to the client and
     /// token stored here.
     lock_calls: BTreeMap<u64, (Text, Option<u64>)>,
+    deletions: DeletionTimer,
     /// Current cluster membership.
     members: MembershipTracker,
     /// Raft messages between members, or `None` if they are not recorded.
@@ -366,6 +369,7 @@ impl Observer for MemberEventRecorder {
         match event {
             ObservedEvent::Started { id, applied } => {
                 record.members.started(id, member);
+                record.deletions.restarted(member);
                 record
                     .collector
                     .update_member(member, |noted| *noted = MemberState::default());
@@ -410,6 +414,9 @@ impl Observer for MemberEventRecorder {
                 record
                     .trace
                     .add_event(nanos(elapsed), messages, &("published", member, index));
+                if let Some(deletion) = record.deletions.published(member, elapsed) {
+                    record.push(deletion);
+                }
             }
             ObservedEvent::Applied {
                 term,
@@ -424,6 +431,8 @@ impl Observer for MemberEventRecorder {
                     record.states.apply(applied);
                 }
                 record.push(applied_entry(member, term, command, applied, &meta));
+                let now = record.elapsed;
+                record.deletions.applied(member, applied, now);
             }
             ObservedEvent::TailRemoved { .. }
             | ObservedEvent::Truncated { .. }

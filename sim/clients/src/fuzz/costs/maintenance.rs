@@ -1,5 +1,5 @@
-//! Generates plans in which a compaction, defragmentation, deletion or snapshot is slow enough to overlap with other
-//! calls or with a fault.
+//! Generates plans in which a compaction, defragmentation or snapshot is slow enough to overlap with other calls or
+//! with a fault.
 
 use super::steps::{add_client, add_fault, add_small_calls, labelled, up_to};
 use crate::fuzz::ops::{add_user, plain_get, plain_put, plain_txn};
@@ -9,11 +9,11 @@ use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 /// Number of keys that one transaction overwrites.
-const KEYS: u64 = 6;
+pub(super) const KEYS: u64 = 6;
 
 /// Election timeout and heartbeat interval, in milliseconds. The election timeout is short on purpose. A compaction of
 /// even a small number of database rows then takes longer than the election timeout.
-const TIMING_MS: (u64, u64) = (500, 50);
+pub(super) const TIMING_MS: (u64, u64) = (500, 50);
 
 /// Fills `plan` with a compaction that takes longer than the election timeout. Other calls run during the compaction.
 pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
@@ -33,55 +33,6 @@ pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
     steps.push(repeated(plain_put("later", "1"), 6, 600));
     add_client(plan, "bulk", MemberSelector::Rotate(vec![1, 2, 3]), steps);
     add_small_calls(plan, 4, 800);
-}
-
-/// Fills `plan` with a deletion that takes longer than the election timeout: of a range, of a range in a transaction, or
-/// of the keys of a lease. Other calls run meanwhile, and in some plans a member crashes.
-pub(super) fn large_deletion(plan: &mut Plan, rng: &mut Rng) {
-    const LEASE: i64 = 1;
-    // With two members, any difference between their speeds puts the quorum at risk.
-    let members = rng.one_of(&[2, 2, 3]);
-    plan.cluster.members = members;
-    (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
-    plan.cluster.row_us = Some(up_to(rng.between(11_000, 13_000), 20));
-    let range = Op::Delete {
-        key: "k".into(),
-        range_end: "l".into(),
-        prev_kv: rng.chance(0.3),
-    };
-    let (deletion, lease) = match rng.between(1, 3) {
-        1 => (range, rng.one_of(&[0, LEASE])),
-        2 => (plain_txn(vec![range, plain_put("emptied", "1")]), 0),
-        _ => (Op::LeaseRevoke { lease: LEASE }, LEASE),
-    };
-    let put = |key: u64| Op::Put {
-        key: format!("k{key}").as_str().into(),
-        value: "v".into(),
-        prev_kv: false,
-        lease,
-    };
-    let fill = |round| plain_txn((round * KEYS..(round + 1) * KEYS).map(put).collect());
-    let grant = Op::LeaseGrant {
-        lease: LEASE,
-        ttl: 600,
-    };
-    let ops = std::iter::once(grant).chain((0..rng.between(24, 30)).map(fill));
-    let mut steps: Vec<PlanStep> = ops.map(PlanStep::plain).collect();
-    steps.push(labelled(plain_get("k1"), "filled"));
-    steps.push(PlanStep::plain(deletion));
-    steps.push(repeated(plain_get("k1"), 3, 400));
-    add_client(
-        plan,
-        "bulk",
-        MemberSelector::Rotate((1..=members).collect()),
-        steps,
-    );
-    add_small_calls(plan, 6, 800);
-    if rng.chance(0.3) {
-        let member = MemberSelector::One(rng.between(1, members));
-        let at_ms = rng.between(0, 1_500);
-        add_fault(plan, FaultKind::Kill { member }, Some("filled"), at_ms, 100);
-    }
 }
 
 /// Fills `plan` with a test in which a member crashes during a compaction. The last write before the compaction deletes

@@ -3,8 +3,9 @@
 //!
 //! Some ordinary plans get moderate costs. A few small plans are dedicated to high latency, low bandwidth, or
 //! maintenance on slow CPUs. If such a plan has no faults, the cluster must keep its leader and answer every call
-//! (properties P22 and P23).
+//! (properties P22 and P23), or keep the leases that are renewed in time (P21).
 
+mod deletions;
 mod links;
 mod maintenance;
 mod steps;
@@ -48,9 +49,11 @@ pub(super) fn plan(mut plan: Plan, liveness: LivenessCheck, rng: &mut Rng) -> Pl
     match rng.between(1, 10) {
         1..=3 => links::high_latency(&mut plan, rng),
         4 | 5 => links::low_bandwidth(&mut plan, rng),
-        6 | 7 if rng.chance(0.5) => maintenance::large_deletion(&mut plan, rng),
+        6 | 7 if rng.chance(0.5) => deletions::large_deletion(&mut plan, rng),
+        6 | 7 if rng.chance(0.3) => deletions::renewals_during_deletion(&mut plan, rng),
         6 | 7 => maintenance::compaction_under_load(&mut plan, rng),
         8 => maintenance::crash_in_compaction(&mut plan, rng),
+        9 if rng.chance(0.3) => deletions::deletion_during_defragmentation(&mut plan, rng),
         9 => maintenance::crash_in_defragmentation(&mut plan, rng),
         _ => maintenance::replaced_snapshot(&mut plan, rng),
     }

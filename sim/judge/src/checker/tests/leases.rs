@@ -143,6 +143,32 @@ fn history_after_renewal(ms: u64, ends: bool, disturbed: bool) -> (History, u64)
 }
 
 #[test]
+fn large_deletion_extends_the_limit_for_a_lease_expiry_only_if_it_began_before_that_limit() {
+    // The deletion ends 3 s after the TTL, and the lease expires `later_ms` after that.
+    let history = |deletion_ms: u64, later_ms: u64| {
+        let (mut script, root, ..) = script_with_due_lease();
+        script.push(HistoryEventKind::Role {
+            member: 1,
+            term: 1,
+            leader: true,
+        });
+        script.execute("root", 1, Some(root), Op::LeaseKeepAlive { lease: LEASE });
+        let renewed = script.index();
+        script.wait_ms(TTL_MS + 3000);
+        let what = format!("n2 deleted 90 keys in {deletion_ms} ms");
+        script.push(HistoryEventKind::Fault { what });
+        script.wait_ms(later_ms);
+        script.expire_lease(LEASE, renewed);
+        script.history()
+    };
+    assert_passes(&history(4000, 1500));
+    let grant = AUTH_ENABLE_CALL + 2;
+    for late in [history(4000, 2500), history(500, 0)] {
+        assert_violates(&late, "P17", &[grant], &["still existed"]);
+    }
+}
+
+#[test]
 fn lease_must_expire_neither_early_nor_long_after_its_ttl() {
     for ms in [TTL_MS, TTL_MS + 1500] {
         assert_passes(&history_after_renewal(ms, true, false).0);

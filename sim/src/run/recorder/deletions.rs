@@ -1,0 +1,49 @@
+//! Measures how long each member takes for a large deletion, because that time delays the expiry of leases.
+
+use gatehouse::state::{AppliedEntry, StoreWrite};
+use gatehouse_judge::record::HistoryEventKind;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Number of keys from which a simulated member treats a deletion as large.
+const LARGE_DELETION_KEYS: usize = 8;
+
+/// Deletions that take less time than this are not recorded. They fit into the checker's margin.
+const RECORDED_TIME_MIN: Duration = Duration::from_millis(100);
+
+/// The deletions that members have applied but not published yet, by member.
+#[derive(Default)]
+pub(super) struct DeletionTimer(BTreeMap<u64, UnpublishedDeletion>);
+
+struct UnpublishedDeletion {
+    started: Duration,
+    keys: usize,
+}
+
+impl DeletionTimer {
+    pub(super) fn applied(&mut self, member: u64, entry: &AppliedEntry, now: Duration) {
+        let is_tombstone =
+            |write: &&StoreWrite| matches!(write, StoreWrite::Kv(_, record) if record.tombstone);
+        let keys = entry.writes.iter().filter(is_tombstone).count();
+        if keys > 0 {
+            let started = now;
+            let deletion = UnpublishedDeletion { started, keys: 0 };
+            self.0.entry(member).or_insert(deletion).keys += keys;
+        }
+    }
+
+    pub(super) fn restarted(&mut self, member: u64) {
+        self.0.remove(&member);
+    }
+
+    /// Returns the event that reports the deletion which `member` has just published, if it was large and slow. The
+    /// checker parses its text.
+    pub(super) fn published(&mut self, member: u64, now: Duration) -> Option<HistoryEventKind> {
+        let UnpublishedDeletion { started, keys } = self.0.remove(&member)?;
+        let time = now.saturating_sub(started);
+        (keys >= LARGE_DELETION_KEYS && time >= RECORDED_TIME_MIN).then(|| {
+            let what = format!("n{member} deleted {keys} keys in {} ms", time.as_millis());
+            HistoryEventKind::Fault { what }
+        })
+    }
+}
