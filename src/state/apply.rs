@@ -118,7 +118,7 @@ impl State {
             Op::UserAdd(add) => auth.user_add(add, effects)?,
             Op::UserDelete(user) => auth.user_delete(user, effects)?,
             Op::UserChangePassword(user, password) => {
-                auth.user_change_password(user, password, effects)?;
+                auth.user_change_password(user, password, self.version, effects)?;
             }
             Op::UserGrantRole(user, role) => auth.user_grant_role(user, role, effects)?,
             Op::UserRevokeRole(user, role) => auth.user_revoke_role(user, &role, effects)?,

@@ -17,7 +17,6 @@ use crate::state::{
 use crate::wire::{permission_from_pb, permission_to_pb};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use bytes::Bytes;
 
 impl Api {
     pub(in crate::api) async fn auth_enable(
@@ -161,12 +160,11 @@ impl Api {
         let password = PlainPassword::new(message.password);
         // If the password is empty, the hash sent by the client is used. If that is empty too, the user can no longer
         // log in.
-        let hash = if !password.is_empty() {
-            self.hash_password(call, password).await?
-        } else if let Ok(decoded) = BASE64.decode(&message.hashed_password) {
-            PasswordHash(Bytes::from(decoded))
+        let hash = if password.is_empty() {
+            self.decode_client_hash(call, &name, &message.hashed_password)
+                .await?
         } else {
-            return self.answer_malformed_hash(call, &name).await;
+            self.hash_password(call, password).await?
         };
         let op = Op::UserChangePassword(name, hash);
         Ok(pb::AuthUserChangePasswordResponse {
@@ -321,30 +319,35 @@ impl Api {
         Ok(self.passwords.hash(password, call.deadline()).await?)
     }
 
-    /// Answers a password change whose hash is not valid base64. The response matches etcd's. The first case that
-    /// applies decides:
+    /// Decodes the base64 password hash that a client sent instead of a password.
+    ///
+    /// If `encoded` is not valid base64, the result matches etcd's. The first case that applies decides:
     ///
     /// 1. The caller is not an admin: the caller is rejected.
     /// 2. The user `name` does not exist: the result is `UserNotFound`.
-    /// 3. The user was created without a password: the call succeeds.
+    /// 3. The user was created without a password: the invalid hash is ignored.
     /// 4. Otherwise the result is `NoPasswordUser`.
     ///
-    /// Nothing is proposed, because the user could be replaced by one with a password before the entry is applied.
-    async fn answer_malformed_hash(
+    /// In the third case, the state machine checks the user again, because it may be recreated in the meantime.
+    async fn decode_client_hash(
         &self,
         call: &CallContext,
         name: &UserName,
-    ) -> Result<pb::AuthUserChangePasswordResponse, ApiError> {
+        encoded: &str,
+    ) -> Result<PasswordHash, ApiError> {
+        if let Ok(decoded) = BASE64.decode(encoded) {
+            return Ok(PasswordHash::from_client(decoded));
+        }
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         view.state.check_admin(&caller)?;
         let record = view
             .state
             .login_record(name)
             .ok_or(ApplyError::UserNotFound)?;
-        if !record.no_password {
-            return Err(ApplyError::NoPasswordUser.into());
+        if record.no_password {
+            Ok(PasswordHash::MALFORMED)
+        } else {
+            Err(ApplyError::NoPasswordUser.into())
         }
-        let header = Some(self.view_header(&view));
-        Ok(pb::AuthUserChangePasswordResponse { header })
     }
 }

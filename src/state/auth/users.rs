@@ -7,6 +7,7 @@ use super::super::name::{ROOT, RoleName, UserName};
 use super::super::outcome::{ApplyError, StoreWrite};
 use super::super::password::PasswordHash;
 use super::super::record::UserRecord;
+use super::super::version::Version;
 use super::AuthStore;
 use crate::planted::{Bug, planted};
 
@@ -76,15 +77,20 @@ impl AuthStore {
     /// the client expects this of a password change.
     ///
     /// # Errors
-    /// Returns [`ApplyError::UserNotFound`] for an unknown user.
+    /// Returns [`ApplyError::UserNotFound`] for an unknown user. From cluster version 0.5 on, returns
+    /// [`ApplyError::NoPasswordUser`] if [`PasswordHash::MALFORMED`] would replace a password.
     pub(in crate::state) fn user_change_password(
         &mut self,
         name: UserName,
         password: PasswordHash,
+        version: Version,
         effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let mut user = self.user(&name)?.clone();
         if !user.no_password {
+            if password == PasswordHash::MALFORMED && version >= Version::V0_5 {
+                return Err(ApplyError::NoPasswordUser);
+            }
             user.password = password;
         }
         user.password_revision = self.bump_revision(effects);

@@ -51,6 +51,7 @@ impl CallContext<'_> {
                 BASE64_STANDARD.encode(hash.format_for_version(bcrypt::Version::TwoB))
             }
             PasswordForm::MalformedHash => "not base64!".to_owned(),
+            PasswordForm::BinaryHash => BASE64_STANDARD.encode([0xff, 0xfe]),
             _ => String::new(),
         };
         Ok(pb::AuthUserChangePasswordRequest {

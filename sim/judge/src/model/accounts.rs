@@ -336,7 +336,7 @@ impl AuthAccounts {
                 let password_revision = self.advance();
                 let password = match PasswordForm::of(password) {
                     _ if self.is_created_without_password(user) => CREATED_WITHOUT_PASSWORD,
-                    PasswordForm::Empty => REMOVED_PASSWORD,
+                    PasswordForm::Empty | PasswordForm::BinaryHash => REMOVED_PASSWORD,
                     PasswordForm::Hash(id) => id,
                     _ => password.as_str(),
                 };

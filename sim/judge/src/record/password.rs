@@ -22,6 +22,8 @@ pub enum PasswordForm<'a> {
     Hash(&'a str),
     /// `@malformed-hash`: UserChangePassword with a hash that is not valid base64.
     MalformedHash,
+    /// `@binary-hash`: UserChangePassword with a hash whose decoded bytes are not UTF-8. No password matches it.
+    BinaryHash,
 }
 
 impl PasswordForm<'_> {
@@ -33,6 +35,7 @@ impl PasswordForm<'_> {
         match (id, id.split_once(':')) {
             ("@empty", _) => PasswordForm::Empty,
             ("@malformed-hash", _) => PasswordForm::MalformedHash,
+            ("@binary-hash", _) => PasswordForm::BinaryHash,
             (_, Some(("@longest", id))) => PasswordForm::Longest(id),
             (_, Some(("@too-long", id))) => PasswordForm::TooLong(id),
             (_, Some(("@no-password", id))) => PasswordForm::NoPassword(id),
@@ -45,7 +48,10 @@ impl PasswordForm<'_> {
     pub fn is_text(self) -> bool {
         !matches!(
             self,
-            PasswordForm::NoPassword(_) | PasswordForm::Hash(_) | PasswordForm::MalformedHash
+            PasswordForm::NoPassword(_)
+                | PasswordForm::Hash(_)
+                | PasswordForm::MalformedHash
+                | PasswordForm::BinaryHash
         )
     }
 }

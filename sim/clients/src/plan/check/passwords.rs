@@ -17,7 +17,7 @@ pub(super) fn check(field: &str, op: &Op) -> CheckResult {
             let form = PasswordForm::of(id);
             form.is_text() && !matches!(form, PasswordForm::TooLong(_))
         }
-        (Op::ChangePassword { .. }, PasswordForm::MalformedHash) => true,
+        (Op::ChangePassword { .. }, PasswordForm::MalformedHash | PasswordForm::BinaryHash) => true,
         (_, form) => form.is_text(),
     };
     if is_valid {
@@ -25,8 +25,8 @@ pub(super) fn check(field: &str, op: &Op) -> CheckResult {
     }
     invalid(
         format!("{field}, password"),
-        "`@no-password:` is only for `user-add`; `@hash:` and `@malformed-hash` are only for `change-password`, and \
-         `@hash:` needs a password of at most 72 bytes",
+        "`@no-password:` is only for `user-add`; `@hash:`, `@malformed-hash` and `@binary-hash` are only for \
+         `change-password`, and `@hash:` needs a password of at most 72 bytes",
     )
 }
 

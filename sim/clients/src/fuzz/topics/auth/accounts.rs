@@ -116,7 +116,7 @@ fn user_change(user: &str, rng: &mut Rng) -> Vec<PlanStep> {
     let prefixes = ["@hash:", "@no-password:"];
     let text = prefixes.iter().find_map(|prefix| id.strip_prefix(prefix));
     let text = match text.unwrap_or(&id) {
-        "@malformed-hash" => "@empty",
+        "@malformed-hash" | "@binary-hash" => "@empty",
         text => text,
     };
     // bcrypt cannot tell the longest password from one that continues after it.
@@ -131,7 +131,9 @@ fn user_change(user: &str, rng: &mut Rng) -> Vec<PlanStep> {
 /// Returns a random password id for UserChangePassword.
 fn new_password(user: &str, rng: &mut Rng) -> String {
     match rng.between(1, 3) {
-        1 => "@malformed-hash".to_owned(),
+        1 => rng
+            .one_of(&["@malformed-hash", "@malformed-hash", "@binary-hash"])
+            .to_owned(),
         2 => format!("@hash:{}", password(user, rng.between(1, 2))),
         _ => password_text(user, rng),
     }
