@@ -40,19 +40,18 @@ pub(crate) async fn measure(
     let operation = spawn_timed(async move {
         if deletion == Deletion::LeaseRevoke {
             let request = pb::LeaseRevokeRequest { id: lease };
-            LeaseClient::new(channel)
-                .lease_revoke(request)
-                .await
-                .unwrap();
-            return;
+            let response = LeaseClient::new(channel).lease_revoke(request).await;
+            return response.map_or_else(report_failure, drop);
         }
         let request = pb::DeleteRangeRequest {
             key: KEY_PREFIX.into(),
             range_end: format!("{KEY_PREFIX}~").into(),
             ..Default::default()
         };
-        let response = KvClient::new(channel).delete_range(request).await.unwrap();
-        assert_eq!(usize::try_from(response.into_inner().deleted), Ok(KEYS));
+        match KvClient::new(channel).delete_range(request).await {
+            Ok(response) => assert_eq!(usize::try_from(response.into_inner().deleted), Ok(KEYS)),
+            Err(status) => report_failure(status),
+        }
     });
     let failures = Cell::new(0);
     let count = |failed: bool| failures.set(failures.get() + u32::from(failed));
@@ -75,6 +74,11 @@ pub(crate) async fn measure(
         "longest put {put:.0} ms, get {get:.0} ms, renewal {renewal:.0} ms in {seconds:.2} s; {failures} calls failed, \
          {elections} elections"
     ))
+}
+
+/// A server that needs longer than its request timeout fails the call, but still applies the deletion.
+fn report_failure(status: tonic::Status) {
+    eprintln!("the deletion failed: {}", status.message());
 }
 
 async fn grant(client: &GrpcTestClient) -> i64 {
