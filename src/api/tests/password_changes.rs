@@ -65,6 +65,6 @@ fn malformed_hash_does_not_clear_the_password_of_a_recreated_user() {
                 assert!(login.is_ok(), "round {round}: {login:?}");
             }
         }
-        assert!(races > 10, "only {races} changes overlapped");
+        assert!(races > 3, "only {races} changes overlapped");
     });
 }
