@@ -28,7 +28,7 @@ use tokio::sync::oneshot;
 /// Threshold for the slow-apply metric. A batch of log entries counts as slow if applying it takes longer than this.
 /// The value is the default of etcd's `--warning-apply-duration`, although etcd times each entry rather than each
 /// batch.
-const SLOW_APPLY: Duration = Duration::from_millis(100);
+pub(super) const SLOW_APPLY: Duration = Duration::from_millis(100);
 
 /// Base value of the limit on how many old raft log entries are removed at a time. Removing thousands at once would
 /// delay the next request. After applying a batch of `n` entries, the member removes at most `TRUNCATION_STEP + 2 * n`

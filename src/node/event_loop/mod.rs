@@ -9,7 +9,7 @@ mod sweep;
 
 pub(super) use propose::APPEND_BYTES_MAX;
 
-use super::apply::{AppliedBatchResults, LogEntryApplier};
+use super::apply::{AppliedBatchResults, LogEntryApplier, SLOW_APPLY};
 use super::barriers::ReadIndexBatcher;
 use super::compaction::sweeper::CompactedVersionRemover;
 use super::defragmentation::DefragmentationState;
@@ -404,8 +404,16 @@ impl EventLoop {
     /// Stops the `heartbeats` that were sent during a long step of the event loop, if there were any. The lease renewals
     /// that have waited for the step get time to reach the log.
     fn end_long_step(&mut self, heartbeats: Option<BackgroundHeartbeats>) {
-        if let Some(heartbeats) = heartbeats {
-            self.lease_keeper.member_was_busy(heartbeats.stop());
+        let Some(duration) = heartbeats.map(BackgroundHeartbeats::stop) else {
+            return;
+        };
+        self.lease_keeper.member_was_busy(duration);
+        if duration > SLOW_APPLY {
+            let ms = duration.as_millis();
+            tracing::warn!(
+                ms,
+                "calls had to wait for a large deletion or the end of a defragmentation"
+            );
         }
     }
 

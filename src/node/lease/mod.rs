@@ -99,7 +99,11 @@ impl LeaseExpirer {
             expiries: BTreeMap::new(),
             checkpoint: None,
             v2_expiry: None,
-            busy_periods: BusyPeriods::new(config.heartbeat, config.election),
+            busy_periods: BusyPeriods::new(
+                config.heartbeat,
+                config.election,
+                config.request_timeout(),
+            ),
             last_tick: Duration::ZERO,
         }
     }

@@ -21,16 +21,16 @@ async fn propose(node: &Node, op: Op) {
     node.propose(command, deadline).await.unwrap();
 }
 
-async fn fill(node: &Node) {
+async fn fill(node: &Node, prefix: &str) {
     for key in 0..KEYS {
-        propose(node, put(node, &format!("k{key}"), "v").op).await;
+        propose(node, put(node, &format!("{prefix}{key}"), "v").op).await;
     }
 }
 
-fn delete_all() -> Op {
+fn delete_all(prefix: &str) -> Op {
     let range = KeyAndRangeEnd {
-        key: "k".into(),
-        range_end: "l".into(),
+        key: prefix.to_owned().into(),
+        range_end: format!("{prefix}~").into(),
     };
     let prev_kv = false;
     Op::DeleteRange(DeleteRange { range, prev_kv })
@@ -51,13 +51,13 @@ fn elections_during_deletion(is_leader_slow: bool) -> u64 {
         let cluster = NodeTestCluster::start(3, 1);
         let leader = cluster.leader().await;
         let node = cluster.node(leader).await;
-        fill(&node).await;
+        fill(&node, "k").await;
         cluster.converge().await;
         let term = node.status().term;
         let is_slow = |id| (id == leader) == is_leader_slow;
         let cost = |id| DELETION_TIME / KEYS * u32::from(is_slow(id));
         set_row_costs(cluster.ids().map(cost).collect());
-        propose(&node, delete_all()).await;
+        propose(&node, delete_all("k")).await;
         sleep(2 * DELETION_TIME).await;
         assert_eq!(read(&node, "k0"), None);
         node.status().term - term
@@ -84,7 +84,7 @@ fn lease_and_v2_key_survive_if_their_renewals_wait_for_a_deletion_at_the_leader(
             let state = node.view().state.clone();
             (state.leases().len(), state.v2().next_expiry().is_some())
         };
-        fill(&node).await;
+        fill(&node, "k").await;
         propose(&node, Op::LeaseGrant(LeaseGrant { id: 7, ttl: 2 })).await;
         propose(&node, write_v2_key(false)).await;
         sleep(Duration::from_millis(1_500)).await;
@@ -94,7 +94,7 @@ fn lease_and_v2_key_survive_if_their_renewals_wait_for_a_deletion_at_the_leader(
             propose(&node, op).await;
         };
         tokio::join!(
-            propose(&node, delete_all()),
+            propose(&node, delete_all("k")),
             renew(Op::LeaseRenew(7)),
             renew(write_v2_key(true)),
         );
@@ -102,5 +102,39 @@ fn lease_and_v2_key_survive_if_their_renewals_wait_for_a_deletion_at_the_leader(
         assert_eq!(remaining(), (1, true));
         sleep(Duration::from_secs(3)).await;
         assert_eq!(remaining(), (0, false));
+    });
+}
+
+/// The follower answers a renewal only after it has applied all earlier deletions, and the client renews again a third of
+/// the TTL after that answer.
+#[test]
+fn lease_survives_if_its_follower_lags_behind_a_series_of_deletions() {
+    simulate(1, 0.0, || async {
+        let cluster = NodeTestCluster::start(3, 1);
+        let leader = cluster.leader().await;
+        let follower = cluster.ids().find(|id| *id != leader).unwrap();
+        let (node, slow_node) = (cluster.node(leader).await, cluster.node(follower).await);
+        let prefixes = ["a", "b", "c"];
+        for prefix in prefixes {
+            fill(&node, prefix).await;
+        }
+        propose(&node, Op::LeaseGrant(LeaseGrant { id: 7, ttl: 2 })).await;
+        cluster.converge().await;
+        let cost = |id| Duration::from_millis(if id == follower { 2_400 } else { 300 }) / KEYS;
+        set_row_costs(cluster.ids().map(cost).collect());
+        let delete = async {
+            for prefix in prefixes {
+                propose(&node, delete_all(prefix)).await;
+                sleep(Duration::from_millis(1_200)).await;
+            }
+        };
+        let renew = async {
+            for _ in 0..4 {
+                sleep(Duration::from_millis(660)).await;
+                propose(&slow_node, Op::LeaseRenew(7)).await;
+            }
+        };
+        tokio::join!(delete, renew);
+        assert_eq!(node.view().state.leases().len(), 1);
     });
 }
