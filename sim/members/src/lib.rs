@@ -18,6 +18,8 @@ extern crate simulated_tokio as tokio;
 
 mod cluster;
 mod deprecated;
+#[doc(hidden)]
+pub mod logging;
 mod machine;
 mod members;
 mod settings;

@@ -1,27 +1,13 @@
 //! Logging for a run, with timestamps in virtual time. The subscriber writes to stderr and is installed only on the
 //! run's thread. Logging does not affect the run: the trace hash is the same with and without it.
 
+use gatehouse_madsim::logging;
 use madsim::time::TimeHandle;
-use std::fmt;
 use std::io::Write;
 use tracing::Dispatch;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
-use tracing_subscriber::fmt::format::Writer;
-use tracing_subscriber::fmt::time::FormatTime;
-use tracing_subscriber::layer::SubscriberExt as _;
-
-/// Log timestamp formatter that prints the virtual time since the start of the run.
-struct VirtualTimeFormatter;
-
-impl FormatTime for VirtualTimeFormatter {
-    fn format_time(&self, writer: &mut Writer<'_>) -> fmt::Result {
-        match TimeHandle::try_current() {
-            Some(time) => write!(writer, "[{:>12.6}]", time.elapsed().as_secs_f64()),
-            None => write!(writer, "[   outside  ]"),
-        }
-    }
-}
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 /// Validates the value of `--log-level` or `RUST_LOG`: a level, or directives such as `gatehouse=debug,raft=info`.
 ///
@@ -66,13 +52,9 @@ pub fn to<W>(directives: &str, writer: W) -> Dispatch
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
-    let lines = tracing_subscriber::fmt::layer()
-        .with_timer(VirtualTimeFormatter)
-        .with_ansi(false)
-        .with_writer(writer);
     // Invalid directives, which `check` rejects, disable all output.
     let targets = targets(directives).unwrap_or_default();
-    Dispatch::new(tracing_subscriber::registry().with(lines).with(targets))
+    logging::subscriber(targets, BoxMakeWriter::new(writer))
 }
 
 /// Prefix of madsim's panic message when a run exceeds its virtual time limit.
