@@ -1,5 +1,5 @@
 //! Fuzzes the files of a data directory. A member that starts on damaged files must either report an error or recover
-//! everything that it acknowledged.
+//! everything that it acknowledged. `GATEHOUSE_FILE_MUTATIONS` changes the number of damaged directories.
 
 use super::super::member::RunningMember;
 use super::super::open_store::open;
@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 const SEED: u64 = 20_240;
-const MUTATIONS: u64 = 2_500;
+const DEFAULT_MUTATIONS: u64 = 2_500;
 /// Time after which a member's startup counts as hung.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const STORE: &str = "member.redb";
@@ -342,7 +342,10 @@ struct DamagedFileOutcomeCounts {
 /// Repeatedly damages a data directory and then tries to open it. Before each attempt, sends a description of the
 /// damage to `progress`. For each kind of damage, returns how often the directory was rejected and how often its data
 /// was recovered.
-fn fuzz(progress: &mpsc::Sender<String>) -> [DamagedFileOutcomeCounts; DAMAGE_KINDS.len()] {
+fn fuzz(
+    mutations: u64,
+    progress: &mpsc::Sender<String>,
+) -> [DamagedFileOutcomeCounts; DAMAGE_KINDS.len()] {
     let states = record_data_dir_states();
     let baselines = [&states.killed, &states.stopped].map(|files| {
         let dir = directory();
@@ -353,7 +356,7 @@ fn fuzz(progress: &mpsc::Sender<String>) -> [DamagedFileOutcomeCounts; DAMAGE_KI
     });
     let mut rng = SplitMix64Rng(SEED);
     let mut tallies: [DamagedFileOutcomeCounts; DAMAGE_KINDS.len()] = Default::default();
-    for number in 0..MUTATIONS {
+    for number in 0..mutations {
         let (intact, expected) = &baselines[rng.below(2)];
         let mut files = (*intact).clone();
         let (kind, description) = damage(&mut files, &states.older, &mut rng);
@@ -387,9 +390,12 @@ fn fuzz(progress: &mpsc::Sender<String>) -> [DamagedFileOutcomeCounts; DAMAGE_KI
 
 #[test]
 fn startup_on_damaged_files_either_fails_or_recovers_all_data() {
-    eprintln!("seed {SEED}, {MUTATIONS} mutations");
+    let mutations = std::env::var("GATEHOUSE_FILE_MUTATIONS").map_or(DEFAULT_MUTATIONS, |text| {
+        text.parse().expect("GATEHOUSE_FILE_MUTATIONS is a number")
+    });
+    eprintln!("seed {SEED}, {mutations} mutations");
     let (progress, progress_receiver) = mpsc::channel();
-    let fuzzer = std::thread::spawn(move || fuzz(&progress));
+    let fuzzer = std::thread::spawn(move || fuzz(mutations, &progress));
     let mut last = "the run on undamaged files".to_owned();
     loop {
         match progress_receiver.recv_timeout(TIMEOUT) {
@@ -405,7 +411,7 @@ fn startup_on_damaged_files_either_fails_or_recovers_all_data() {
     }
     let refused: u64 = tallies.iter().map(|tally| tally.refused).sum();
     assert!(
-        refused > MUTATIONS / 4,
+        refused > mutations / 4,
         "too few mutations were detected: {refused}"
     );
 }
