@@ -121,6 +121,10 @@ pub trait Observer: Send + Sync + 'static {
     /// raft log entries from index `first` to `last` are then not durable, and a crash can lose them.
     fn audit_log_lagged(&self, _first: u64, _last: u64) {}
 
+    /// Called when a member that keeps an audit log begins to handle a call, or a request on a stream. `call` is the
+    /// client's `x-request-id`, empty if it sent none.
+    fn audited_call_received(&self, _call: &str) {}
+
     /// Called at startup when the member makes itself the only member of a new cluster (`--force-new-cluster`). `meta`
     /// describes the first state of that cluster, which is not durable yet.
     fn forced_new_cluster(&self, _meta: StateMeta) {}

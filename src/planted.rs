@@ -102,6 +102,12 @@ pub enum Bug {
     /// Variant c of the planted bug `provider-token`: A token from an identity provider still authenticates after its
     /// user was deleted. Detected by properties P6 (token invalidation) and P1 (decision in log order).
     ProviderTokenC,
+    /// Variant d of the planted bug `provider-token`: Watch and Observe streams continue after the identity provider's
+    /// token has expired. Detected by property P29 (expiry of providers' tokens).
+    ProviderTokenD,
+    /// Variant e of the planted bug `provider-token`: A Lock or Campaign call keeps waiting, and can succeed, after the
+    /// identity provider's token has expired. Detected by property P29 (expiry of providers' tokens).
+    ProviderTokenE,
     /// A key-value request is rejected if an auth change is applied after the request's token was checked but before
     /// the request is applied. As in etcd, this happens even if the change concerns another user. Detected by property
     /// P18 (unrelated auth changes).
@@ -399,6 +405,18 @@ pub enum Bug {
     /// `--force-new-cluster` writes no audit records for the auth changes that it applies from the log. Detected by
     /// property P24 (audit log).
     AuditSkipsForcedRecovery,
+    /// A call whose client gives up before it is authorised gets no audit record.
+    /// Detected by property P24 (audit log).
+    AuditSkipsCancelledCall,
+    /// A stream that ends because of its JWT gets no second audit record.
+    /// Detected by property P24 (audit log).
+    AuditSkipsStreamEnd,
+    /// A v2 watch that loses its permission gets no second audit record.
+    /// Detected by property P24 (audit log).
+    AuditSkipsV2WatchEnd,
+    /// Audit records omit the options of a request, such as the revision of a compaction.
+    /// Detected by property P24 (audit log).
+    AuditOmitsRequestOptions,
     /// `--force-new-cluster` discards the log entries after the stored commit index. That index can be out of date
     /// after a crash, so entries that the member had already applied are lost. Detected by property P25 (forced
     /// recovery).
@@ -445,7 +463,7 @@ pub enum Bug {
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 130] = [
+    pub const ALL: [Bug; 136] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -511,6 +529,8 @@ impl Bug {
         Bug::ProviderTokenA,
         Bug::ProviderTokenB,
         Bug::ProviderTokenC,
+        Bug::ProviderTokenD,
+        Bug::ProviderTokenE,
         Bug::MaintenanceUnguardedA,
         Bug::MaintenanceUnguardedB,
         Bug::MaintenanceUnguardedC,
@@ -562,6 +582,10 @@ impl Bug {
         Bug::AuditChangesReordered,
         Bug::AuditRecordsRejectedChange,
         Bug::AuditSkipsForcedRecovery,
+        Bug::AuditSkipsCancelledCall,
+        Bug::AuditSkipsStreamEnd,
+        Bug::AuditSkipsV2WatchEnd,
+        Bug::AuditOmitsRequestOptions,
         Bug::RecoveryDropsLogTail,
         Bug::RecoveryKeepsTokensA,
         Bug::RecoveryKeepsTokensB,
@@ -609,6 +633,8 @@ impl Bug {
             Bug::ProviderTokenA => "provider-token/a",
             Bug::ProviderTokenB => "provider-token/b",
             Bug::ProviderTokenC => "provider-token/c",
+            Bug::ProviderTokenD => "provider-token/d",
+            Bug::ProviderTokenE => "provider-token/e",
             Bug::StaleStampRefused => "stale-stamp-refused",
             Bug::SerializableNoRecheckA => "serializable-no-recheck/a",
             Bug::SerializableNoRecheckB => "serializable-no-recheck/b",
@@ -699,6 +725,10 @@ impl Bug {
             Bug::AuditChangesReordered => "audit-log/d",
             Bug::AuditRecordsRejectedChange => "audit-log/e",
             Bug::AuditSkipsForcedRecovery => "audit-log/f",
+            Bug::AuditSkipsCancelledCall => "audit-log/g",
+            Bug::AuditSkipsStreamEnd => "audit-log/h",
+            Bug::AuditSkipsV2WatchEnd => "audit-log/i",
+            Bug::AuditOmitsRequestOptions => "audit-log/j",
             Bug::RecoveryDropsLogTail => "recovery-drops-log-tail",
             Bug::RecoveryKeepsTokensA => "recovery-keeps-tokens/a",
             Bug::RecoveryKeepsTokensB => "recovery-keeps-tokens/b",
@@ -745,6 +775,7 @@ impl Bug {
             Bug::KeyRotationA => &["P6", "P13"],
             Bug::ProviderTokenA | Bug::ProviderTokenB => &["P6"],
             Bug::ProviderTokenC => &["P1", "P6"],
+            Bug::ProviderTokenD | Bug::ProviderTokenE => &["P29"],
             Bug::KeyRotationB | Bug::KeyRotationC | Bug::KeyRotationD => &["P7"],
             Bug::KeyRotationE => &["P13"],
             Bug::StaleStampRefused => &["P18"],
@@ -827,7 +858,11 @@ impl Bug {
             | Bug::AuditOnlyOwnChanges
             | Bug::AuditChangesReordered
             | Bug::AuditRecordsRejectedChange
-            | Bug::AuditSkipsForcedRecovery => &["P24"],
+            | Bug::AuditSkipsForcedRecovery
+            | Bug::AuditSkipsCancelledCall
+            | Bug::AuditSkipsStreamEnd
+            | Bug::AuditSkipsV2WatchEnd
+            | Bug::AuditOmitsRequestOptions => &["P24"],
             Bug::RecoveryDropsLogTail | Bug::RecoveryKeepsTokensA | Bug::RecoveryKeepsTokensB => {
                 &["P25"]
             }

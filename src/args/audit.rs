@@ -8,7 +8,7 @@ use std::path::PathBuf;
 /// Flags for the audit log.
 #[derive(clap::Args, Clone, Debug)]
 pub(super) struct AuditArgs {
-    /// File to which an audit log is appended, as JSON lines; it is reopened on SIGHUP.
+    /// File to which an audit log is appended, as JSON lines, or `-` for standard output; it is reopened on SIGHUP.
     #[arg(long, env = "ETCD_AUDIT_LOG", value_name = "FILE")]
     audit_log: Option<PathBuf>,
 

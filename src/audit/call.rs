@@ -1,12 +1,13 @@
 //! The audit record of one client call. The code that handles the call adds facts as it learns them, and the record is
-//! queued when the call ends. A cancelled call is recorded too if it may have had an effect, so a client cannot hide a
-//! write by disconnecting.
+//! queued when the call ends. A cancelled call is recorded too, so a client cannot hide a write or a guessed password
+//! by disconnecting.
 
 use super::line::AuditLineBuilder;
 use super::missing::MissingPermission;
 use super::queue::AuditRecordQueue;
 use super::subject::AuditedRequestResources;
 use crate::config::AuditLevel;
+use crate::planted::{Bug, planted};
 use crate::platform::ClientAddress;
 use crate::state::{ApplyError, Caller, CallerIdentity, Credential, State, UserName, v2};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -88,6 +89,8 @@ pub(crate) enum CallOutcome {
     /// The state machine rejected the call with this error. The cause may be an invalid credential, a missing
     /// permission, or anything else.
     Rejected(ApplyError),
+    /// The member ended a stream because its credential is no longer valid.
+    Denied(String),
     /// The call had no effect, for a reason other than its credential or permissions.
     Failed(String),
     /// The call may or may not have had an effect.
@@ -108,7 +111,8 @@ struct AuditedCallDetails {
     /// Kind of the caller's credential, or `None` if the call ended before the credential was examined.
     credential: Option<CredentialKind>,
     subject: AuditedRequestResources,
-    is_proposed: bool,
+    /// Whether the request is known to change nothing. It decides the level of the RPCs that can either read or write.
+    is_read_only: bool,
     /// Raft log index and auth revision of the state against which the call was authorised. If the call was proposed to
     /// raft, the index is that of its own log entry.
     position: Option<(u64, u64)>,
@@ -135,7 +139,7 @@ impl CallAuditRecorder {
             user: None,
             credential: None,
             subject: AuditedRequestResources::default(),
-            is_proposed: false,
+            is_read_only: false,
             position: None,
             state: None,
             is_finished: false,
@@ -166,10 +170,15 @@ impl CallAuditRecorder {
         self.update(|facts| (facts.user, facts.credential) = (user.cloned(), Some(credential)));
     }
 
+    /// Notes that a Txn or an Alarm call changes nothing, and thus belongs to the level `reads`.
+    pub(crate) fn mark_as_read_only(&self) {
+        self.update(|facts| facts.is_read_only = true);
+    }
+
     /// Notes that the call is being proposed to raft. Its permission will be checked when its log entry is applied. The
     /// recorder therefore discards the member state that it stored for an earlier check.
     pub(crate) fn proposing(&self) {
-        self.update(|facts| (facts.is_proposed, facts.position, facts.state) = (true, None, None));
+        self.update(|facts| (facts.position, facts.state) = (None, None));
     }
 
     /// Notes that the call's permission is checked against `state`. The audit record will report the applied index and
@@ -210,6 +219,7 @@ impl CallAuditRecorder {
                     }
                     facts.record_rejection(&error);
                 }
+                CallOutcome::Denied(reason) => facts.record(DENIED, Some(&reason), None),
                 CallOutcome::Failed(reason) => facts.record("failed", Some(&reason), None),
                 CallOutcome::Unknown(reason) => facts.record("unknown", Some(&reason), None),
             }
@@ -229,6 +239,29 @@ impl CallAuditRecorder {
         });
     }
 
+    /// Ends the call without a record. This is for a stream whose requests each get their own record, and for a request
+    /// that cannot be decoded.
+    pub(crate) fn discard(&self) {
+        self.update(|facts| facts.is_finished = true);
+    }
+
+    /// Awaits `response`, and records the call as cancelled if the returned future is dropped before that. A call needs
+    /// this if a background task shares its recorder, because the record would otherwise wait for the end of that task.
+    pub(crate) async fn record_if_cancelled<T>(&self, response: impl Future<Output = T>) -> T {
+        struct Guard<'r>(Option<&'r CallAuditRecorder>);
+        impl Drop for Guard<'_> {
+            fn drop(&mut self) {
+                if let Some(recorder) = self.0 {
+                    recorder.update(AuditedCallDetails::record_cancellation);
+                }
+            }
+        }
+        let mut guard = Guard(Some(self));
+        let response = response.await;
+        guard.0.take();
+        response
+    }
+
     /// Whether the call's outcome has already been reported to the audit log.
     pub(crate) fn is_finished(&self) -> bool {
         let mut is_finished = false;
@@ -245,6 +278,16 @@ impl AuditedCallDetails {
     fn set_state(&mut self, state: State) {
         self.position = Some((state.meta().applied_index, state.auth_revision()));
         self.state = Some(state);
+    }
+
+    fn record_cancellation(&mut self) {
+        let was_finished = std::mem::replace(&mut self.is_finished, true);
+        let is_skipped = planted(Bug::AuditSkipsCancelledCall) && self.position.is_none();
+        // When a simulation panics, its tasks are dropped after its clock has become unavailable. A record needs the
+        // clock.
+        if !was_finished && !is_skipped && !std::thread::panicking() {
+            self.record("unknown", Some("the call was cancelled"), None);
+        }
     }
 
     fn record_rejection(&self, error: &ApplyError) {
@@ -327,11 +370,14 @@ impl AuditedCallDetails {
             "RoleDelete" | "RoleGrantPermission" | "RoleRevokePermission" => AuditLevel::Auth,
             "V2AuthEnable" | "V2AuthDisable" | "V2UserPut" | "V2UserDelete" => AuditLevel::Auth,
             "V2RolePut" | "V2RoleDelete" => AuditLevel::Auth,
-            // These calls change a member without a log entry.
+            "Put" | "DeleteRange" | "Compact" | "V2Put" | "V2Post" | "V2Delete" => {
+                AuditLevel::Writes
+            }
+            "LeaseGrant" | "LeaseRevoke" | "LeaseKeepAlive" => AuditLevel::Writes,
+            "Lock" | "Unlock" | "Campaign" | "Proclaim" | "Resign" => AuditLevel::Writes,
+            "MemberAdd" | "MemberRemove" | "MemberUpdate" | "MemberPromote" => AuditLevel::Writes,
             "Defragment" | "MoveLeader" => AuditLevel::Writes,
-            // These calls may fail before they are proposed.
-            "Put" | "DeleteRange" | "LeaseGrant" => AuditLevel::Writes,
-            _ if self.is_proposed => AuditLevel::Writes,
+            "Txn" | "Alarm" if !self.is_read_only => AuditLevel::Writes,
             _ => AuditLevel::Reads,
         }
     }
@@ -339,12 +385,7 @@ impl AuditedCallDetails {
 
 impl Drop for AuditedCallDetails {
     fn drop(&mut self) {
-        let may_have_effect = self.is_proposed || self.position.is_some();
-        // When a simulation panics, its tasks are dropped after its clock has become unavailable. A record needs the
-        // clock.
-        if may_have_effect && !self.is_finished && !std::thread::panicking() {
-            self.record("unknown", Some("the call was cancelled"), None);
-        }
+        self.record_cancellation();
     }
 }
 

@@ -6,9 +6,10 @@ use std::fmt::Write as _;
 /// a few large requests.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// Maximum number of items in one list of an audit record, such as the list of keys. The limit is high enough for a
-/// transaction of the size that the default `--max-txn-ops` allows.
-const ITEMS_MAX: usize = 512;
+/// Size of a record, in bytes, beyond which its lists get no further items. The other fields are few and limited by
+/// [`TEXT_BYTES_MAX`], which keeps every record below 32 KiB. Without this limit, a few anonymous transactions would
+/// fill the queue.
+const LIST_END_BYTES_MAX: usize = 16 << 10;
 
 /// Builder for one audit record, which is a JSON object on a single line.
 pub(super) struct AuditLineBuilder(Vec<u8>);
@@ -39,9 +40,10 @@ impl AuditLineBuilder {
         }
     }
 
-    pub(super) fn number(&mut self, name: &str, number: u64) {
+    pub(super) fn number(&mut self, name: &str, number: impl Into<serde_json::Number>) {
         self.name(name);
-        serde_json::to_writer(&mut self.0, &number).expect("writing to a vector cannot fail");
+        serde_json::to_writer(&mut self.0, &number.into())
+            .expect("writing to a vector cannot fail");
     }
 
     pub(super) fn flag(&mut self, name: &str) {
@@ -73,8 +75,8 @@ impl AuditLineBuilder {
     /// Adds the field `name`, a JSON array with one object for each of `items`. The closure `fill` adds the fields of
     /// each object. Nothing is added if `items` is empty.
     ///
-    /// The array holds at most [`ITEMS_MAX`] items. If there are more, a second field, `<name>_omitted`, says how many
-    /// were left out.
+    /// The array ends before the first item that would take the record beyond [`LIST_END_BYTES_MAX`]. A second field,
+    /// `<name>_omitted`, then says how many items were left out.
     pub(super) fn list<T>(
         &mut self,
         name: &str,
@@ -85,14 +87,25 @@ impl AuditLineBuilder {
             return;
         }
         self.name(name);
-        for (at, item) in items.iter().take(ITEMS_MAX).enumerate() {
-            self.0.extend(if at == 0 { b"[{" } else { b",{" });
+        self.0.push(b'[');
+        let mut omitted = items.len();
+        for item in items {
+            let start = self.0.len();
+            if omitted < items.len() {
+                self.0.push(b',');
+            }
+            self.0.push(b'{');
             fill(item, self);
             self.0.push(b'}');
+            if self.0.len() > LIST_END_BYTES_MAX {
+                self.0.truncate(start);
+                break;
+            }
+            omitted -= 1;
         }
         self.0.push(b']');
-        if items.len() > ITEMS_MAX {
-            self.number(&format!("{name}_omitted"), (items.len() - ITEMS_MAX) as u64);
+        if omitted > 0 {
+            self.number(&format!("{name}_omitted"), omitted);
         }
     }
 
@@ -183,10 +196,11 @@ mod tests {
     fn audit_record_marks_truncated_values() {
         let mut line = AuditLineBuilder::new();
         line.bytes("key", &[b'k'; 2000]);
-        line.list("keys", &[7; 600], |item, line| line.number("n", *item));
+        line.list("keys", &[7; 6000], |item, line| line.number("n", *item));
         let record = parsed(line);
         assert_eq!(record["key"], "k".repeat(1024) + "\\...(2000 bytes)");
-        assert_eq!(record["keys"].as_array().unwrap().len(), 512);
-        assert_eq!(record["keys_omitted"], 88);
+        // An item takes eight bytes, and the first field 1,050.
+        assert_eq!(record["keys"].as_array().unwrap().len(), 1915);
+        assert_eq!(record["keys_omitted"], 6000 - 1915);
     }
 }

@@ -1,12 +1,14 @@
-//! Extracts the keys, leases, users, roles and members that a request refers to. No other part of a request reaches the
+//! Extracts the keys, leases, users, roles, members and options of a request. No other part of a request reaches the
 //! audit log, so this file is responsible for keeping values and password hashes out of the log.
 
 use super::line::AuditLineBuilder;
+use crate::planted::{Bug, planted};
 use crate::state::v2::{
     self, AuthChange, UserOrRoleChange, V2AuthStoreWrite, V2KeyOrSubtree, V2WriteMethod,
 };
 use crate::state::{
-    DeleteRange, KeyAndRangeEnd, MemberOp, Op, PermissionKind, Put, RoleName, Txn, TxnOp, UserName,
+    Alarm, DeleteRange, KeyAndRangeEnd, MemberOp, Op, PermissionKind, Put, RoleName, Txn, TxnOp,
+    UserName,
 };
 use bytes::Bytes;
 
@@ -27,6 +29,9 @@ pub(crate) struct AuditedRequestResources {
     pub(super) user: Option<UserName>,
     role: Option<RoleName>,
     member: Option<u64>,
+    peer_urls: Vec<String>,
+    /// Further parameters of the request, each with the name of its field in the record.
+    options: Vec<(&'static str, RequestOption)>,
     /// Whether a v2 API request is recursive, that is, also applies to all keys below its directory.
     is_recursive: bool,
     /// Whether a v2 request sets a password.
@@ -42,6 +47,12 @@ pub(crate) struct AuditedRequestResources {
     holds: Vec<V2RoleOrKeyPermission>,
 }
 
+enum RequestOption {
+    Text(String),
+    Number(i64),
+    Flag,
+}
+
 enum V2RoleOrKeyPermission {
     Role(RoleName),
     Pattern(PermissionKind, String),
@@ -55,11 +66,20 @@ impl AuditedRequestResources {
             Op::Put(put) => subject.add_put(put),
             Op::DeleteRange(delete) => subject.add_delete(delete),
             Op::Txn(txn) => subject.add_txn(txn),
-            Op::LeaseGrant(grant) => subject.leases.push((None, grant.id)),
+            Op::Compact(revision) => return subject.with_revision(*revision),
+            Op::LeaseGrant(grant) => {
+                subject.leases.push((None, grant.id));
+                subject
+                    .options
+                    .push(("ttl", RequestOption::Number(grant.ttl)));
+            }
             Op::LeaseRevoke(id) | Op::LeaseRenew(id) => {
                 subject.leases.push((Some(PermissionKind::Write), *id));
             }
-            Op::UserAdd(add) => subject.user = Some(add.name.clone()),
+            Op::UserAdd(add) => {
+                subject.user = Some(add.name.clone());
+                subject.add_flag("no_password", add.no_password);
+            }
             Op::UserDelete(user) | Op::UserChangePassword(user, _) => {
                 subject.user = Some(user.clone());
             }
@@ -78,7 +98,7 @@ impl AuditedRequestResources {
                 subject.role = Some(role.clone());
                 subject.keys.push((None, range.clone()));
             }
-            Op::Member(op) => subject.member = Some(member_of(op)),
+            Op::Member(op) => return AuditedRequestResources::of_member_op(op),
             Op::V2(command) => return AuditedRequestResources::of_v2(&command.op),
             _ => {}
         }
@@ -133,6 +153,68 @@ impl AuditedRequestResources {
         }
     }
 
+    /// Returns the audit record's targets for a request that names the member `id`.
+    pub(crate) fn member(id: u64) -> AuditedRequestResources {
+        AuditedRequestResources {
+            member: Some(id),
+            ..AuditedRequestResources::default()
+        }
+    }
+
+    /// Returns the audit record's targets for a change of the members or their alarms.
+    pub(crate) fn of_member_op(op: &MemberOp) -> AuditedRequestResources {
+        let with_urls = |id: u64, urls: &[String]| AuditedRequestResources {
+            peer_urls: urls.iter().map(|url| without_user_info(url)).collect(),
+            ..AuditedRequestResources::member(id)
+        };
+        match op {
+            MemberOp::Publish(publish) => AuditedRequestResources::member(publish.id),
+            MemberOp::Add(add) => {
+                let mut subject = with_urls(add.id, &add.peer_urls);
+                subject.add_flag("learner", add.learner);
+                subject
+            }
+            MemberOp::Update(id, urls) => with_urls(*id, urls),
+            MemberOp::Remove(id) | MemberOp::Promote(id) => AuditedRequestResources::member(*id),
+            MemberOp::Alarm(change) => {
+                let action = if change.active {
+                    "activate"
+                } else {
+                    "deactivate"
+                };
+                AuditedRequestResources::alarm(action, Some(change.alarm), change.id)
+            }
+            MemberOp::Unchecked(op) => AuditedRequestResources::of_member_op(op),
+        }
+    }
+
+    /// Returns the audit record's targets for an Alarm request. `id` is the id of a member, or 0.
+    pub(crate) fn alarm(action: &str, alarm: Option<Alarm>, id: u64) -> AuditedRequestResources {
+        let alarm = match alarm {
+            None => "none",
+            Some(Alarm::NoSpace) => "nospace",
+            Some(Alarm::Corrupt) => "corrupt",
+        };
+        let subject = AuditedRequestResources::member(id);
+        subject
+            .with_text("action", action)
+            .with_text("alarm", alarm)
+    }
+
+    /// Adds the field `name` with a parameter of the request.
+    pub(crate) fn with_text(mut self, name: &'static str, text: &str) -> AuditedRequestResources {
+        self.options
+            .push((name, RequestOption::Text(text.to_owned())));
+        self
+    }
+
+    /// Adds the key-value revision that the request names.
+    pub(crate) fn with_revision(mut self, revision: i64) -> AuditedRequestResources {
+        self.options
+            .push(("revision", RequestOption::Number(revision)));
+        self
+    }
+
     /// Returns the audit record's targets for a v2 API request that reads or writes the keys in `scope`.
     pub(crate) fn v2_keys(kind: PermissionKind, scope: &V2KeyOrSubtree) -> AuditedRequestResources {
         let key = Bytes::copy_from_slice(scope.path.as_bytes());
@@ -155,6 +237,11 @@ impl AuditedRequestResources {
             v2::Op::Expire(_) => {}
         }
         subject
+    }
+
+    fn add_flag(&mut self, name: &'static str, is_set: bool) {
+        self.options
+            .extend(is_set.then_some((name, RequestOption::Flag)));
     }
 
     fn add_put(&mut self, put: &Put) {
@@ -237,6 +324,18 @@ impl AuditedRequestResources {
         if let Some(member) = self.member {
             line.id("target_member", member);
         }
+        if !planted(Bug::AuditOmitsRequestOptions) {
+            for (name, option) in &self.options {
+                match option {
+                    RequestOption::Text(text) => line.bytes(name, text.as_bytes()),
+                    RequestOption::Number(number) => line.number(name, *number),
+                    RequestOption::Flag => line.flag(name),
+                }
+            }
+        }
+        line.list("peer_urls", &self.peer_urls, |url, line| {
+            line.bytes("url", url.as_bytes());
+        });
         line.list("keys", &self.keys, |(kind, range), line| {
             write_range(line, *kind, range);
         });
@@ -267,13 +366,14 @@ impl V2RoleOrKeyPermission {
     }
 }
 
-fn member_of(op: &MemberOp) -> u64 {
-    match op {
-        MemberOp::Publish(publish) => publish.id,
-        MemberOp::Add(add) => add.id,
-        MemberOp::Remove(id) | MemberOp::Update(id, _) | MemberOp::Promote(id) => *id,
-        MemberOp::Alarm(change) => change.id,
-        MemberOp::Unchecked(op) => member_of(op.change()),
+/// Removes the user name and the password from a URL that may be malformed.
+fn without_user_info(url: &str) -> String {
+    let Some((before, host)) = url.rsplit_once('@') else {
+        return url.to_owned();
+    };
+    match before.split_once("://") {
+        Some((scheme, _)) => format!("{scheme}://{host}"),
+        None => host.to_owned(),
     }
 }
 

@@ -39,6 +39,8 @@ pub(crate) struct JwtClaims {
     pub(crate) user: UserName,
     /// Auth revision at which the JWT was issued. It is `None` for a token from an identity provider.
     pub(crate) revision: Option<u64>,
+    /// Unix time at which the token of an identity provider expires, in seconds. It is `None` for other tokens.
+    pub(crate) provider_expiry: Option<u64>,
 }
 
 impl JwtClaimRequirements {
@@ -72,7 +74,12 @@ impl JwtClaimRequirements {
             _ => return Err("the token's revision claim is missing or is not a number"),
         };
         let user = self.user(claims)?;
-        Ok(JwtClaims { user, revision })
+        let expiry = claims.get("exp").and_then(Value::as_f64);
+        Ok(JwtClaims {
+            user,
+            revision,
+            provider_expiry: expiry.filter(|_| revision.is_none()).map(truncate_to_u64),
+        })
     }
 
     fn check_times(&self, claims: &Map<String, Value>, now: u64) -> Result<(), &'static str> {

@@ -232,7 +232,11 @@ mod tests {
     fn claims(user: &str, revision: u64) -> Option<JwtClaims> {
         let user = user.into();
         let revision = Some(revision);
-        Some(JwtClaims { user, revision })
+        Some(JwtClaims {
+            user,
+            revision,
+            provider_expiry: None,
+        })
     }
 
     fn verified(jwt: &Jwt, token: &str, now: u64) -> Option<JwtClaims> {

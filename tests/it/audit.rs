@@ -2,22 +2,21 @@
 
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
-use crate::harness::{GatehouseCluster, GatehouseMember, eventually, gatehouse, run_to_exit};
+use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
 use crate::http::http_request;
 use gatehouse::pb::etcdserverpb as pb;
 use serde_json::{Value, json};
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::Command;
 
-fn log_path(member: &GatehouseMember) -> PathBuf {
+pub(crate) fn log_path(member: &GatehouseMember) -> PathBuf {
     member.data_dir.with_extension("audit")
 }
 
 /// Configures `size` members without starting them. Each writes its own audit log file, with `--audit-level` set to
 /// `level`.
-fn prepare(size: usize, level: &str) -> GatehouseCluster {
+pub(crate) fn prepare(size: usize, level: &str) -> GatehouseCluster {
     let level = format!("--audit-level={level}");
     let mut cluster = GatehouseCluster::prepare(size, &["--bcrypt-cost=4", "--enable-v2", &level]);
     for member in &mut cluster.members {
@@ -27,7 +26,7 @@ fn prepare(size: usize, level: &str) -> GatehouseCluster {
     cluster
 }
 
-fn start(mut cluster: GatehouseCluster) -> GatehouseCluster {
+pub(crate) fn start(mut cluster: GatehouseCluster) -> GatehouseCluster {
     cluster.members.iter_mut().for_each(GatehouseMember::start);
     for member in &mut cluster.members {
         member.wait_until_ready(1);
@@ -35,20 +34,20 @@ fn start(mut cluster: GatehouseCluster) -> GatehouseCluster {
     cluster
 }
 
-fn parse(text: &str) -> Vec<Value> {
+pub(crate) fn parse(text: &str) -> Vec<Value> {
     let parse = |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
     text.lines().map(parse).collect()
 }
 
 /// Stops `member` and returns the text of its audit log.
-fn stop_and_read(member: &mut GatehouseMember) -> String {
+pub(crate) fn stop_and_read(member: &mut GatehouseMember) -> String {
     assert!(member.terminate().success());
     fs::read_to_string(log_path(member)).unwrap()
 }
 
 /// Returns the audit records that match `pattern`. A record matches if it has every field of the JSON object `pattern`,
 /// with the same value.
-fn matching<'r>(records: &'r [Value], pattern: &Value) -> Vec<&'r Value> {
+pub(crate) fn matching<'r>(records: &'r [Value], pattern: &Value) -> Vec<&'r Value> {
     let fields = pattern.as_object().unwrap();
     let matches = |record: &&Value| fields.iter().all(|(name, value)| record[name] == *value);
     records.iter().filter(matches).collect()
@@ -57,19 +56,13 @@ fn matching<'r>(records: &'r [Value], pattern: &Value) -> Vec<&'r Value> {
 /// Returns the only audit record that matches `pattern`. Panics unless exactly one record matches. A record matches if
 /// it has every field of the JSON object `pattern`, with the same value.
 #[track_caller]
-fn only<'r>(records: &'r [Value], pattern: &Value) -> &'r Value {
+pub(crate) fn only<'r>(records: &'r [Value], pattern: &Value) -> &'r Value {
     let found = matching(records, pattern);
     assert_eq!(found.len(), 1, "{pattern} in {records:#?}");
     found[0]
 }
 
-fn metric(member: &GatehouseMember, name: &str) -> u64 {
-    let text = http_request(&member.address(), "GET /metrics", &[], "").body;
-    let value = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok();
-    text.lines().find_map(value).unwrap()
-}
-
-fn hang_up(member: &GatehouseMember) {
+pub(crate) fn hang_up(member: &GatehouseMember) {
     let sent = Command::new("kill")
         .args(["-HUP", &member.pid().to_string()])
         .status();
@@ -379,6 +372,51 @@ fn write_abandoned_by_the_client_is_audited_with_an_unknown_outcome() {
 }
 
 #[test]
+fn audit_records_have_what_a_rejected_request_asked_for() {
+    let mut cluster = start(prepare(1, "writes"));
+    let member = &mut cluster.members[0];
+    let rows = [
+        (
+            "cluster/member/update",
+            r#"{"ID": 10, "peerURLs": ["ftp://admin:secret@127.0.0.1"]}"#,
+            json!({"call": "MemberUpdate", "target_member": "a", "peer_urls": [{"url": "ftp://127.0.0.1"}]}),
+        ),
+        (
+            "maintenance/transfer-leadership",
+            r#"{"targetID": 11}"#,
+            json!({"call": "MoveLeader", "target_member": "b"}),
+        ),
+        (
+            "kv/compaction",
+            r#"{"revision": 99}"#,
+            json!({"call": "Compact", "revision": 99}),
+        ),
+        (
+            "kv/txn",
+            r#"{"success": [{"request_put": {}}]}"#,
+            json!({"call": "Txn"}),
+        ),
+    ];
+    for (path, body, _) in &rows {
+        http_request(&member.address(), &format!("POST /v3/{path}"), &[], body);
+    }
+    http_request(
+        &member.address(),
+        "PUT /v2/auth/roles/r",
+        &["Content-Type: application/json"],
+        "{",
+    );
+    let records = parse(&stop_and_read(member));
+    for (_, _, pattern) in &rows {
+        assert_eq!(only(&records, pattern)["decision"], "failed", "{pattern}");
+    }
+    only(
+        &records,
+        &json!({"call": "V2RolePut", "target_role": "r", "decision": "failed"}),
+    );
+}
+
+#[test]
 fn sighup_reopens_the_audit_log_file() {
     let mut cluster = start(prepare(1, "writes"));
     let member = &mut cluster.members[0];
@@ -437,131 +475,5 @@ fn auth_changes_replayed_after_a_crash_are_audited_again() {
     assert_eq!(
         only(&after, &change)["index"],
         only(&parse(&before), &change)["index"]
-    );
-}
-
-/// Overflows the member's queue of unwritten audit records. Sends transactions that produce large records until the
-/// member drops a record. Returns the number of transactions sent.
-fn overflow_queue(member: &GatehouseMember) -> u64 {
-    let range = pb::RangeRequest {
-        // Each of these bytes is escaped to five bytes in the audit record.
-        key: vec![1; 1024].into(),
-        ..Default::default()
-    };
-    let request = Some(pb::request_op::Request::RequestRange(range));
-    let txn = pb::TxnRequest {
-        success: vec![pb::RequestOp { request }; 128],
-        ..Default::default()
-    };
-    let mut sent = 0;
-    while metric(member, "gatehouse_audit_records_dropped_total") == 0 {
-        block_on(GrpcTestClient::anonymous(&member.address()).txn(txn.clone())).unwrap();
-        sent += 1;
-        assert!(sent < 100, "the queue is not bounded");
-    }
-    sent
-}
-
-/// Asserts that the audit log `records` accounts for every transaction that the test sent. `sent` is the number of
-/// those transactions. The log must report exactly one dropped record, and must hold the other `sent - 1` records. The
-/// log must also record the creation of the role `r`.
-fn assert_all_recorded_or_counted(records: &[Value], sent: u64) {
-    let written = matching(records, &json!({"call": "Txn"})).len() as u64;
-    assert_eq!(written + 1, sent);
-    only(records, &json!({"event": "dropped", "count": 1}));
-    only(records, &json!({"event": "change", "target_role": "r"}));
-}
-
-#[test]
-fn member_keeps_serving_when_the_audit_log_disk_is_full() {
-    let cluster = prepare(1, "reads");
-    let path = log_path(&cluster.members[0]);
-    std::os::unix::fs::symlink("/dev/full", &path).unwrap();
-    let mut cluster = start(cluster);
-    let member = &mut cluster.members[0];
-    let sent = overflow_queue(member);
-    let client = EtcdctlRunner::anonymous(&member.address());
-    assert_eq!(client.run("role add r").code, 0);
-    // A defragmentation syncs the store.
-    assert_eq!(client.run("--command-timeout=60s defrag").code, 0);
-    assert!(member.log().contains("No space left on device"));
-    assert!(member.log().contains("are lost if the member stops now"));
-    assert!(metric(member, "gatehouse_audit_errors_total") > 0);
-    fs::remove_file(&path).unwrap();
-    hang_up(member);
-    eventually("the queue to be written", || {
-        (metric(member, "gatehouse_audit_records_pending") == 0).then_some(())
-    });
-    assert_all_recorded_or_counted(&parse(&stop_and_read(member)), sent);
-}
-
-/// Starts a member whose audit log is a named pipe without a reader, which imitates a disk that hangs.
-fn start_with_stalled_log() -> GatehouseCluster {
-    let cluster = prepare(1, "reads");
-    let made = Command::new("mkfifo")
-        .arg(log_path(&cluster.members[0]))
-        .status();
-    assert!(made.unwrap().success());
-    start(cluster)
-}
-
-#[test]
-fn stalled_audit_log_disk_does_not_delay_client_calls() {
-    let cluster = start_with_stalled_log();
-    let member = &cluster.members[0];
-    let sent = overflow_queue(member);
-    assert_eq!(
-        EtcdctlRunner::anonymous(&member.address())
-            .run("role add r")
-            .code,
-        0
-    );
-    let mut records = Vec::new();
-    for line in BufReader::new(fs::File::open(log_path(member)).unwrap()).lines() {
-        records.extend(parse(&line.unwrap()));
-        if records[records.len() - 1]["event"] == "change" {
-            break;
-        }
-    }
-    assert_all_recorded_or_counted(&records, sent);
-}
-
-#[test]
-fn stalled_audit_log_disk_does_not_prevent_a_shutdown() {
-    let mut cluster = start_with_stalled_log();
-    let member = &mut cluster.members[0];
-    overflow_queue(member);
-    assert!(member.terminate().success());
-    assert!(member.log().contains("its last records are lost"));
-}
-
-#[test]
-fn member_does_not_start_if_it_cannot_open_its_audit_log() {
-    let first = start(prepare(1, "auth"));
-    let in_use = log_path(&first.members[0]);
-    let missing = first.directory().join("missing/audit.log");
-    for (path, cause) in [
-        (in_use, "in use by another process"),
-        (missing, "No such file or directory"),
-    ] {
-        let cluster = GatehouseCluster::prepare(1, &[&format!("--audit-log={}", path.display())]);
-        let output = run_to_exit(cluster.members[0].command());
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(1), "{stderr}");
-        assert!(
-            stderr.contains(&format!(
-                "cannot open the audit log {}: {cause}",
-                path.display()
-            )),
-            "{stderr}"
-        );
-    }
-    let mut command = gatehouse();
-    command
-        .current_dir(first.directory())
-        .arg("--audit-level=reads");
-    let output = run_to_exit(command);
-    assert!(
-        String::from_utf8_lossy(&output.stderr).contains("nothing is recorded without --audit-log")
     );
 }

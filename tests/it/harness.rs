@@ -203,14 +203,19 @@ impl GatehouseMember {
 
     /// Starts the member by running `command` instead of the member's usual command. `command` must listen on the ports
     /// that are assigned to this member.
-    pub(crate) fn start_with(&mut self, mut command: Command) {
+    pub(crate) fn start_with(&mut self, command: Command) {
+        self.start_with_output(command, Stdio::null());
+    }
+
+    /// Like [`GatehouseMember::start_with`], with `output` as the member's standard output.
+    pub(crate) fn start_with_output(&mut self, mut command: Command, output: Stdio) {
         assert!(self.child.is_none(), "{} is already running", self.name);
         let log = File::options()
             .create(true)
             .append(true)
             .open(self.log_path())
             .unwrap();
-        let child = command.stdout(Stdio::null()).stderr(log).spawn().unwrap();
+        let child = command.stdout(output).stderr(log).spawn().unwrap();
         self.child = Some(child);
     }
 

@@ -55,6 +55,7 @@ mod access_table;
 /// Tests of the audit log.
 #[cfg(not(simulated))]
 mod audit;
+mod audit_output;
 
 /// Tests of JWT authentication.
 #[cfg(not(simulated))]

@@ -85,6 +85,9 @@ mod inconclusive_errors;
 mod model;
 mod reply_comparison;
 
+// The records of calls in audit logs.
+mod audit_records;
+
 // Checks for the v2 API.
 mod v2;
 

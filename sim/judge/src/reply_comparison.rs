@@ -18,6 +18,8 @@ pub(crate) fn replies_match(op: &Op, actual: &Reply, expected: &Reply) -> bool {
         }
         // The watch check covers the events that follow the watch's creation.
         Op::WatchWith { .. } | Op::Status {} => actual.revision == expected.revision,
+        // The checks of tokens and of the audit log cover the error that ended the stream.
+        Op::Watch { .. } if !actual.names.is_empty() => actual.revision == expected.revision,
         // The observer check covers the leaders in the response.
         Op::Observe { .. } => true,
         // Skip the member names if either side lacks them. Histories from earlier releases list no members, and the

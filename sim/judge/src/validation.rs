@@ -123,6 +123,7 @@ impl EventValidator {
             | HistoryEventKind::KeysLoaded { member, .. }
             | HistoryEventKind::AuditLog { member, .. }
             | HistoryEventKind::AuditLagged { member, .. }
+            | HistoryEventKind::Received { member, .. }
             | HistoryEventKind::Role { member, .. }
             | HistoryEventKind::Probe { member, .. } => *member,
             HistoryEventKind::Applied(applied) => applied.member,

@@ -202,6 +202,7 @@ impl pb::watch_server::Watch for WatchService {
         let opened = async || -> Result<Response<Self::WatchStream>, Status> {
             let presented = call_metadata(&request);
             let call = open_stream(&self.0, "Watch", presented.clone()).await?;
+            call.audit().discard();
             let method = method!(pb::watch_server, "Watch");
             let messages = record_requests(&self.0, method, request.into_inner());
             let messages = unfold(Some(messages), |messages| async move {
@@ -262,6 +263,7 @@ unary_service!(LeaseService, pb::lease_server::Lease {
         let opened = async || -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
             let presented = call_metadata(&request);
             let opened = open_stream(&self.0, "LeaseKeepAlive", presented.clone()).await?;
+            opened.audit().discard();
             let requests = record_requests(&self.0, method!(pb::lease_server, "LeaseKeepAlive"), request.into_inner());
             // The first error ends the stream.
             let answers = keep_alive_responses(Arc::clone(&self.0), presented, requests, failure_to_status);

@@ -66,6 +66,10 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
             Code::Unavailable,
             "etcdserver: the key that signed the watch's token was removed; open it again with a new token",
         )),
+        ApiError::WatchTokenExpired => Some((
+            Code::Unavailable,
+            "etcdserver: the watch's token has expired; open it again with a new token",
+        )),
         ApiError::WatchInterrupted => Some((
             Code::Unavailable,
             "etcdserver: watch interrupted by a snapshot with auth changes; open it again",

@@ -6,6 +6,14 @@ use crate::audit::{CallAuditRecorder, CallOutcome};
 use crate::node::NodeError;
 
 impl Api {
+    /// Tells the observer (the simulator's event hook) that the call with the request id `id` has arrived, if the audit
+    /// log is on.
+    pub(super) fn report_received(&self, id: &str) {
+        if self.audit.is_on() {
+            self.node.observer().audited_call_received(id);
+        }
+    }
+
     /// Reports the outcome of a call to the audit log. `error` is `None` if the call succeeded.
     pub(super) fn audit_end(&self, audit: &CallAuditRecorder, error: Option<&ApiError>) {
         self.audit_outcome(audit, || error.map_or(CallOutcome::Allowed, outcome_of));
@@ -26,6 +34,9 @@ fn outcome_of(error: &ApiError) -> CallOutcome {
         ApiError::Refused(error) => CallOutcome::Rejected(error.clone()),
         ApiError::Node(NodeError::Timeout | NodeError::WaitTimeout | NodeError::Stopped) => {
             CallOutcome::Unknown(error.to_string())
+        }
+        ApiError::WatchKeyRemoved | ApiError::WatchTokenExpired => {
+            CallOutcome::Denied(error.to_string())
         }
         _ => CallOutcome::Failed(error.to_string()),
     }

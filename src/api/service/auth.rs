@@ -130,6 +130,8 @@ impl Api {
         call: &CallContext,
         message: pb::AuthUserAddRequest,
     ) -> Result<pb::AuthUserAddResponse, ApiError> {
+        call.audit()
+            .describe(|| AuditedRequestResources::user(&message.name));
         let no_password = message.options.is_some_and(|options| options.no_password);
         // As in etcd, the password is hashed before the caller is checked, so a request that is later denied costs the
         // same. A hash sent by the client is ignored.

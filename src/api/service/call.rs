@@ -2,8 +2,8 @@
 //! logged, because some contain passwords.
 
 use super::error::ApiError;
+use super::token_validity::TokenValidity;
 use crate::audit::{AuditLog, CallAuditRecorder, ClientAddressAndProtocol};
-use crate::credential::jwt::JwtKeyRemovalSignal;
 use crate::platform::CommonName;
 use crate::state::UserName;
 use std::sync::OnceLock;
@@ -48,9 +48,8 @@ pub(in crate::api) struct CallContext {
     deadline: Instant,
     /// Name of the user who makes the call, once known. It is kept for the call's log line.
     user: OnceLock<UserName>,
-    /// Handle that reports when the member stops trusting the key that signed the call's JWT. It is set once the JWT
-    /// has been verified.
-    key_removal: OnceLock<JwtKeyRemovalSignal>,
+    /// The conditions under which a long-running call may continue. They are set once its JWT has been verified.
+    token_validity: OnceLock<TokenValidity>,
     audit: CallAuditRecorder,
 }
 
@@ -89,17 +88,14 @@ impl CallContext {
         )
     }
 
-    /// Stores a handle that reports when the member stops trusting the key that signed the call's JWT. A long-running
-    /// call uses the handle to end at that point.
-    pub(super) fn set_key_removal(&self, removal: JwtKeyRemovalSignal) {
-        // A call that is resolved again has the same token, and thus the same key.
-        let _ = self.key_removal.set(removal);
+    pub(super) fn set_token_validity(&self, validity: TokenValidity) {
+        // A call that is resolved again has the same token.
+        let _ = self.token_validity.set(validity);
     }
 
-    /// Returns a handle that reports when the member stops trusting the key that signed the call's JWT. Returns `None`
-    /// if the call has no verified JWT.
-    pub(super) fn key_removal(&self) -> Option<&JwtKeyRemovalSignal> {
-        self.key_removal.get()
+    /// Returns the conditions under which this call may keep running, or `None` if the call has no verified JWT.
+    pub(super) fn token_validity(&self) -> Option<TokenValidity> {
+        self.token_validity.get().cloned()
     }
 
     /// Returns the time at which the call fails with a timeout.
@@ -113,7 +109,7 @@ impl CallContext {
     }
 
     /// Returns the call's record for the audit log.
-    pub(super) fn audit(&self) -> &CallAuditRecorder {
+    pub(in crate::api) fn audit(&self) -> &CallAuditRecorder {
         &self.audit
     }
 
@@ -151,7 +147,7 @@ impl CallContext {
             needs_leader: metadata.needs_leader,
             deadline: Instant::now() + timeout,
             user: OnceLock::new(),
-            key_removal: OnceLock::new(),
+            token_validity: OnceLock::new(),
             audit: audit.begin_call(rpc, metadata.origin),
         }
     }

@@ -5,6 +5,7 @@ use super::Api;
 use super::call::CallContext;
 use super::error::{ApiError, RequestError};
 use super::identity::ResolvedCaller;
+use crate::audit::AuditedRequestResources;
 use crate::pb::etcdserverpb as pb;
 use crate::platform::{address_in, unix_socket_path};
 use crate::state::{
@@ -51,7 +52,6 @@ impl Api {
         call: &CallContext,
         message: pb::MemberAddRequest,
     ) -> Result<pb::MemberAddResponse, ApiError> {
-        check_urls(&message.peer_ur_ls, self.cluster_version())?;
         let mut id = 0;
         while id == 0 {
             id = self.node.next_request_id();
@@ -88,7 +88,6 @@ impl Api {
         call: &CallContext,
         message: pb::MemberUpdateRequest,
     ) -> Result<pb::MemberUpdateResponse, ApiError> {
-        check_urls(&message.peer_ur_ls, self.cluster_version())?;
         let op = MemberOp::Update(message.id, message.peer_ur_ls);
         let (header, members) = self.change_members(call, op).await?;
         Ok(pb::MemberUpdateResponse {
@@ -117,6 +116,11 @@ impl Api {
         call: &CallContext,
         op: MemberOp,
     ) -> Result<(pb::ResponseHeader, Vec<pb::Member>), ApiError> {
+        call.audit()
+            .describe(|| AuditedRequestResources::of_member_op(&op));
+        if let MemberOp::Add(MemberAdd { peer_urls, .. }) | MemberOp::Update(_, peer_urls) = &op {
+            check_urls(peer_urls, self.cluster_version())?;
+        }
         // Members before 0.5 would check the change anyway, and then disagree about the outcome.
         let is_unchecked = self.skips_reconfig_check
             && self.cluster_version() >= Version::V0_5

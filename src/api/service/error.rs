@@ -111,6 +111,10 @@ pub(crate) enum ApiError {
     /// watch again with a new token.
     #[error("the key that signed the watch's token was removed; open it again with a new token")]
     WatchKeyRemoved,
+    /// The identity provider's token with which a watch stream was opened has expired. The client is expected to open
+    /// the watch again with a new token.
+    #[error("the watch's token has expired; open it again with a new token")]
+    WatchTokenExpired,
     /// A login reached a member that can verify JWTs but has no key to sign them.
     #[error("token signing attempted with verify-only key")]
     VerifyOnly,

@@ -7,6 +7,7 @@
 use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
+use super::token_validity::TokenValidity;
 use crate::audit::CredentialKind;
 use crate::credential::jwt::JwtClaims;
 use crate::credential::simple_token;
@@ -42,7 +43,8 @@ impl Api {
         let resolved = self.resolve_credential(call, view).await;
         match &resolved {
             Ok(resolved) => call.audit().identify(CredentialKind::of(&resolved.caller)),
-            Err(ApiError::Refused(_)) => {
+            // An Observe call is resolved twice, and keeps its user if its token becomes invalid in between.
+            Err(ApiError::Refused(_)) if call.user_name().is_none() => {
                 call.audit().identify((None, CredentialKind::InvalidToken))
             }
             Err(_) => {}
@@ -61,7 +63,8 @@ impl Api {
         if let Some(jwt) = &self.jwt {
             return match jwt.verify(text, self.clock.unix_seconds()) {
                 Ok((claims, key_removal)) => {
-                    call.set_key_removal(key_removal);
+                    let expiry = claims.provider_expiry;
+                    call.set_token_validity(TokenValidity::new(key_removal, expiry, &self.clock));
                     self.resolve_claims(call, view, claims).await
                 }
                 Err(reason) => {

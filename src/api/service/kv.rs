@@ -84,8 +84,12 @@ impl Api {
         call: &CallContext,
         message: pb::TxnRequest,
     ) -> Result<pb::TxnResponse, ApiError> {
+        let read_only = read_only_serializability(&message);
+        if read_only.is_some() {
+            call.audit().mark_as_read_only();
+        }
         validate::txn(&message, self.node.config().max_txn_ops)?;
-        if let Some(serializable) = read_only_serializability(&message) {
+        if let Some(serializable) = read_only {
             let txn = request::txn_from_pb(message)?;
             let read_request = RangeOrReadOnlyTxn::Txn(&txn);
             let ResolvedCaller { caller, view } =

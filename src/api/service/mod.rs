@@ -20,6 +20,7 @@ mod planted_identity_slot;
 mod queue;
 mod range_stream;
 pub(super) mod startup;
+mod token_validity;
 pub(super) mod v2;
 mod validate;
 pub(super) mod watch;
@@ -162,12 +163,10 @@ impl Api {
 
     /// Creates the context for a new call of `rpc`. The call's request timeout starts now.
     pub(super) fn begin(&self, rpc: &'static str, metadata: CallMetadata) -> CallContext {
-        CallContext::begin(
-            rpc,
-            metadata,
-            self.node.config().request_timeout(),
-            &self.audit,
-        )
+        let timeout = self.node.config().request_timeout();
+        let call = CallContext::begin(rpc, metadata, timeout, &self.audit);
+        self.report_received(call.id());
+        call
     }
 
     /// Logs the outcome of a call. If the call failed, returns the error together with the call's request id.
@@ -189,7 +188,10 @@ impl Api {
         call: &CallContext,
         op: Op,
     ) -> Result<(pb::ResponseHeader, ApplyResponse), ApiError> {
-        call.audit().describe(|| AuditedRequestResources::of(&op));
+        // The record of a lock call names the lock, even if the call ends while the member grants a lease for it.
+        if !(call.is_composite() && matches!(op, Op::LeaseGrant(_))) {
+            call.audit().describe(|| AuditedRequestResources::of(&op));
+        }
         // Without planted bugs, the two `planted_` steps just return the current view and `resolved.caller`.
         let view = self.planted_read_index_before_write(call, &op).await?;
         let resolved = self.resolve(call, view).await?;

@@ -12,9 +12,17 @@ use super::{Disk, RealOrSimulatedDisk};
 use crate::platform::BackgroundPool;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// Interval at which a sync checks whether the reader of a pipe has read everything.
+const PIPE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Number of those checks after which the member warns that the pipe is not being read.
+const PIPE_POLLS_BEFORE_WARNING: u64 = 200;
 
 /// An open file to which one task appends lines.
 pub(crate) struct AppendFile(RealOrSimulatedAppendFile);
@@ -133,9 +141,12 @@ impl RealAppendFile {
     }
 }
 
-/// Opens `path`, which may also be a pipe or a device. Only the owner may read a new file.
+/// Opens `path`, which may also be a pipe, a device, or `-` for standard output. Only the owner may read a new file.
 fn open(path: &Path) -> io::Result<File> {
     with_path_context(path, || {
+        if let Some(stream) = standard_stream(path)? {
+            return Ok(stream);
+        }
         let mut options = OpenOptions::new();
         // Read access is needed to detect a partial last line. It also lets a named pipe open before its reader has
         // started.
@@ -156,6 +167,24 @@ fn open(path: &Path) -> io::Result<File> {
         }
         Ok(file)
     })
+}
+
+/// Returns a copy of the descriptor of standard output or standard error, if `path` refers to it. Opening such a path
+/// fails if the stream is a socket, as under systemd, or belongs to another user, as in some containers.
+fn standard_stream(path: &Path) -> io::Result<Option<File>> {
+    let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+    if path == Path::new("-") {
+        return Ok(Some(output));
+    }
+    let Ok(target) = path.metadata() else {
+        return Ok(None);
+    };
+    let errors = File::from(io::stderr().as_fd().try_clone_to_owned()?);
+    let is_target = |stream: &File| {
+        let metadata = stream.metadata();
+        metadata.is_ok_and(|it| (it.dev(), it.ino()) == (target.dev(), target.ino()))
+    };
+    Ok([output, errors].into_iter().find(is_target))
 }
 
 fn reopen(old: &File, path: &Path) -> io::Result<File> {
@@ -182,14 +211,21 @@ fn ends_inside_line(file: &File) -> io::Result<bool> {
     let metadata = file.metadata()?;
     let mut last = [b'\n'];
     if metadata.is_file() && metadata.len() > 0 {
-        file.read_at(&mut last, metadata.len() - 1)?;
+        match file.read_at(&mut last, metadata.len() - 1) {
+            // Standard output is not open for reading.
+            Err(error) if error.raw_os_error() == Some(libc::EBADF) => {}
+            read => drop(read?),
+        }
     }
     Ok(last != [b'\n'])
 }
 
 fn sync(file: &File) -> io::Result<()> {
+    if file.metadata()?.file_type().is_fifo() {
+        return wait_until_read(file);
+    }
     match file.sync_data() {
-        // Pipes, terminals and some file systems cannot be synced.
+        // Sockets, terminals and some file systems cannot be synced.
         Err(error)
             if matches!(
                 error.kind(),
@@ -200,4 +236,20 @@ fn sync(file: &File) -> io::Result<()> {
         }
         synced => synced,
     }
+}
+
+/// Waits until `pipe` is empty. The kernel discards the contents of a pipe that no process has open, so unread bytes
+/// would not survive the member.
+fn wait_until_read(pipe: &File) -> io::Result<()> {
+    let mut polls = 0;
+    while rustix::io::ioctl_fionread(pipe)? > 0 {
+        std::thread::sleep(PIPE_POLL_INTERVAL);
+        polls += 1;
+        if polls == PIPE_POLLS_BEFORE_WARNING {
+            tracing::warn!(
+                "the audit log is a pipe that is not being read; further records are queued in memory"
+            );
+        }
+    }
+    Ok(())
 }

@@ -39,9 +39,17 @@ const JUDGE: &ModuleLayerTable = &[
     ("model", &["record", "text"]),
     ("inconclusive_errors", &["record", "model"]),
     ("reply_comparison", &["record"]),
+    ("audit_records", &["record"]),
     (
         "v2",
-        &["record", "linearizability", "text", "verdict", "words"],
+        &[
+            "audit_records",
+            "record",
+            "linearizability",
+            "text",
+            "verdict",
+            "words",
+        ],
     ),
     (
         "synthetic",
@@ -50,6 +58,7 @@ const JUDGE: &ModuleLayerTable = &[
     (
         "checker",
         &[
+            "audit_records",
             "clocks",
             "record",
             "model",

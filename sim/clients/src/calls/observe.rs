@@ -1,6 +1,7 @@
 //! The Observe call of the Election service.
 
 use super::request::bytes;
+use super::watch::auth_error;
 use super::{CallContext, reply};
 use gatehouse::pb::v3electionpb::LeaderRequest;
 use gatehouse_judge::record::Reply;
@@ -19,7 +20,8 @@ impl CallContext<'_> {
         let mut responses = self.await_response(elections.observe(request)).await?;
         let mut reply = Reply::default();
         let listen = async {
-            while let Ok(Some(leader)) = responses.message().await {
+            let mut record_end = |status: Status| reply.names.extend(auth_error(&status));
+            while let Ok(Some(leader)) = responses.message().await.map_err(&mut record_end) {
                 reply.kvs.extend(leader.kv.iter().map(reply::pair));
             }
         };

@@ -33,6 +33,8 @@ impl CallContext<'_> {
         let mut request = Request::builder()
             .method(method)
             .uri(format!("http://member/v2/{path}"))
+            // The prefix keeps the proposals and reads of v2 calls out of the history, whose check does not use them.
+            .header("x-request-id", format!("v2-{}", self.number))
             .header(header::CONTENT_TYPE, FORM);
         if !user.is_empty() {
             let password = self.environment.password(password);

@@ -6,6 +6,7 @@ use futures_util::stream::{self, Stream, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::Refusal;
 use gatehouse_judge::record::{Op, Reply, WatchOptions};
+use gatehouse_judge::text::Text;
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
 use std::time::Duration;
@@ -152,7 +153,8 @@ async fn collect_events(
     reply: &mut Reply,
 ) {
     let watched = reply.watched.get_or_insert_default();
-    while let Ok(Some(response)) = responses.message().await {
+    let mut record_end = |status: Status| reply.names.extend(auth_error(&status));
+    while let Ok(Some(response)) = responses.message().await.map_err(&mut record_end) {
         if response.created || DUPLICATE_WATCH_IDS.contains(&response.watch_id) {
             continue;
         }
@@ -181,6 +183,15 @@ async fn collect_events(
             return;
         }
     }
+}
+
+/// Returns the error that ended a stream, if its cause is the client's token or permission.
+pub(super) fn auth_error(status: &Status) -> Option<Text> {
+    let is_about_auth = matches!(
+        status.code(),
+        Code::PermissionDenied | Code::Unauthenticated
+    ) || status.message().ends_with("open it again with a new token");
+    is_about_auth.then(|| status.message().into())
 }
 
 /// Parses the reason that the server gives for cancelling a watch. The reason is a gRPC status as Go formats it: `rpc

@@ -85,6 +85,7 @@ fn plan_without_costs(profile: FuzzProfile, seed: u64) -> Plan {
     if profile == FuzzProfile::Jwt {
         let rng = &mut part_rng(profile, seed, GeneratedPlanPart::KeyRotation);
         topics::key_rotation::add(&mut plan, rng);
+        topics::provider_expiry::add(&mut plan, rng);
     }
     transports::vary(
         &mut plan.clients,

@@ -7,19 +7,16 @@
 //! Every `change` record must agree with the raft log, so that a reader can recognise a duplicate by its log index. The
 //! log indices of the records must increase, except after a restart or a failed write.
 
-use super::audit_calls::missing_call_record;
-use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory};
+use super::audit_calls;
+use super::evidence::{AgreedLogEntry, IndexedHistory};
 use super::findings::CheckFindings;
+use crate::audit_records::{WRITE_DELAY_US, member_with_disk_fault};
 use crate::record::{Event, FORCE_NEW_CLUSTER_FAULT, HistoryEventKind, Op, V2Ask};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 const PROPERTY: &str = "P24";
-
-/// Maximum time between applying a log entry and writing its audit record, in microseconds. The checker requires no
-/// record for an entry that was applied less than this time before the audit log was read.
-const WRITE_DELAY_US: u64 = 1_000_000;
 
 /// The v3 API's RPCs that change the auth state. Each pair holds the RPC's name as an audit record shows it, and the
 /// name that a history uses for the RPC's raft log entry.
@@ -68,8 +65,6 @@ struct MemberAuditEvents<'h> {
     /// The increases of the member's applied index, oldest first. An increase that a crash undid is not listed.
     advances: Vec<AppliedEntryOrInstalledSnapshot>,
     has_had_disk_fault: bool,
-    /// Index of the history event that records the last start of the member.
-    last_start: usize,
     /// Ranges of log indices whose audit records are allowed to be missing. The member had suffered a disk fault, and
     /// reported that it made these entries durable without being able to sync their audit records.
     excused: Vec<RangeInclusive<u64>>,
@@ -125,22 +120,8 @@ pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
             let sentence = format!("the audit log of n{member} {problem}");
             findings.violation(event, PROPERTY, &sentence, calls.into_iter().collect());
         }
-        // A crash or a failing disk may lose the records of calls.
-        let is_due = |call: &&ClientCall<'_>| {
-            let due_us = call
-                .returned
-                .map(|(end, _)| end.at_us.saturating_add(WRITE_DELAY_US));
-            call.member == member
-                && !events.has_had_disk_fault
-                && call.invoked.event > events.last_start
-                && due_us.is_some_and(|due_us| due_us <= read_us)
-        };
-        let calls = evidence.run.calls.values().filter(is_due);
-        if let Some((problem, call)) = missing_call_record(evidence, &events.lines, calls) {
-            let sentence = format!("the audit log of n{member} {problem}");
-            findings.violation(event, PROPERTY, &sentence, vec![call]);
-        }
     }
+    audit_calls::check(evidence, findings);
 }
 
 fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
@@ -150,7 +131,6 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
             HistoryEventKind::Started { member, index } => {
                 let member = members.entry(*member).or_default();
                 member.restart(*index, *at_us);
-                member.last_start = event;
             }
             HistoryEventKind::Applied(applied) => {
                 let member = members.entry(applied.member).or_default();
@@ -191,13 +171,6 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
         }
     }
     members
-}
-
-/// Parses the member number from the description of a disk fault, such as 1 from `disk of n1 stalls`. Returns `None` if
-/// the description is not that of a disk fault.
-fn member_with_disk_fault(description: &str) -> Option<u64> {
-    let (member, _) = description.strip_prefix("disk of n")?.split_once(' ')?;
-    member.parse().ok()
 }
 
 /// Returns the indices of the log entries that are known to have changed the auth state.

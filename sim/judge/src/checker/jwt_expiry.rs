@@ -12,7 +12,7 @@ use crate::record::{IssuedJwt, Op};
 /// Tolerance for comparisons with a member's clock, in microseconds. A tolerance is needed for two reasons. A member
 /// does not read its clock at exactly the time that the history records. The history also rounds times to whole
 /// microseconds.
-const ROUNDING_US: i64 = 1_000;
+pub(super) const ROUNDING_US: i64 = 1_000;
 
 /// One second, which is the resolution of a JWT's expiry time.
 const SECOND_US: i64 = 1_000_000;

@@ -11,7 +11,8 @@
 //! 4. [`member_status`] checks the members' status and health responses.
 //! 5. The last checks need the complete replay. [`token_lifetimes`] checks the expiry of simple tokens in virtual time,
 //!    [`jwt_expiry`] the expiry of JWTs on the members' clocks, and [`lease_expiry`] the expiry of leases.
-//!    [`key_rotation`] checks JWTs against the keys that each member has loaded.
+//!    [`key_rotation`] checks JWTs against the keys that each member has loaded, and [`provider_expiry`] the
+//!    calls that outlast a provider's token.
 //!    [`staleness`] measures how long revocations took to reach all members. [`retention`] checks automatic compaction.
 //!    If a serializable read does not match the state at its reported log index, [`serializable_reads`] looks for
 //!    another index that it matches. [`audit_log`] and [`audit_calls`] check the members' audit logs, and
@@ -24,6 +25,7 @@
 mod attribution;
 mod audit_calls;
 mod audit_log;
+mod audit_targets;
 mod disturbances;
 mod evidence;
 mod findings;
@@ -35,6 +37,7 @@ mod login_timeouts;
 mod member_status;
 mod observers;
 mod pass;
+mod provider_expiry;
 mod queues;
 mod rejections;
 mod replay;
@@ -123,6 +126,7 @@ impl<'h> ParsedHistory<'h> {
         );
         let uses = pass.uses.iter().chain(&view_reads.uses);
         key_rotation::check(&evidence, uses, &mut findings);
+        provider_expiry::check(&evidence, &mut findings);
         lease_expiry::check(&pass, &mut findings);
         login_timeouts::check(&pass, &mut findings);
         retention::check(&pass, &mut findings);

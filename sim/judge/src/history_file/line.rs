@@ -36,6 +36,7 @@ enum EventKind {
     Messages,
     AuditLog,
     AuditLagged,
+    Received,
     Over,
 }
 
@@ -175,6 +176,7 @@ impl EventLine {
             },
             EventKind::AuditLog => self.take_audit_log()?,
             EventKind::AuditLagged => self.take_audit_lagged()?,
+            EventKind::Received => self.take_received()?,
             EventKind::Over => HistoryEventKind::Over {
                 failure: self.failure.take(),
             },
@@ -197,6 +199,13 @@ impl EventLine {
             member: self.take_member()?,
             first_index: take_required("first_index", &mut self.first_index)?,
             index: take_required("index", &mut self.index)?,
+        })
+    }
+
+    fn take_received(&mut self) -> Result<HistoryEventKind, String> {
+        Ok(HistoryEventKind::Received {
+            member: self.take_member()?,
+            call: take_required("call", &mut self.call)?,
         })
     }
 

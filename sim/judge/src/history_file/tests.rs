@@ -205,6 +205,7 @@ fn snapshot_events() -> Vec<HistoryEventKind> {
             index: 9,
             equal: false,
         },
+        HistoryEventKind::Received { member: 3, call: 1 },
         HistoryEventKind::AuditLagged {
             member: 3,
             first_index: 4,

@@ -407,6 +407,14 @@ pub enum HistoryEventKind {
         /// Index of the last raft log entry whose audit log record may not be durable.
         index: u64,
     },
+    /// A member began to handle a call, or a request on the call's stream. This event is recorded only in runs with
+    /// audit logs.
+    Received {
+        /// Member that received the call.
+        member: u64,
+        /// Number that identifies the call. It is the number in the call's `Invoke` event.
+        call: u64,
+    },
     /// The run ended. This is the last event. It is missing if the history is truncated, or if the program that wrote
     /// the history does not record this event.
     Over {

@@ -47,7 +47,8 @@ pub struct Reply {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub responses: Vec<Reply>,
     /// The names that a call returned as a list. Depending on the call, they are user names, role names, the keys
-    /// attached to a lease, or lease ids.
+    /// attached to a lease, or lease ids. For a Watch or Observe stream that Gatehouse ended because of its token or
+    /// permission, this holds the error of the stream.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<Text>,
     /// For a RoleGet call, the permissions of the role.

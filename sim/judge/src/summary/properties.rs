@@ -197,6 +197,12 @@ const PROPERTIES: &[PropertyDescription] = &[
         rule: "a malformed request is rejected with the error that names its defect",
     },
     PropertyDescription {
+        id: "P29",
+        name: "expiry of providers' tokens",
+        headline: "a stream or a lock call did not end with its token",
+        rule: "watches, observers and waiting lock calls end when the identity provider's token expires, and not before",
+    },
+    PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
         headline: "a step of the scenario had an unexpected outcome",

@@ -1,9 +1,133 @@
-//! Checks that the audit records of v2 calls name their callers (property P24).
+//! Checks that each v2 call has its audit record, and that the records name their callers (property P24).
 
-use crate::record::{History, HistoryEventKind, Op, V2ExtendedCall};
+use crate::audit_records::{AuditLevel, CallRecords, ExpectedRecord, Reception, escaped};
+use crate::record::{History, HistoryEventKind, Op, Outcome, V2Ask, V2ExtendedAsk, V2ExtendedCall};
 use crate::verdict::Verdict;
+use crate::words::describe_op;
 use serde::Deserialize;
-use std::collections::BTreeSet;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Error that a client records if a watch ends without a change. A running member ends a watch in this way when its
+/// caller has lost access.
+const WATCH_ENDED: &str = "the response contains no value";
+
+/// Returns the first violation in the audit records of the v2 calls.
+pub(super) fn check(history: &History) -> Option<Verdict> {
+    check_callers(history).or_else(|| check_calls(history))
+}
+
+fn check_calls(history: &History) -> Option<Verdict> {
+    let ops = history.events.iter().filter_map(|event| match &event.what {
+        HistoryEventKind::Invoke { call, op, .. } => Some((*call, &**op)),
+        _ => None,
+    });
+    let ops: BTreeMap<u64, &Op> = ops.collect();
+    CallRecords::by_member(history)
+        .iter()
+        .find_map(|(member, records)| {
+            let calls = records.due_calls();
+            let expected = calls.flat_map(|(call, reception, outcome)| {
+                expected_records(call, ops[&call], reception, outcome)
+            });
+            let expected: Vec<ExpectedRecord> = expected.collect();
+            let missing = records.first_missing(&expected)?;
+            let sentence = format!(
+                "the audit log of n{member} has no record of call {} ({}) with {}",
+                missing.call,
+                describe_op(ops[&missing.call]),
+                missing.describe()
+            );
+            Some(Verdict::violation("P24", sentence, vec![missing.call]))
+        })
+}
+
+fn expected_records(
+    call: u64,
+    op: &Op,
+    reception: Reception,
+    outcome: &Outcome,
+) -> Vec<ExpectedRecord> {
+    let Some((user, (name, level, target))) = user_and_request(op).filter(|_| reception.count > 0)
+    else {
+        return Vec::new();
+    };
+    let decisions: &[&[&str]] = match outcome {
+        Outcome::Ok(_) => &[&["allowed"]],
+        Outcome::Refused { code, .. } if code == "PermissionDenied" => &[&["denied"]],
+        Outcome::Refused { .. } => &[&["failed"]],
+        Outcome::Unknown { message, .. } if name == "V2Watch" && message == WATCH_ENDED => {
+            &[&["allowed"], &["denied"]]
+        }
+        Outcome::Unknown { .. } => &[&["allowed", "denied", "failed", "unknown"]],
+    };
+    let record = |decisions: &&[&str]| {
+        let mut record = ExpectedRecord::new(call, name, level, decisions);
+        record.require(target.clone());
+        if !user.is_empty() {
+            // While auth is off, the password is ignored and the record has no user.
+            record.require_one_of("user", vec![escaped(user), Value::Null]);
+        }
+        record
+    };
+    decisions.iter().map(record).collect()
+}
+
+/// The name of a call in its record, the lowest level that records it, and the field with its target.
+type AuditedRequest = (&'static str, AuditLevel, Option<(&'static str, Value)>);
+
+/// Returns the user that a v2 call claims, and its request. Returns `None` for other calls.
+fn user_and_request(op: &Op) -> Option<(&str, AuditedRequest)> {
+    use AuditLevel::{Auth, Reads, Writes};
+    let keys = |access: &str, key: &str| {
+        // The record has the path that the key stands for.
+        let path = key
+            .strip_suffix('/')
+            .filter(|path| !path.is_empty())
+            .unwrap_or(key);
+        Some(("keys", json!([{ "access": access, "key": escaped(path) }])))
+    };
+    let user = |name: &str| Some(("target_user", escaped(name)));
+    let role = |name: &str| Some(("target_role", escaped(name)));
+    Some(match op {
+        Op::V2 {
+            user: caller, ask, ..
+        } => (
+            caller,
+            match ask {
+                V2Ask::Put { key, .. } => ("V2Put", Writes, keys("write", key)),
+                V2Ask::Get { key, .. } => ("V2Get", Reads, keys("read", key)),
+                V2Ask::Watch { key } => ("V2Watch", Reads, keys("read", key)),
+                V2Ask::User { name, .. }
+                | V2Ask::Grant { name, .. }
+                | V2Ask::Revoke { name, .. } => ("V2UserPut", Auth, user(name)),
+                V2Ask::UserDelete { name } => ("V2UserDelete", Auth, user(name)),
+                V2Ask::Role { role: name, .. }
+                | V2Ask::Allow { role: name, .. }
+                | V2Ask::Forbid { role: name, .. } => ("V2RolePut", Auth, role(name)),
+                V2Ask::RoleDelete { role: name } => ("V2RoleDelete", Auth, role(name)),
+                V2Ask::Enable {} => ("V2AuthEnable", Auth, None),
+                V2Ask::Disable {} => ("V2AuthDisable", Auth, None),
+            },
+        ),
+        Op::V2Extended(call) => (
+            &call.user,
+            match &call.ask {
+                V2ExtendedAsk::GetRecursive { key } => ("V2Get", Reads, keys("read", key)),
+                V2ExtendedAsk::WatchRecursive { key } => ("V2Watch", Reads, keys("read", key)),
+                V2ExtendedAsk::Delete { key, .. } => ("V2Delete", Writes, keys("write", key)),
+                V2ExtendedAsk::UserGet { name } => ("V2AuthGet", Reads, user(name)),
+                V2ExtendedAsk::RoleGet { role: name } => ("V2AuthGet", Reads, role(name)),
+                V2ExtendedAsk::UserList {} | V2ExtendedAsk::RoleList {} => {
+                    ("V2AuthGet", Reads, None)
+                }
+                V2ExtendedAsk::UserUpdate { name, .. } => ("V2UserPut", Auth, user(name)),
+                V2ExtendedAsk::RoleUpdate { role: name, .. } => ("V2RolePut", Auth, role(name)),
+            },
+        ),
+        _ => return None,
+    })
+}
 
 /// One line of an audit log, reduced to the fields that say who made a v2 call.
 #[derive(Default, Deserialize)]
@@ -19,7 +143,7 @@ struct V2AuditRecord {
 /// Returns a violation if a member's audit log has an allowed or denied v2 call without a credential, or with a
 /// credential that no client has presented. `docs/audit.md` lets the credential be absent only if the call ended before
 /// it was examined.
-pub(super) fn check_callers(history: &History) -> Option<Verdict> {
+fn check_callers(history: &History) -> Option<Verdict> {
     let mut presented = BTreeSet::from([("none", "")]);
     for event in &history.events {
         match &event.what {

@@ -67,7 +67,9 @@ pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
             HistoryEventKind::Invoke {
                 call, op, member, ..
             } if is_v2_call(op) => members.insert(*call, *member).is_none(),
-            HistoryEventKind::Return { call, .. } => members.contains_key(call),
+            HistoryEventKind::Return { call, .. } | HistoryEventKind::Received { call, .. } => {
+                members.contains_key(call)
+            }
             _ => false,
         };
         if !is_v2_event {
@@ -84,7 +86,7 @@ pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
         calls: read(history, false),
         calls_with_context: read(history, true),
         members,
-        audit_violation: audit::check_callers(history),
+        audit_violation: audit::check(history),
         rest: (others > 0).then_some(rest),
     })
 }

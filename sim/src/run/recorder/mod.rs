@@ -359,6 +359,14 @@ impl Observer for MemberEventRecorder {
         });
     }
 
+    fn audited_call_received(&self, call: &str) {
+        if let Some(call) = parse_call_number(call.strip_prefix("v2-").unwrap_or(call)) {
+            let member = self.member;
+            self.recorder
+                .event(HistoryEventKind::Received { member, call });
+        }
+    }
+
     fn forced_new_cluster(&self, meta: StateMeta) {
         self.recorder.record().record_new_cluster(self.member, meta);
     }

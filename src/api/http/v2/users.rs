@@ -45,8 +45,12 @@ pub(super) async fn handle(State(v2): State<V2HandlerState>, request: Request) -
         .ok()
         .map(|name| name.strip_prefix('/').unwrap_or(name));
     let context = v2.request_context(&head);
+    let reject_method = |allowed| {
+        context.audit.discard();
+        not_allowed(allowed)
+    };
     let result = match name {
-        Some("") if !is_get(&head) => return not_allowed("GET"),
+        Some("") if !is_get(&head) => return reject_method("GET"),
         Some("") if is_users => v2.users(&context).await,
         Some("") => v2.roles(&context).await,
         Some(name) if !name.contains('/') => match (head.method, is_users) {
@@ -62,7 +66,7 @@ pub(super) async fn handle(State(v2): State<V2HandlerState>, request: Request) -
                 v2.change(&context, AuthChange::DeleteRole(name.into()))
                     .await
             }
-            _ => return not_allowed("GET,PUT,DELETE"),
+            _ => return reject_method("GET,PUT,DELETE"),
         },
         Some(_) | None => Err(V2UserOrRoleRequestError::InvalidPath),
     };
@@ -70,6 +74,7 @@ pub(super) async fn handle(State(v2): State<V2HandlerState>, request: Request) -
         Ok(response) => v2.with_cluster_id(response),
         Err(V2UserOrRoleRequestError::Service(error)) => v2.auth_failure_response(&error),
         Err(V2UserOrRoleRequestError::InvalidPath) => {
+            context.audit.discard();
             error_message(StatusCode::BAD_REQUEST, "Invalid path")
         }
         Err(V2UserOrRoleRequestError::InvalidBody(text)) => {
@@ -149,6 +154,10 @@ impl V2HandlerState {
         name: &str,
         body: Body,
     ) -> Result<Response, V2UserOrRoleRequestError> {
+        context.audit.rename("V2UserPut");
+        context
+            .audit
+            .describe(|| AuditedRequestResources::user(name));
         let (change, password) = match parse_user_change(&self.read_json_body(body).await, name) {
             Ok(read) => read,
             Err(text) => return self.reject_invalid_body(context, text).await,
@@ -167,6 +176,10 @@ impl V2HandlerState {
         name: &str,
         body: Body,
     ) -> Result<Response, V2UserOrRoleRequestError> {
+        context.audit.rename("V2RolePut");
+        context
+            .audit
+            .describe(|| AuditedRequestResources::role(name));
         match parse_role_change(&self.read_json_body(body).await, name) {
             Ok(change) => self.change(context, AuthChange::PutRole(change)).await,
             Err(text) => self.reject_invalid_body(context, text).await,
@@ -203,7 +216,7 @@ impl V2HandlerState {
         text: &'static str,
     ) -> Result<Response, V2UserOrRoleRequestError> {
         self.api
-            .v2_read_auth_state(context, |v2, caller| v2.check_admin(caller))
+            .v2_check_sender_of_invalid_body(context, text)
             .await?;
         Err(V2UserOrRoleRequestError::InvalidBody(text))
     }

@@ -4,6 +4,7 @@ use crate::api::service::Api;
 use crate::api::service::call::CallContext;
 use crate::api::service::error::ApiError;
 use crate::api::service::identity::ResolvedCaller;
+use crate::audit::AuditedRequestResources;
 use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::alarm_request::AlarmAction;
@@ -20,11 +21,21 @@ impl Api {
         call: &CallContext,
         message: pb::AlarmRequest,
     ) -> Result<pb::AlarmResponse, ApiError> {
+        let (action, alarm) = (
+            AlarmAction::try_from(message.action),
+            alarm_from_pb(message.alarm),
+        );
+        if !matches!(action, Ok(AlarmAction::Activate | AlarmAction::Deactivate)) {
+            call.audit().mark_as_read_only();
+        }
+        call.audit().describe(|| {
+            let action = action.map_or("unknown", |action| action.as_str_name());
+            AuditedRequestResources::alarm(&action.to_lowercase(), alarm, message.member_id)
+        });
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         view.state
             .check_requirement(const { RpcAuthorisationRequirement::of("Alarm") }, &caller)?;
-        let alarm = alarm_from_pb(message.alarm);
-        let change = match AlarmAction::try_from(message.action) {
+        let change = match action {
             Ok(AlarmAction::Activate) => alarm.map(|alarm| (alarm, true)),
             Ok(AlarmAction::Deactivate) => alarm.map(|alarm| (alarm, false)),
             Ok(AlarmAction::Get) | Err(_) => {

@@ -5,6 +5,7 @@
 use crate::api::service::Api;
 use crate::api::service::call::CallContext;
 use crate::api::service::error::{ApiError, RequestError};
+use crate::audit::AuditedRequestResources;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::downgrade_request::DowngradeAction;
 use crate::state::RpcAuthorisationRequirement;
@@ -15,9 +16,16 @@ impl Api {
         call: &CallContext,
         message: pb::DowngradeRequest,
     ) -> Result<pb::DowngradeResponse, ApiError> {
+        let action = DowngradeAction::try_from(message.action);
+        call.audit().describe(|| {
+            let action = action.map_or("unknown", |action| action.as_str_name());
+            let subject =
+                AuditedRequestResources::default().with_text("action", &action.to_lowercase());
+            subject.with_text("version", &message.version)
+        });
         self.authorise_admin(call, const { RpcAuthorisationRequirement::of("Downgrade") })
             .await?;
-        let error = match DowngradeAction::try_from(message.action) {
+        let error = match action {
             Ok(DowngradeAction::Validate | DowngradeAction::Enable) => {
                 if is_version(&message.version) {
                     RequestError::NoLowerVersion

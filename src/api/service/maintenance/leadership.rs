@@ -3,6 +3,7 @@
 use crate::api::service::Api;
 use crate::api::service::call::CallContext;
 use crate::api::service::error::{ApiError, RequestError};
+use crate::audit::AuditedRequestResources;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{MemberRole, RpcAuthorisationRequirement};
 
@@ -17,6 +18,8 @@ impl Api {
         call: &CallContext,
         message: pb::MoveLeaderRequest,
     ) -> Result<pb::MoveLeaderResponse, ApiError> {
+        call.audit()
+            .describe(|| AuditedRequestResources::member(message.target_id));
         let view = self
             .authorise_admin(
                 call,

@@ -5,6 +5,7 @@ use super::super::Api;
 use super::super::call::CallContext;
 use super::super::error::{ApiError, LockOrElectionError};
 use super::entry::{LockQueueEntry, LockQueuePosition, queue_range};
+use crate::audit::AuditedRequestResources;
 use crate::node::NodeError;
 use crate::pb::etcdserverpb::{LeaseGrantRequest, ResponseHeader};
 use crate::planted::{Bug, planted};
@@ -84,12 +85,15 @@ impl Api {
     /// - Returns any error of the transaction that adds the client's key to the queue of waiting clients.
     /// - Returns [`LockOrElectionError::SessionExpired`] if that key is deleted during the wait.
     /// - Returns the error of [`crate::state::State::permit_waiting`] if the client loses its permission.
-    /// - Returns [`ApplyError::InvalidAuthToken`] if the key that signed the client's JWT is removed.
+    /// - Returns [`ApplyError::InvalidAuthToken`] if the key that signed the client's JWT is removed, or if the JWT is
+    ///   from an identity provider and expires.
     pub(super) async fn acquire(
         self: &Arc<Self>,
         call: &CallContext,
         request: LockOrCampaignRequest,
     ) -> Result<AcquiredLock, ApiError> {
+        call.audit()
+            .describe(|| AuditedRequestResources::range(&queue_range(&request.name)));
         let caller = self.resolve(call, self.node.view()).await?.caller;
         let attempt = LockAcquisitionTask {
             api: Arc::clone(self),
@@ -99,9 +103,9 @@ impl Api {
         };
         let (reply, reply_receiver) = oneshot::channel();
         tokio::spawn(attempt.run(reply));
+        let reply = call.audit().record_if_cancelled(reply_receiver).await;
         // The task always replies, unless the member stops.
-        let LockAcquisitionReply { result, receipt } =
-            reply_receiver.await.map_err(|_| NodeError::Stopped)?;
+        let LockAcquisitionReply { result, receipt } = reply.map_err(|_| NodeError::Stopped)?;
         // The task waits for this confirmation to decide whether to keep the key.
         let _ = receipt.send(());
         result
@@ -174,14 +178,19 @@ impl LockAcquisitionTask {
         mut reply: oneshot::Sender<LockAcquisitionReply>,
     ) -> bool {
         let api = &self.api;
-        let key_removal = self.call.key_removal().cloned().unwrap_or_default();
+        let mut validity = self.call.token_validity().unwrap_or_default();
+        if planted(Bug::ProviderTokenE) {
+            validity = validity.planted_without_expiry();
+        }
+        let invalid_token = || ApiError::from(ApplyError::InvalidAuthToken);
         let waited = match header {
             Some(header) => Ok(header),
             None => tokio::select! {
                 biased;
                 () = reply.closed() => return true,
-                () = key_removal.wait() => Err(ApplyError::InvalidAuthToken.into()),
-                waited = self.wait_until_first(entry) => waited,
+                () = validity.ended() => Err(invalid_token()),
+                // The clock may have jumped past the expiry without waking the branch above.
+                waited = self.wait_until_first(entry) => validity.check().map_err(|_| invalid_token()).and(waited),
                 never = self.renew(granted) => match never {},
                 error = api.interrupted(self.call.needs_leader()) => Err(error.into()),
             },

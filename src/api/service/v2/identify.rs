@@ -2,6 +2,7 @@
 
 use super::request::{V2Credentials, V2Error, V2RequestContext};
 use crate::api::service::Api;
+use crate::audit::CredentialKind;
 use crate::node::ReadView;
 use crate::state::v2::{Caller, V2Rejection};
 use crate::window::{self, ServerDelayPoint};
@@ -41,6 +42,10 @@ impl Api {
             V2Credentials::Malformed => return Err(V2Rejection::Denied.into()),
             V2Credentials::Password(name, password) => (name, password),
         };
+        // The record names the claimed user even if the client gives up during the comparison.
+        context
+            .audit
+            .identify((Some(name), CredentialKind::Password));
         let (hash, index) = v2.password(name).unzip();
         let compared = self
             .passwords

@@ -15,7 +15,10 @@ pub(in crate::api) mod statistics;
 pub(in crate::api) mod watch;
 
 use super::Api;
-use crate::audit::{AuditedRequestResources, CallProtocol, ClientAddressAndProtocol, v2_call_name};
+use super::error::ApiError;
+use crate::audit::{
+    AuditedRequestResources, CallOutcome, CallProtocol, ClientAddressAndProtocol, v2_call_name,
+};
 use crate::node::ReadView;
 use crate::observer::ObservedEvent;
 use crate::platform::{ClientAddress, rfc3339};
@@ -52,6 +55,7 @@ impl Api {
         id: String,
         client: Option<ClientAddress>,
     ) -> V2RequestContext {
+        self.report_received(&id);
         let protocol = CallProtocol::V2;
         V2RequestContext {
             auth,
@@ -154,6 +158,21 @@ impl Api {
         self.audit_v2(context, request).await
     }
 
+    /// Checks that an administrator sent a change of a user or role whose body is invalid. Only an administrator may
+    /// learn `reason`.
+    pub(in crate::api) async fn v2_check_sender_of_invalid_body(
+        &self,
+        context: &V2RequestContext,
+        reason: &str,
+    ) -> Result<(), V2Error> {
+        let check = |v2: &V2State, caller: &V2Caller| {
+            v2.check_admin(caller)?;
+            self.audit_outcome(&context.audit, || CallOutcome::Failed(reason.to_owned()));
+            Ok(())
+        };
+        self.v2_read_auth_state(context, check).await
+    }
+
     /// Returns the cluster id.
     pub(in crate::api) fn v2_cluster_id(&self) -> u64 {
         self.node.config().cluster_id
@@ -188,17 +207,24 @@ impl Api {
         &self,
         context: &V2RequestContext,
     ) -> Result<bool, V2Error> {
-        Ok(self.v2_view(context).await?.state.v2().auth_enabled())
+        let request = async {
+            let view = self.v2_view(context).await?;
+            context.audit.decided_in(&view.state);
+            Ok(view.state.v2().auth_enabled())
+        };
+        self.audit_v2(context, request).await
     }
 
-    /// Computes the hash under which the password of a v2 user is stored.
+    /// Computes the hash under which the password of a v2 user is stored. If that fails, the request ends.
     pub(in crate::api) async fn v2_hash_password(
         &self,
         context: &V2RequestContext,
         password: String,
     ) -> Result<PasswordHash, V2Error> {
         let password = crate::credential::passwords::PlainPassword::new(password);
-        Ok(self.passwords.hash(password, context.deadline).await?)
+        let hash = self.passwords.hash(password, context.deadline).await;
+        let failed = |error: &ApiError| self.audit_end(&context.audit, Some(error));
+        Ok(hash.map_err(ApiError::from).inspect_err(failed)?)
     }
 
     /// Returns the time at which a key expires if its TTL of `ttl_secs` seconds starts now. The result is in

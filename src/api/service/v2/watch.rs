@@ -3,12 +3,13 @@
 
 use super::request::{V2Error, V2RequestContext, V2ResponseHeaderValues};
 use crate::api::service::Api;
-use crate::audit::AuditedRequestResources;
+use crate::audit::{AuditedRequestResources, CallAuditRecorder, CallOutcome};
 use crate::node::Node;
+use crate::planted::{Bug, planted};
 use crate::platform::WatchChannelReceiver;
-use crate::state::PermissionKind;
 use crate::state::v2::V2PermissionCheckMode;
-use crate::state::v2::{Caller, V2KeyEvent, V2KeyOrSubtree};
+use crate::state::v2::{Caller, V2KeyEvent, V2KeyOrSubtree, V2Rejection};
+use crate::state::{ApplyError, PermissionKind, State};
 
 /// An open watch of the v2 API.
 pub(in crate::api) struct V2Watch {
@@ -24,6 +25,7 @@ pub(in crate::api) struct V2Watch {
     /// has not examined yet.
     next: u64,
     closing: WatchChannelReceiver<bool>,
+    audit: CallAuditRecorder,
 }
 
 impl Api {
@@ -67,6 +69,7 @@ impl Api {
             scope,
             next,
             closing: self.closing.clone(),
+            audit: context.audit.clone(),
         };
         Ok((watch, indexes))
     }
@@ -93,13 +96,35 @@ impl V2Watch {
             let v2 = view.state.v2();
             // The permission is checked again on a state that contains the change, regardless of what was allowed when
             // the watch was opened.
-            match v2.next_event(&self.caller, &self.scope, next).ok()? {
+            let found = v2.next_event(&self.caller, &self.scope, next);
+            match found
+                .inspect_err(|error| self.audit_denial(error, &view.state))
+                .ok()?
+            {
                 Some((index, event)) => {
                     self.next = index + 1;
                     return Some(event.clone());
                 }
                 None => self.next = v2.index() + 1,
             }
+        }
+    }
+
+    /// Writes the watch's second audit record if `error` says that its caller has lost access in `state`.
+    fn audit_denial(&self, error: &V2Rejection, state: &State) {
+        if !matches!(error, V2Rejection::Denied | V2Rejection::Again)
+            || planted(Bug::AuditSkipsV2WatchEnd)
+        {
+            return;
+        }
+        self.audit.decided_in(state);
+        match error {
+            V2Rejection::Denied => self.audit.finish_v2_denied(),
+            // The password has changed, or it was never verified because auth was off.
+            _ => self.audit.finish(
+                || CallOutcome::Rejected(ApplyError::AuthFailed),
+                || state.clone(),
+            ),
         }
     }
 }

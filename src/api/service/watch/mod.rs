@@ -8,8 +8,8 @@ pub(in crate::api) use responses::{WatchCancelReason, WatchResponseWithCancelRea
 use super::Api;
 use super::call::{CallContext, CallFailure};
 use super::error::ApiError;
-use crate::audit::{AuditedRequestResources, CallAuditRecorder};
-use crate::credential::jwt::JwtKeyRemovalSignal;
+use super::token_validity::TokenValidity;
+use crate::audit::{AuditedRequestResources, CallAuditRecorder, CallOutcome};
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
@@ -55,9 +55,8 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     /// all watches on the stream.
     progress_wanted: bool,
     next_progress: Instant,
-    /// Handle that reports when the member stops trusting the key that signed the client's JWT. The watch stream then
-    /// ends.
-    key_removal: JwtKeyRemovalSignal,
+    /// The stream ends when the client's JWT no longer meets these conditions.
+    token_validity: TokenValidity,
 }
 
 struct ActiveWatch {
@@ -74,7 +73,7 @@ struct ActiveWatch {
     /// revision whose events may still be sent to the client. The second value is the reason for the cancellation.
     pending_cancellation: Option<(i64, ApplyError)>,
     /// Audit recorder of the request that created the watch. It is kept so that a second audit record can be written if
-    /// the watch is cancelled because the client has lost its permission.
+    /// the watch ends because the client has lost its permission or its token.
     audit: CallAuditRecorder,
 }
 
@@ -102,7 +101,7 @@ where
             ready: VecDeque::new(),
             progress_wanted: false,
             next_progress,
-            key_removal: JwtKeyRemovalSignal::default(),
+            token_validity: TokenValidity::default(),
         }
     }
 
@@ -117,13 +116,26 @@ where
     /// - Reading from the store fails.
     /// - The member has installed a raft snapshot and has thereby skipped changes to the auth state.
     /// - The member no longer trusts the key that signed the stream's JWT.
+    /// - The stream's JWT is from an identity provider and has expired.
     pub(in crate::api) async fn next(
         &mut self,
     ) -> Result<Option<WatchResponseWithCancelReason>, CallFailure> {
         let response = self.next_response().await;
         response.or_else(|error| {
             let call = (self.begin_call)(&self.api);
-            self.api.finish(&call, Err(error))
+            if self.watches.is_empty() {
+                return self.api.finish(&call, Err(error));
+            }
+            // Only the records of the watches name the user and the keys.
+            call.audit().discard();
+            let view = self.stream.view();
+            for watch in self.watches.values() {
+                if !planted(Bug::AuditSkipsStreamEnd) {
+                    watch.audit.decided_in(&view.state);
+                    self.api.audit_end(&watch.audit, Some(&error));
+                }
+            }
+            call.finish(Err(error), || self.api.node.next_request_id())
         })
     }
 
@@ -132,9 +144,7 @@ where
             if self.stream.has_missed_auth_changes() {
                 return Err(ApiError::WatchInterrupted);
             }
-            if self.key_removal.has_happened() {
-                return Err(ApiError::WatchKeyRemoved);
-            }
+            self.token_validity.check()?;
             if let Some(response) = self.ready.pop_front() {
                 return Ok(Some(response));
             }
@@ -162,7 +172,7 @@ where
                         None => return Ok(None),
                     },
                     () = self.stream.wait() => {}
-                    () = self.key_removal.wait() => {}
+                    () = self.token_validity.ended() => {}
                     () = sleep(self.next_progress.saturating_duration_since(Instant::now())) => {
                         self.notify_idle_watches();
                     }
@@ -207,10 +217,6 @@ where
         call: &CallContext,
         message: pb::WatchCreateRequest,
     ) -> Result<WatchResponseWithCancelReason, ApiError> {
-        if message.start_revision < 0 {
-            let text = "etcdserver: mvcc: required revision has been compacted";
-            return Ok(self.reject_create(WatchCancelReason::Text(text)));
-        }
         let key = if message.key.is_empty() {
             Bytes::from_static(b"\0")
         } else {
@@ -222,6 +228,10 @@ where
         };
         call.audit()
             .describe(|| AuditedRequestResources::range(&range));
+        if message.start_revision < 0 {
+            let text = "etcdserver: mvcc: required revision has been compacted";
+            return Ok(self.reject_invalid_create(call, text));
+        }
         // Resolve the caller first. The permission is then checked on a view that is at least as recent.
         let resolved = self.api.resolve(call, self.api.node.view()).await?;
         let start = message.start_revision;
@@ -232,7 +242,7 @@ where
             Ok(id) => id,
             Err(text) => {
                 self.stream.close(number);
-                return Ok(self.reject_create(WatchCancelReason::Text(text)));
+                return Ok(self.reject_invalid_create(call, text));
             }
         };
         let watch = ActiveWatch {
@@ -245,11 +255,14 @@ where
             pending_cancellation: None,
             audit: call.audit().clone(),
         };
-        if let Some(removal) = call.key_removal()
+        if let Some(validity) = call.token_validity()
             && self.api.node.config().watch.rechecks
             && !planted(Bug::KeyRotationE)
         {
-            self.key_removal = removal.clone();
+            self.token_validity = match planted(Bug::ProviderTokenD) {
+                true => validity.planted_without_expiry(),
+                false => validity,
+            };
         }
         self.watches.insert(id, watch);
         self.ids.insert(number, id);
@@ -278,6 +291,16 @@ where
         }
         self.next_id += 1;
         Ok(self.next_id - 1)
+    }
+
+    fn reject_invalid_create(
+        &self,
+        call: &CallContext,
+        text: &'static str,
+    ) -> WatchResponseWithCancelReason {
+        self.api
+            .audit_outcome(call.audit(), || CallOutcome::Failed(text.to_owned()));
+        self.reject_create(WatchCancelReason::Text(text))
     }
 
     fn reject_create(&self, reason: WatchCancelReason) -> WatchResponseWithCancelReason {

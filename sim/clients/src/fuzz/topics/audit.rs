@@ -1,9 +1,9 @@
-//! Enables the audit log in some generated plans, and adds a client that makes auth changes while the faults happen.
+//! Enables the audit log in some generated plans, and adds clients that make auth changes and abandon logins.
 
 use crate::fuzz::ops::{grant_role, revoke_role};
 use crate::fuzz::profile::FuzzProfile;
 use crate::fuzz::steps::{ANY_MEMBER, after, login_step, new_client};
-use crate::plan::{AuditLevel, ClientSpec, Plan};
+use crate::plan::{AuditLevel, ClientSpec, MemberSelector, Plan};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -16,7 +16,7 @@ const PAUSE_MS_MAX: u64 = 250;
 
 /// Enables the audit log in a random share of the plans. The share is highest for the `disk` profile, which has the
 /// most power cuts and snapshots. Except in the `v2` profile, also adds a client that makes auth changes for the log to
-/// record.
+/// record, and one that gives up on its logins.
 pub(in crate::fuzz) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
     let share = match profile {
         FuzzProfile::Disk => 0.3,
@@ -46,4 +46,17 @@ pub(in crate::fuzz) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng)
         retry: true,
         ..new_client("audited-admin", ANY_MEMBER, steps)
     });
+    plan.clients.push(impatient_client(rng));
+}
+
+/// Returns a client that gives up on its logins after a few milliseconds.
+fn impatient_client(rng: &mut Rng) -> ClientSpec {
+    let steps = (0..rng.between(2, 6)).flat_map(|_| {
+        let mut login = login_step("root");
+        login.when.timeout_ms = Some(rng.between(1, 30));
+        // A timeout closes the connection. This call opens the next one, so that the login is sent at once.
+        [after(0, PAUSE_MS_MAX, Op::AuthStatus {}), login]
+    });
+    let steps = steps.collect();
+    new_client("impatient-user", MemberSelector::One(1), steps)
 }

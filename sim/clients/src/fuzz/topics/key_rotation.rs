@@ -21,10 +21,10 @@ const DURATION_MS: u64 = 7_000;
 
 /// Name of the user for the clients that test JWT key rotation. No other client changes this user, so that the user's
 /// tokens stay valid.
-const USER: &str = "service";
+pub(super) const USER: &str = "service";
 
 /// The key in the key-value store that clients write and watch while the JWT keys rotate.
-const KEY: &str = "rotation";
+pub(super) const KEY: &str = "rotation";
 
 /// A key that is watched but never written, so that only the removal of a JWT key can end the watch.
 const IDLE_KEY: &str = "rotation-idle";
@@ -78,7 +78,7 @@ pub(in crate::fuzz) fn add(plan: &mut Plan, rng: &mut Rng) {
 }
 
 /// Returns a step that gets a token for `user` from the identity provider.
-fn provider_token(user: &str) -> PlanStep {
+pub(super) fn provider_token(user: &str) -> PlanStep {
     let mut step = PlanStep::plain(Op::AuthStatus {});
     step.when.issue = Some(ExternalJwt {
         user: user.to_owned(),

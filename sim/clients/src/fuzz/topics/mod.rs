@@ -19,6 +19,7 @@ pub(super) mod maintenance;
 pub(super) mod maintenance_roles;
 pub(super) mod membership;
 pub(super) mod pollers;
+pub(super) mod provider_expiry;
 pub(super) mod running_backups;
 pub(super) mod stale_reads;
 pub(super) mod token_lifetime;

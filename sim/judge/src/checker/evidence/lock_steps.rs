@@ -3,7 +3,7 @@
 //! A member executes such a call as a series of proposals, called steps. A history records each step as a call of its
 //! own, by the pseudo-client `CLIENT by nMEMBER`, at the time when the member proposes it.
 
-use super::{ClientCall, HistoryEventNumberAndTime, IndexedHistory};
+use super::{AgreedLogEntry, ClientCall, HistoryEventNumberAndTime, IndexedHistory};
 use crate::record::{Compare, CompareTargetValue, Op};
 
 impl<'h> ClientCall<'h> {
@@ -83,6 +83,22 @@ impl IndexedHistory<'_> {
         });
         let sent = origins.map(|origin| origin.invoked).min();
         sent.unwrap_or(call.invoked)
+    }
+
+    /// Returns the log entry with which a member began to execute the Lock or Election call `call`.
+    pub(crate) fn first_step_entry(&self, call: &ClientCall<'_>) -> Option<&AgreedLogEntry<'_>> {
+        let (end, _) = call.returned.filter(|_| call.op.place().is_some())?;
+        let later = self
+            .run
+            .calls
+            .values()
+            .skip_while(|step| step.invoked <= call.invoked);
+        let step = later.take_while(|step| step.invoked < end).find(|step| {
+            (step.step_client(), step.member, step.token)
+                == (Some(call.client), call.member, call.token)
+                && !step.is_queue_cleanup()
+        })?;
+        self.log.deciding_entry(step.number)
     }
 
     /// Whether `call` only deletes its client's own key from the queue of waiters of a lock or an election. A member

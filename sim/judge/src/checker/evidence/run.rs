@@ -69,6 +69,26 @@ impl ClientCall<'_> {
         matches!(self.returned, Some((_, Outcome::Ok(_))))
     }
 
+    /// Returns the error with which the member ended a Watch or Observe stream that it had opened.
+    pub(crate) fn stream_error(&self) -> Option<&str> {
+        let Some((_, Outcome::Ok(reply))) = self.returned else {
+            return None;
+        };
+        let is_stream = matches!(
+            self.op,
+            Op::Watch { .. } | Op::WatchWith { .. } | Op::Observe { .. }
+        );
+        let cancellation = reply
+            .watched
+            .as_ref()
+            .and_then(|watched| watched.ended.as_deref());
+        cancellation.or(reply
+            .names
+            .first()
+            .map(|error| error.as_str())
+            .filter(|_| is_stream))
+    }
+
     /// Whether the call's response must match the state from which the member says it answered the call.
     ///
     /// This is true for a success and for most errors. One exception is an invalid-token error, which only has to be

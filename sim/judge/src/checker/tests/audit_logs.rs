@@ -126,3 +126,31 @@ fn audit_log_must_record_each_call_with_its_target_decision_and_index() {
         assert_violates(&history, "P24", &[1], &["has no record of call 1"]);
     }
 }
+
+#[test]
+fn each_login_that_its_client_gave_up_needs_its_own_record() {
+    let history = |received: usize, lines: &[&str]| {
+        let mut script = two_changes(false);
+        for number in 0..2 {
+            let call = script.invoke("client", 3, None, login("a", "p"));
+            if number < received {
+                script.push(HistoryEventKind::Received { member: 3, call });
+            }
+            script.time_out(call);
+        }
+        script.wait_ms(1_000);
+        with_log(script, &[&[START, FIRST, SECOND], lines].concat())
+    };
+    let record = r#"{"event":"call","call":"Authenticate","user":"a","credential":"password","decision":"unknown"}"#;
+    let dropped = r#"{"event":"dropped","count":1}"#;
+    assert_passes(&history(2, &[record, record]));
+    assert_passes(&history(1, &[record]));
+    for lines in [&[record][..], &[record, dropped]] {
+        assert_violates(
+            &history(2, lines),
+            "P24",
+            &[4],
+            &["has no record of call 4"],
+        );
+    }
+}

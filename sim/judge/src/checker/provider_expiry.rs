@@ -1,0 +1,136 @@
+//! Checks that watches, election observers and waiting lock calls end when the token of an identity provider expires on
+//! their member's clock, and not before (property P29).
+
+use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
+use super::findings::CheckFindings;
+use super::jwt_expiry::{ROUNDING_US, may_be_expired};
+use crate::record::{HistoryEventKind, IssuedJwt, Op, Outcome};
+
+/// Error that ends a stream whose token has expired.
+const EXPIRED: &str = "etcdserver: the watch's token has expired; open it again with a new token";
+
+pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+    if evidence.run.signed.is_empty() {
+        return;
+    }
+    for call in evidence.run.calls.values() {
+        let Some((end, _)) = call.returned else {
+            continue;
+        };
+        let token = call.token.and_then(|login| evidence.run.signed.get(&login));
+        let token = token.filter(|token| token.revision == IssuedJwt::NO_REVISION);
+        let problem = if call.stream_error() == Some(EXPIRED)
+            && !(token.is_some() && may_be_expired(evidence, call))
+        {
+            Some(
+                "was ended for an expired token, but had no expired token of an identity provider"
+                    .to_owned(),
+            )
+        } else {
+            let running = token.and_then(|token| RunningCall::of(evidence, call, token, end.at_us));
+            running.and_then(|running| running.late_data().or_else(|| running.late_end()))
+        };
+        if let Some(problem) = problem {
+            let sentence = format!("{} {problem}", describe::call(call));
+            let calls = [call.number].into_iter().chain(call.token).collect();
+            findings.violation(end.event, "P29", &sentence, calls);
+        }
+    }
+}
+
+/// A stream or a lock call that its member accepted with a provider's token.
+struct RunningCall<'e> {
+    evidence: &'e IndexedHistory<'e>,
+    call: &'e ClientCall<'e>,
+    token: &'e IssuedJwt,
+    /// The entry at which the stream was opened, or with which the caller joined the queue of the lock.
+    accepted: &'e AgreedLogEntry<'e>,
+    end_us: u64,
+}
+
+impl<'e> RunningCall<'e> {
+    fn of(
+        evidence: &'e IndexedHistory<'e>,
+        call: &'e ClientCall<'e>,
+        token: &'e IssuedJwt,
+        end_us: u64,
+    ) -> Option<RunningCall<'e>> {
+        // While auth is disabled, a member ignores a token that is invalid, and the call is anonymous.
+        let accepted = match call.op {
+            Op::Watch { .. } | Op::WatchWith { .. } | Op::Observe { .. } if call.is_ok() => {
+                let opened = evidence.log.entry(evidence.view_index(call)?);
+                opened.filter(|entry| entry.applied.auth_enabled)?
+            }
+            Op::Lock { .. } | Op::Campaign { .. } => {
+                let joined = evidence.first_step_entry(call);
+                joined.filter(|entry| entry.is_ok() && !entry.applied.user.is_empty())?
+            }
+            _ => return None,
+        };
+        Some(RunningCall {
+            evidence,
+            call,
+            token,
+            accepted,
+            end_us,
+        })
+    }
+
+    /// Returns for how many milliseconds the token had expired at least, if it was expired from `from_us` to the end of
+    /// the call.
+    fn expired_ms(&self, from_us: u64) -> Option<i64> {
+        let clocks = &self.evidence.clocks;
+        let (earliest, _) =
+            clocks.reading_range(self.call.member, from_us, self.end_us.max(from_us));
+        let expired_us = earliest.saturating_sub(self.token.expires_us);
+        (expired_us >= ROUNDING_US).then_some(expired_us / 1_000)
+    }
+
+    /// Describes a response that depends on a write after the expiry, if the call got one.
+    fn late_data(&self) -> Option<String> {
+        let Some((_, Outcome::Ok(reply))) = self.call.returned else {
+            return None;
+        };
+        let (revision, what) = match self.call.op {
+            Op::Lock { .. } | Op::Campaign { .. } => (reply.revision, "succeeded at"),
+            Op::Observe { .. } => (
+                reply.kvs.iter().map(|kv| kv.mod_revision).max()?,
+                "received",
+            ),
+            _ => (reply.watched.as_ref()?.changes.last()?.revision, "received"),
+        };
+        let mut entries = self.evidence.log.entries();
+        let write = entries.find(|entry| entry.applied.kv_revision >= revision);
+        let write = write.filter(|write| write.applied.index > self.accepted.applied.index)?;
+        let expired_ms = self.expired_ms(write.first_applied.at_us)?;
+        Some(format!(
+            "{what} revision {revision}, which was written {expired_ms} ms after its token (from call {}) had expired on n{}'s clock",
+            self.token.call, self.call.member
+        ))
+    }
+
+    /// Describes a call that was still running long after the expiry, although the cluster was stable.
+    fn late_end(&self) -> Option<String> {
+        let call = self.call;
+        let since_us = self.end_us.checked_sub(SLACK_US)?;
+        let expired_ms = self.expired_ms(since_us)?;
+        // A member that lost its power cannot end the calls that it had.
+        let mut events =
+            self.evidence.history.events[call.invoked.event..call.returned?.0.event].iter();
+        let has_restarted = events.any(|event| matches!(event.what, HistoryEventKind::Started { member, .. } if member == call.member));
+        let began_us = call.invoked.at_us.max(self.accepted.first_applied.at_us);
+        let is_stable = || {
+            ClusterInstabilityPeriods::of(self.evidence.history)
+                .is_stable_between(since_us.saturating_sub(SLACK_US), self.end_us)
+        };
+        (began_us <= since_us && !has_restarted && is_stable()).then(|| {
+            format!(
+                "was still running {} ms after its token (from call {}) had expired on n{}'s clock",
+                expired_ms.saturating_add_unsigned(SLACK_US / 1_000),
+                self.token.call,
+                call.member
+            )
+        })
+    }
+}
