@@ -65,7 +65,8 @@ pub use net::{CertificatePolicy, ClientAddressCheck, TlsSide};
 pub use net::{
     CommonName, HyperExecutor, HyperTimer, Listener, MAX_CONCURRENT_STREAMS,
     RedundantFlushSkippingStream, RequestRouter, ResponseBody, SHUTDOWN_GRACE, ServeOptions,
-    UNSENT, bind, grpc_timeout, is_unsent, serve, serve_for_now, with_deadline,
+    UNSENT, bind, grpc_timeout, is_unsent, protocol_error_layer, serve, serve_for_now,
+    with_deadline,
 };
 #[cfg(not(simulated))]
 #[doc(hidden)]

@@ -107,6 +107,10 @@ mod leases_and_watches;
 #[cfg(not(simulated))]
 mod http;
 
+/// Tests of unusual and malformed HTTP/2 requests.
+#[cfg(not(simulated))]
+mod http2;
+
 /// Tests of etcd's v2 API.
 #[cfg(not(simulated))]
 mod v2;

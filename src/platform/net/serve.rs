@@ -6,6 +6,8 @@ use super::client_address::ClientAddress;
 use super::first_bytes::{HttpVersion, StreamWithKnownHttpVersion};
 use super::idle_timeout::IdleTimeoutStream;
 use super::listener::AcceptedStream;
+use super::log_limit::WarningRateLimiter;
+use super::protocol_errors::ProtocolErrorLog;
 use super::router::RequestRouter;
 use super::runtime::WriteCoalescingExecutor;
 use super::tls::common_name;
@@ -17,7 +19,6 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use std::io::ErrorKind;
-use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,8 +45,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// keep using one connection.
 const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(75);
 
-/// Maximum size in bytes of the headers of an HTTP/1.1 request. It leaves room for long JWTs.
-const HEADERS_BYTES_MAX: usize = 64 << 10;
+/// Maximum size in bytes of the headers of a request: 64 KiB for a JWT, and 16 KiB for all others.
+const HEADERS_BYTES_MAX: u32 = 80 << 10;
 
 /// Backoff after a failed accept. Without it, the loop would spin while the process is out of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -181,6 +182,7 @@ async fn accept(
     let (drain, draining) = watched(false);
     // Each connection holds a sender, so the channel closes when the last connection ends.
     let (open, all_closed) = mpsc::channel::<()>(1);
+    let warnings = Arc::new(WarningRateLimiter::default());
     loop {
         tokio::select! {
             biased;
@@ -198,7 +200,8 @@ async fn accept(
                         options.add_to_http1_requests(address.clone());
                         app = app.with_address(address);
                     }
-                    let connection = serve_stream(stream, peer, app, options, draining.clone());
+                    let log = ProtocolErrorLog { peer, limit: Arc::clone(&warnings) };
+                    let connection = serve_stream(stream, log, app, options, draining.clone());
                     let open = open.clone();
                     tokio::spawn(async move {
                         let _open = open;
@@ -233,7 +236,7 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 /// Serves one client connection, after a TLS handshake if the listener uses TLS.
 async fn serve_stream(
     stream: AcceptedStream,
-    peer: SocketAddr,
+    log: ProtocolErrorLog,
     app: RequestRouter,
     mut options: ServeOptions,
     drain: WatchChannelReceiver<bool>,
@@ -246,29 +249,29 @@ async fn serve_stream(
         Arc::clone(&options.traffic),
     ));
     let Some(tls) = options.tls.clone() else {
-        return serve_connection(stream, app, options, drain).await;
+        return serve_connection(stream, log, app, options, drain).await;
     };
     // Box the future, or the task of every plaintext connection would reserve memory for TLS too.
-    Box::pin(serve_tls(stream, peer, tls, app, options, drain)).await
+    Box::pin(serve_tls(stream, log, tls, app, options, drain)).await
 }
 
 async fn serve_tls(
     stream: RedundantFlushSkippingStream<ByteCountingStream<IdleTimeoutStream<AcceptedStream>>>,
-    peer: SocketAddr,
+    log: ProtocolErrorLog,
     tls: ServerTls,
     app: RequestRouter,
     mut options: ServeOptions,
     drain: WatchChannelReceiver<bool>,
 ) -> Result<(), ServerConnectionError> {
     let stream = tls
-        .accept(stream, Some(peer), options.handshake_timeout)
+        .accept(stream, Some(log.peer), options.handshake_timeout)
         .await?;
     let Some(name) = common_name(stream.get_ref().1) else {
-        return serve_connection(stream, app, options, drain).await;
+        return serve_connection(stream, log, app, options, drain).await;
     };
     // Attach the CN of the client certificate to every request on the connection.
     options.add_to_http1_requests(name.clone());
-    serve_connection(stream, app.with_common_name(name), options, drain).await
+    serve_connection(stream, log, app.with_common_name(name), options, drain).await
 }
 
 /// The reason why a connection ended before its client closed it.
@@ -295,6 +298,7 @@ const WINDOWS_PER_CONNECTION: u32 = 4;
 
 async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    log: ProtocolErrorLog,
     app: RequestRouter,
     options: ServeOptions,
     drain: WatchChannelReceiver<bool>,
@@ -302,7 +306,7 @@ async fn serve_connection(
     let timeout = options.handshake_timeout;
     let detected = tokio::select! {
         biased;
-        detected = StreamWithKnownHttpVersion::detect_protocol(stream, timeout, options.is_unix_socket) => detected,
+        detected = StreamWithKnownHttpVersion::detect_protocol(stream, timeout) => detected,
         // A client that has not sent a request yet has nothing to drain.
         _ = drain.wait_for(|drain| *drain) => return Ok(()),
     };
@@ -317,19 +321,26 @@ async fn serve_connection(
             let mut connection = Box::pin(builder.serve_connection(io, service));
             let shut_down = http2::Connection::graceful_shutdown;
             let served = until_drained(connection.as_mut(), shut_down, drain);
-            Ok(Box::pin(coalescing.drive(served)).await?)
+            Ok(log
+                .watch(Box::pin(coalescing.drive(served)).as_mut())
+                .await?)
         }
         HttpVersion::Http1 => {
-            let app = options.http1.ok_or(ServerConnectionError::Http1)?;
+            let app = options.http1.ok_or(ServerConnectionError::Http1);
+            let app = app.inspect_err(|error| log.warn(&error.to_string()))?;
             let service = TowerToHyperService::new(app);
             let mut builder = http1::Builder::new();
             builder
                 .timer(HyperTimer)
                 .header_read_timeout(HEADER_READ_TIMEOUT)
-                .max_buf_size(HEADERS_BYTES_MAX);
+                .max_buf_size(HEADERS_BYTES_MAX as usize);
             let connection = pin!(builder.serve_connection(io, service).with_upgrades());
             let shut_down = http1::UpgradeableConnection::graceful_shutdown;
-            Ok(until_drained(connection, shut_down, drain).await?)
+            let served = until_drained(connection, shut_down, drain).await;
+            if let Some(error) = served.as_ref().err().filter(|error| error.is_parse()) {
+                log.warn(&error.to_string());
+            }
+            Ok(served?)
         }
     }
 }
@@ -345,6 +356,7 @@ fn http2_builder(
         .max_pending_accept_reset_streams(options.calls_max as usize)
         .initial_stream_window_size(options.window_bytes)
         .initial_connection_window_size(options.window_bytes.saturating_mul(WINDOWS_PER_CONNECTION))
+        .max_header_list_size(HEADERS_BYTES_MAX)
         .max_frame_size(options.max_frame_bytes);
     if let Some(Keepalive { interval, timeout }) = options.keepalive {
         builder

@@ -4,6 +4,7 @@ mod json;
 mod outputs;
 
 use crate::args::log::{LogFormat, LogLevel, LogSettings, SERVER_TARGET};
+use gatehouse::platform::protocol_error_layer;
 use json::JsonLogFormat;
 use outputs::LogSinks;
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -34,8 +35,8 @@ pub(super) fn start(log: &LogSettings) -> Result<(), String> {
         LogFormat::Json => lines.event_format(JsonLogFormat).boxed(),
     };
     tracing_subscriber::registry()
-        .with(lines)
-        .with(targets)
+        .with(lines.with_filter(targets))
+        .with(protocol_error_layer())
         .init();
     Ok(())
 }

@@ -1,52 +1,60 @@
-//! Handles the start of a connection: closes it if the client stays silent, detects the HTTP version from the first
-//! bytes, and rewrites an `:authority` that HTTP/2 would reject.
+//! Handles the start of a connection: closes it if the client stays silent, and detects the HTTP version from the first
+//! bytes. For HTTP/2, it then removes every `:authority` that h2 would reject.
 
-mod authority_rewriter;
+mod authority_filter;
+mod hpack;
 
-pub(super) use authority_rewriter::HttpVersion;
-use authority_rewriter::{Http2AuthorityRewriter, PREFACE};
+use authority_filter::AuthorityFilter;
+use std::collections::VecDeque;
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
-/// Number of bytes read at a time while the stream is being inspected.
-const READ_CHUNK_BYTES: usize = 4_096;
+/// The connection preface that every HTTP/2 client sends first.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// The HTTP version that a client uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum HttpVersion {
+    Http1,
+    Http2,
+}
 
 /// A stream whose HTTP version has been detected by reading its first bytes. Those bytes are not lost: later reads
-/// return them again, after they have passed through the [`Http2AuthorityRewriter`].
+/// return them again.
 pub(super) struct StreamWithKnownHttpVersion<S> {
     stream: S,
-    /// The filter that rewrites the `:authority` header in the incoming bytes. It is `None` once the rest of the stream
-    /// can be passed on without inspection.
-    rewriter: Option<Http2AuthorityRewriter>,
+    /// Bytes that reads return before any further ones of `stream`.
+    pending: VecDeque<u8>,
+    /// The filter for the frames of HTTP/2, or `None` for HTTP/1.1.
+    filter: Option<Box<AuthorityFilter>>,
 }
 
 impl<S: AsyncRead + Unpin> StreamWithKnownHttpVersion<S> {
-    /// Reads from `stream` until its first bytes identify the protocol.
+    /// Reads from `stream` until its first bytes identify the protocol. Any input that does not start with the HTTP/2
+    /// preface is treated as HTTP/1.1.
     ///
     /// hyper has no timeout for receiving the HTTP/2 preface, so a client that sends only one byte could keep a
     /// connection open forever. This function therefore waits at most `limit`. The limit applies to the whole preface,
     /// not to the pause between two bytes.
     ///
     /// # Errors
-    /// Returns the stream's own error, or [`ErrorKind::TimedOut`].
+    /// Returns the stream's own error, [`ErrorKind::TimedOut`] or [`ErrorKind::UnexpectedEof`].
     pub(super) async fn detect_protocol(
         mut stream: S,
         limit: Duration,
-        is_unix_socket: bool,
     ) -> Result<(HttpVersion, Self)> {
-        let mut rewriter = Http2AuthorityRewriter::new(is_unix_socket);
+        let (mut first, mut length) = ([0; PREFACE.len()], 0);
         let detection = tokio::time::timeout(limit, async {
-            loop {
-                if let Some(protocol) = rewriter.protocol() {
-                    return Ok::<_, Error>(protocol);
+            while length < PREFACE.len() && PREFACE.starts_with(&first[..length]) {
+                match stream.read(&mut first[length..]).await? {
+                    0 => return Err(Error::from(ErrorKind::UnexpectedEof)),
+                    count => length += count,
                 }
-                let mut part = [0; PREFACE.len()];
-                let count = stream.read(&mut part).await?;
-                rewriter.feed(&part[..count]);
             }
+            Ok(())
         });
         let timed_out = |_| {
             Error::new(
@@ -54,9 +62,17 @@ impl<S: AsyncRead + Unpin> StreamWithKnownHttpVersion<S> {
                 "timed out waiting for the client's first bytes",
             )
         };
-        let protocol = detection.await.map_err(timed_out)??;
-        let rewriter = Some(rewriter);
-        Ok((protocol, StreamWithKnownHttpVersion { stream, rewriter }))
+        detection.await.map_err(timed_out)??;
+        let (protocol, filter) = match first == PREFACE {
+            true => (HttpVersion::Http2, Some(Box::default())),
+            false => (HttpVersion::Http1, None),
+        };
+        let detected = StreamWithKnownHttpVersion {
+            stream,
+            pending: first[..length].to_vec().into(),
+            filter,
+        };
+        Ok((protocol, detected))
     }
 }
 
@@ -66,23 +82,33 @@ impl<S: AsyncRead + Unpin> AsyncRead for StreamWithKnownHttpVersion<S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<Result<()>> {
-        while let Some(mut rewriter) = self.rewriter.take() {
-            if rewriter.drain_into(buffer) {
-                self.rewriter = Some(rewriter);
+        let StreamWithKnownHttpVersion {
+            stream,
+            pending,
+            filter,
+        } = &mut *self;
+        while pending.is_empty() {
+            let start = buffer.filled().len();
+            ready!(Pin::new(&mut *stream).poll_read(cx, buffer))?;
+            let input = &buffer.filled()[start..];
+            let Some(filter) = filter.as_mut().filter(|_| !input.is_empty()) else {
+                return Poll::Ready(Ok(()));
+            };
+            let unchanged = filter.feed(input, pending);
+            buffer.set_filled(start + unchanged);
+            if unchanged > 0 {
                 return Poll::Ready(Ok(()));
             }
-            if !rewriter.is_done() {
-                let mut part = [0; READ_CHUNK_BYTES];
-                let mut part = ReadBuf::new(&mut part);
-                let read = Pin::new(&mut self.stream).poll_read(cx, &mut part);
-                if read.is_ready() {
-                    rewriter.feed(part.filled());
-                }
-                self.rewriter = Some(rewriter);
-                ready!(read)?;
-            }
         }
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        let (next, _) = pending.as_slices();
+        let count = next.len().min(buffer.remaining());
+        buffer.put_slice(&next[..count]);
+        pending.drain(..count);
+        if pending.is_empty() {
+            // An idle connection must not keep the memory of a large header block.
+            pending.shrink_to_fit();
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -1,0 +1,6 @@
+//! Tests that write HTTP/2 frames themselves, to send what no client library at hand would.
+
+mod authority;
+mod connection;
+mod encoder;
+mod protocol_errors;
