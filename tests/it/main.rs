@@ -176,6 +176,10 @@ mod startup;
 #[cfg(not(simulated))]
 mod streams;
 
+/// Tests of requests to cancel a watch.
+#[cfg(not(simulated))]
+mod watch_cancellation;
+
 /// Test that stores written by earlier versions can be opened.
 #[cfg(not(simulated))]
 mod legacy_stores;

@@ -19,13 +19,16 @@ use futures_util::future::FutureExt as _;
 use futures_util::stream::{Stream, StreamExt as _};
 use pb::watch_request::RequestUnion;
 use responses::{WatchOptions, cancelled, created, event_responses};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
 /// Watch id that is used in responses that do not belong to one particular watch. There are two such responses: the
 /// rejection of a request to create a watch, and a progress notification for the whole stream.
 const NO_WATCH: i64 = -1;
+
+/// Maximum number of ids that a stream keeps of watches that the server has ended. Many clients never cancel these.
+const ENDED_IDS_MAX: usize = 10_000;
 
 /// Serves one client's watch stream. It holds the server-side state of the stream, including all watches that are open
 /// on the stream.
@@ -46,6 +49,8 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     watches: BTreeMap<i64, ActiveWatch>,
     /// Maps the number by which the server identifies a watch internally to the watch id that the client sees.
     ids: BTreeMap<u64, i64>,
+    /// Ids of the watches that the server has ended. As in etcd, such an id is in use until the client cancels it.
+    ended_ids: BTreeSet<i64>,
     next_id: i64,
     /// Watches that are behind the current revision and must read past events from the store. Each item holds the id of
     /// a watch and the next revision to read for that watch.
@@ -96,6 +101,7 @@ where
             begin_call,
             watches: BTreeMap::new(),
             ids: BTreeMap::new(),
+            ended_ids: BTreeSet::new(),
             next_id: 0,
             lagging: VecDeque::new(),
             ready: VecDeque::new(),
@@ -203,10 +209,10 @@ where
         }
     }
 
-    /// Cancels watch `id` at the client's request. If no watch has that id, the request is ignored and no response is
-    /// sent.
+    /// Cancels watch `id` at the client's request, even if the server has already ended it. If the id is not in use,
+    /// the request is ignored and no response is sent.
     fn cancel(&mut self, id: i64) {
-        if self.close(id) {
+        if self.close(id) || self.ended_ids.remove(&id) {
             let header = self.api.view_header(&self.stream.view());
             self.ready.push_back(cancelled(header, id, None));
         }
@@ -280,13 +286,13 @@ where
             return Err("mvcc: watcher range is empty");
         }
         if message.watch_id != 0 {
-            return if self.watches.contains_key(&message.watch_id) {
+            return if self.is_in_use(message.watch_id) {
                 Err("mvcc: duplicate watch ID provided on the WatchStream")
             } else {
                 Ok(message.watch_id)
             };
         }
-        while self.watches.contains_key(&self.next_id) {
+        while self.is_in_use(self.next_id) {
             self.next_id += 1;
         }
         self.next_id += 1;
@@ -303,9 +309,22 @@ where
         self.reject_create(WatchCancelReason::Text(text))
     }
 
+    fn is_in_use(&self, id: i64) -> bool {
+        self.watches.contains_key(&id) || self.ended_ids.contains(&id)
+    }
+
     fn reject_create(&self, reason: WatchCancelReason) -> WatchResponseWithCancelReason {
         let header = self.api.view_header(&self.stream.view());
         created(header, NO_WATCH, Some(reason))
+    }
+
+    /// Closes watch `id` although the client has not cancelled it.
+    fn end(&mut self, id: i64) {
+        self.close(id);
+        if self.ended_ids.len() == ENDED_IDS_MAX {
+            self.ended_ids.pop_first();
+        }
+        self.ended_ids.insert(id);
     }
 
     fn close(&mut self, id: i64) -> bool {
@@ -374,7 +393,7 @@ where
         let compacted = view.state.meta().compact_revision;
         let header = self.api.view_header(&view);
         if from < compacted {
-            self.close(id);
+            self.end(id);
             self.ready
                 .push_back(responses::compacted(header, id, compacted));
             return Ok(());
@@ -408,7 +427,7 @@ where
             .get_mut(&id)
             .and_then(|watch| Some((watch.pending_cancellation.take()?, watch.audit.clone())));
         if let Some(((_, reason), audit)) = ended {
-            self.close(id);
+            self.end(id);
             let failure = CallFailure {
                 error: reason.into(),
                 request_id: String::new(),
