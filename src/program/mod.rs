@@ -87,7 +87,8 @@ pub(crate) fn run() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         // Removal from the cluster is not a failure, and a restart would not help.
         Err(ProgramError::Server(ServerError::Member(removed @ MemberError::Removed))) => {
-            tracing::warn!("{removed}");
+            // Bitnami's start script waits for these words of etcd's.
+            tracing::warn!(reason = %removed, "the member has been permanently removed from the cluster");
             ExitCode::SUCCESS
         }
         Err(error) => {

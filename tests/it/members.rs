@@ -409,3 +409,33 @@ fn learner_serves_a_snapshot() {
         assert!(anonymous.snapshot().await.is_err());
     });
 }
+
+/// Bitnami's start script starts a member, and stops it at the first of two log lines. That line decides whether the
+/// script keeps the member's data.
+#[test]
+fn restarted_member_logs_either_an_established_connection_or_its_removal() {
+    let lines = [
+        "established TCP streaming connection with remote peer",
+        "the member has been permanently removed from the cluster",
+    ];
+    let first_lines_after_start = |member: &mut GatehouseMember| {
+        let before = member.log().len();
+        member.start();
+        eventually("one of the two lines", || {
+            let found = lines.map(|line| member.log()[before..].contains(line));
+            found.contains(&true).then_some(found)
+        })
+    };
+    let mut cluster = GatehouseCluster::start(3, &[]);
+    let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
+    let member = &mut cluster.members[2];
+    let id = id_of(&etcdctl, member);
+    member.kill();
+    assert_eq!(first_lines_after_start(member), [true, false]);
+    member.kill();
+    run_until_success(&etcdctl, &format!("member remove {id}"));
+    // The peers now connect to the same URL, but address another member.
+    let add = format!("member add new --learner --peer-urls={}", member.peer_url());
+    run_until_success(&etcdctl, &add);
+    assert_eq!(first_lines_after_start(member), [false, true]);
+}

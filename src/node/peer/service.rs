@@ -323,7 +323,7 @@ impl PeerServiceInner {
         frames: &mut Streaming<RaftFrame>,
         lane: MainOrHeartbeatConnection,
     ) -> Result<(), Status> {
-        let (mut sender, mut stream) = (None, None);
+        let (mut sender, mut stream, mut is_established) = (None, None, false);
         while let Some(frame) = frames.message().await? {
             // Skip the cluster id check for a removed sender. A member that `--force-new-cluster` removed still uses
             // the former cluster id. It must get the error that reports its removal, not a cluster id mismatch.
@@ -342,6 +342,10 @@ impl PeerServiceInner {
             for bytes in &frame.messages {
                 messages.extend(self.decode_message(bytes, frame.sender)?);
             }
+            if !is_established && !messages.is_empty() {
+                is_established = true;
+                self.log_established(frame.sender);
+            }
             let queued = self.events.try_send(EventLoopInput::Messages(messages));
             stream
                 .get_or_insert_with(|| {
@@ -358,6 +362,15 @@ impl PeerServiceInner {
             // A full queue drops the frame, as a network might. Raft retransmits.
         }
         Ok(())
+    }
+
+    /// Logs the first message of a stream that the peer `id` has addressed to this member.
+    ///
+    /// Bitnami's start script waits for these words of etcd's, and concludes that the member has not been removed. An
+    /// open connection would not show that, because a removed member can open one too.
+    fn log_established(&self, id: u64) {
+        let peer_id = format_args!("{id:x}");
+        tracing::info!(%peer_id, "established TCP streaming connection with remote peer");
     }
 
     /// Decodes a raft message. Returns `None` if it is not from `sender` or not addressed to this member.
