@@ -39,12 +39,17 @@ impl FromStr for AuthTokenFlagValue {
 
 fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, String> {
     let mut options = JwtSettings::default();
-    let mut requires_revision = None;
+    let (mut requires_revision, mut requires_issuer) = (None, None);
     for part in parts {
         let (name, value) = part
             .split_once('=')
             .filter(|(_, value)| !value.is_empty() && !value.contains('='))
             .ok_or_else(|| format!("'{part}' must have the form option=value"))?;
+        let boolean = || {
+            value
+                .parse::<bool>()
+                .map_err(|_| format!("{name}: must be true or false"))
+        };
         let claims = &mut options.claims;
         let is_duplicate = match name {
             "pub-key" => add(&mut options.public, value.into()),
@@ -62,11 +67,8 @@ fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, Strin
             "aud" => add(&mut claims.audiences, value.into()),
             "user-claim" => claims.user_claim.replace(value.into()).is_some(),
             "user-prefix" => claims.user_prefix.replace(value.into()).is_some(),
-            "require-revision" => {
-                let required = value.parse::<bool>();
-                let required = required.map_err(|_| "require-revision: must be true or false")?;
-                requires_revision.replace(required).is_some()
-            }
+            "require-revision" => requires_revision.replace(boolean()?).is_some(),
+            "require-iss" => requires_issuer.replace(boolean()?).is_some(),
             _ => return Err(format!("unknown option '{name}'")),
         };
         if is_duplicate {
@@ -74,6 +76,7 @@ fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, Strin
         }
     }
     options.claims.revision_optional = requires_revision == Some(false);
+    options.claims.issuer_optional = requires_issuer == Some(false);
     check_combination(&options)?;
     Ok(JwtOptions(Box::new(options)))
 }
@@ -103,12 +106,17 @@ fn check_combination(options: &JwtSettings) -> Result<(), &'static str> {
     }
     if options.jwks.is_none() && *claims != JwtClaimRequirements::default() {
         return Err(
-            "iss, aud, user-claim, user-prefix and require-revision apply to the keys of jwks=FILE, which is missing",
+            "iss, aud, user-claim, user-prefix, require-iss and require-revision apply to the keys of jwks=FILE, which is missing",
         );
     }
-    if claims.revision_optional && (claims.issuers.is_empty() || claims.audiences.is_empty()) {
+    if claims.issuer_optional && !claims.revision_optional {
+        return Err("require-iss=false needs require-revision=false");
+    }
+    let is_issuer_unchecked = claims.issuers.is_empty() && !claims.issuer_optional;
+    if claims.revision_optional && (is_issuer_unchecked || claims.audiences.is_empty()) {
         return Err(
-            "require-revision=false needs iss and aud; without them, tokens for other services would be accepted",
+            "require-revision=false needs iss and aud; without them, tokens for other services would be accepted. \
+             If the tokens have no iss claim, set require-iss=false instead of iss",
         );
     }
     Ok(())
@@ -208,6 +216,16 @@ mod tests {
             ),
             (
                 "jwt,jwks=a,require-revision=false,aud=b",
+                "require-revision=false needs",
+            ),
+            ("jwt,jwks=a,require-iss=no", "require-iss: must be"),
+            ("jwt,jwks=a,require-iss=false", "require-iss=false needs"),
+            (
+                "jwt,jwks=a,require-revision=false,require-iss=false",
+                "require-revision=false needs",
+            ),
+            (
+                "jwt,jwks=a,require-revision=false,require-iss=true,aud=b",
                 "require-revision=false needs",
             ),
         ] {

@@ -122,8 +122,8 @@ pub(crate) struct Args {
 
     /// Kind of token that logins return: `simple`, or `jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m` for
     /// JWTs. A member without the private key verifies tokens but issues none. The options `jwks=FILE`, `iss`,
-    /// `aud`, `user-claim`, `user-prefix` and `require-revision=false` accept the tokens of an identity provider. Key
-    /// files are reloaded when they change.
+    /// `aud`, `user-claim`, `user-prefix`, `require-iss=false` and `require-revision=false` accept the tokens of an
+    /// identity provider. Key files are reloaded when they change.
     #[arg(
         long,
         env = "ETCD_AUTH_TOKEN",

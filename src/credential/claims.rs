@@ -20,6 +20,9 @@ const PROVIDER_CLOCK_SKEW_S: u64 = 60;
 pub struct JwtClaimRequirements {
     /// Accepted values of a JWT's `iss` (issuer) claim. If the list is empty, the claim is not checked.
     pub issuers: Vec<String>,
+    /// Whether JWTs may omit the `iss` claim, as those of SPIFFE do. A token that has the claim must then name one of
+    /// `issuers`, even if that list is empty.
+    pub issuer_optional: bool,
     /// Accepted values of a JWT's `aud` (audience) claim. A token must contain at least one of them. If the list is
     /// empty, the claim is not checked.
     pub audiences: Vec<String>,
@@ -55,8 +58,12 @@ impl JwtClaimRequirements {
         now: u64,
     ) -> Result<JwtClaims, &'static str> {
         self.check_times(claims, now)?;
-        let issuer = claims.get("iss").map_or(&[][..], std::slice::from_ref);
-        if !is_accepted(issuer, &self.issuers) {
+        let is_issuer_accepted = match claims.get("iss") {
+            Some(issuer) if self.issuers.iter().any(|listed| issuer == listed) => true,
+            Some(_) => self.issuers.is_empty() && !self.issuer_optional,
+            None => self.issuers.is_empty() || self.issuer_optional,
+        };
+        if !is_issuer_accepted {
             return Err("the token's iss claim is missing or is not the configured issuer");
         }
         let audiences = match claims.get("aud") {
@@ -108,7 +115,11 @@ impl JwtClaimRequirements {
         let name = claims.get(claim).and_then(Value::as_str);
         let name = name.filter(|name| !name.is_empty() || *self == JwtClaimRequirements::default());
         let name = name.ok_or("the claim that holds the user is missing or is not a name")?;
-        let is_unverified = |verified: &Value| *verified != true;
+        // Some providers, such as Amazon Cognito, send the boolean as text.
+        let is_unverified = |verified: &Value| match verified {
+            Value::String(text) => !text.eq_ignore_ascii_case("true"),
+            other => *other != true,
+        };
         if claim == "email" && claims.get("email_verified").is_some_and(is_unverified) {
             return Err("the token's email address is not verified");
         }

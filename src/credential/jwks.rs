@@ -2,11 +2,15 @@
 //!
 //! A set may hold keys for other purposes, so a key that cannot verify tokens is skipped (section 5 of the RFC).
 
-use super::public_keys::{JwtKeyType, VerificationKey, read_pem_keys};
+use super::public_keys::{JwtKeyType, VerificationKey, method_of_alg, read_pem_keys};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyOperations, PublicKeyUse};
 use serde_json::Value;
+
+/// Value of the field `use` with which a SPIFFE bundle marks its keys for JWTs. Its other keys belong to certificate
+/// authorities.
+const SPIFFE_JWT_USE: &str = "jwt-svid";
 
 /// One key of a JSON Web Key Set (JWKS). Its key id and signing method, if the set gives them, limit which tokens it
 /// may verify.
@@ -26,6 +30,8 @@ pub(super) struct JwksContents {
     pub(super) keys: Vec<JwksKey>,
     /// One message for each key that was skipped, with the reason.
     pub(super) skipped: Vec<String>,
+    /// Description of the blocks of a PEM file that are not used.
+    pub(super) unused: Option<String>,
 }
 
 /// Parses a file of public keys: a JSON Web Key Set (JWKS), a single JWK, or keys in PEM format. A JWKS whose `keys`
@@ -42,13 +48,16 @@ pub(super) fn read(text: &[u8]) -> Result<JwksContents, String> {
             id: None,
             method: None,
         };
-        list.keys = read_pem_keys(text)?.into_iter().map(unrestricted).collect();
+        let (keys, unused) = read_pem_keys(text)?;
+        (list.keys, list.unused) = (keys.into_iter().map(unrestricted).collect(), unused);
         return Ok(list);
     }
     let set: Value = serde_json::from_slice(text)
         .map_err(|cause| format!("the file is neither PEM nor complete JSON in UTF-8: {cause}"))?;
     let entries = match set.get("keys") {
         Some(Value::Array(entries)) => &entries[..],
+        // Go encodes an empty list in this way. Rejecting the file would keep the removed keys in use.
+        Some(Value::Null) => &[],
         None if set.get("kty").is_some() => std::slice::from_ref(&set),
         _ => {
             return Err(
@@ -73,7 +82,8 @@ fn read_key(entry: &Value) -> Result<JwksKey, String> {
     let Jwk { common, algorithm } = serde_json::from_value(entry.clone())
         .map_err(|_| "the entry is not a complete RSA, P-256, P-384, P-521 or Ed25519 key")?;
     let (purpose, operations) = (common.public_key_use, common.key_operations);
-    if purpose.is_some_and(|purpose| purpose != PublicKeyUse::Signature)
+    if purpose
+        .is_some_and(|purpose| purpose != PublicKeyUse::Signature && entry["use"] != SPIFFE_JWT_USE)
         || operations.is_some_and(|operations| !operations.contains(&KeyOperations::Verify))
     {
         return Err(
@@ -83,7 +93,7 @@ fn read_key(entry: &Value) -> Result<JwksKey, String> {
     }
     let key = verification_key(algorithm)?;
     // The library does not know ES512, so the method is taken from the JSON.
-    let method = entry.get("alg").and_then(Value::as_str);
+    let method = entry.get("alg").and_then(Value::as_str).map(method_of_alg);
     if let Some(method) = method.filter(|method| JwtKeyType::of_method(method) != Some(key.kind)) {
         return Err(format!(
             "the key's alg {method:?} is not a signing method for this type of key"

@@ -1,6 +1,8 @@
 //! The key with which a member signs JWTs. In PEM, it may be PKCS#8, PKCS#1 or SEC1.
 
-use super::public_keys::{ELLIPTIC, JwtKeyType, P256, P384, VerificationKey};
+use super::public_keys::{
+    ELLIPTIC, JwtKeyType, P256, P384, VerificationKey, describe_unused_blocks,
+};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::{EncodingKey, Header};
@@ -40,6 +42,9 @@ pub enum JwtError {
 
 /// Label of the PEM block that holds an elliptic-curve private key in the SEC1 format.
 const SEC1: &str = "EC PRIVATE KEY";
+
+/// Label of the PEM block that names the curve of a key.
+const CURVE_PARAMETERS: &str = "EC PARAMETERS";
 
 /// A key that signs JWTs with one signing method.
 #[derive(Clone)]
@@ -112,8 +117,17 @@ fn message(cause: impl Display) -> String {
 /// ecparam -genkey` writes such a block before the key.
 fn private_block(text: &[u8]) -> Result<Pem, String> {
     let mut blocks = pem::parse_many(text).map_err(message)?.into_iter();
-    let key = blocks.find(|block| block.tag() != "EC PARAMETERS");
+    let key = blocks.find(|block| block.tag() != CURVE_PARAMETERS);
     key.ok_or_else(|| "the file contains no PEM key".to_owned())
+}
+
+/// Describes the blocks of a PEM file that follow its private key, such as a certificate, if there are any.
+pub(super) fn unused_private_blocks(text: &[u8]) -> Option<String> {
+    let blocks = pem::parse_many(text).ok()?;
+    let key = blocks
+        .iter()
+        .position(|block| block.tag() != CURVE_PARAMETERS)?;
+    describe_unused_blocks(&blocks, |at| at <= key)
 }
 
 /// A private key together with the bytes of its public key. The bytes are in the format that [`VerificationKey::new`]

@@ -172,6 +172,9 @@ pub(super) fn log_keys(message: &str, keys: &JwtKeySet) {
     for reason in &keys.skipped {
         tracing::warn!(%reason, "skipped a key of the JWKS file");
     }
+    for unused in &keys.unused {
+        tracing::warn!(%unused, "a certificate or key in a JWT key file is not used");
+    }
 }
 
 fn parse(settings: &JwtSettings, files: &JwtKeyFileContents) -> Result<JwtKeySet, String> {

@@ -7,8 +7,8 @@
 use super::claims::{JwtClaimRequirements, JwtClaims};
 use super::jwks::{self, JwksKey};
 use super::jwt_crypto::install_crypto_provider;
-use super::jwt_keys::{JwtError, SigningKey};
-use super::public_keys::{JwtKeyType, read_pem_keys};
+use super::jwt_keys::{JwtError, SigningKey, unused_private_blocks};
+use super::public_keys::{JwtKeyType, method_of_alg, read_pem_keys};
 use crate::planted::{Bug, planted};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -72,6 +72,8 @@ pub(super) struct JwtKeySet {
     pub(super) trusted: Vec<Arc<TrustedKey>>,
     /// One message for each key of the JWKS file that cannot be used.
     pub(super) skipped: Vec<String>,
+    /// One message for each key file with a certificate or another PEM block that is not used.
+    pub(super) unused: Vec<String>,
 }
 
 impl JwtKeySet {
@@ -104,6 +106,7 @@ impl JwtKeySet {
             }
             set.trust(list.keys, rules);
             set.skipped = list.skipped;
+            set.note_unused("jwks", file, list.unused);
         }
         Ok(set)
     }
@@ -120,9 +123,18 @@ impl JwtKeySet {
         };
         self.signing = private.map(read).transpose()?;
         let mut keys = Vec::new();
-        // As in etcd, the HMAC methods ignore `pub-key`.
-        for file in files.public.iter().filter(|_| kind != JwtKeyType::Hmac) {
-            let found = read_pem_keys(&file.bytes).map_err(file.error("pub-key"))?;
+        if let Some(file) = private.filter(|_| kind != JwtKeyType::Hmac) {
+            self.note_unused("priv-key", file, unused_private_blocks(&file.bytes));
+        }
+        for file in &files.public {
+            // As in etcd, the HMAC methods ignore `pub-key`.
+            if kind == JwtKeyType::Hmac {
+                let unused = format!("the whole file, because {method} has no public key");
+                self.note_unused("pub-key", file, Some(unused));
+                continue;
+            }
+            let (found, unused) = read_pem_keys(&file.bytes).map_err(file.error("pub-key"))?;
+            self.note_unused("pub-key", file, unused);
             if found.iter().any(|key| key.kind != kind) {
                 let reason = format!("wrong key type for {method}");
                 return Err(file.error("pub-key")(reason));
@@ -142,6 +154,11 @@ impl JwtKeySet {
         });
         self.trust(listed.collect(), &JwtClaimRequirements::default());
         Ok(())
+    }
+
+    fn note_unused(&mut self, option: &str, file: &KeyFile, unused: Option<String>) {
+        let message = |unused| format!("{option}: {}{unused}", file.error_prefix);
+        self.unused.extend(unused.map(message));
     }
 
     fn trust(&mut self, mut keys: Vec<JwksKey>, rules: &JwtClaimRequirements) {
@@ -185,7 +202,7 @@ impl JwtKeySet {
         let (header, claims) = message.split_once('.').ok_or(MALFORMED)?;
         // The library's parser of headers rejects ES512, and any extension whose value is not a string.
         let header = decode_object(header).ok_or(MALFORMED)?;
-        let method = header.get("alg").and_then(Value::as_str).ok_or(MALFORMED)?;
+        let method = method_of_alg(header.get("alg").and_then(Value::as_str).ok_or(MALFORMED)?);
         let id = header.get("kid").and_then(Value::as_str);
         let mut reason =
             "no trusted key that matches the token's kid and alg verifies the signature";

@@ -55,6 +55,15 @@ impl JwtKeyType {
     }
 }
 
+/// Returns the signing method that the field `alg` of a token or a key names. `Ed25519` (RFC 9864) is the newer name of
+/// `EdDSA` with the only curve that is supported here.
+pub(super) fn method_of_alg(alg: &str) -> &str {
+    match alg {
+        "Ed25519" => "EdDSA",
+        other => other,
+    }
+}
+
 /// A key that verifies JWTs: a public key, or the shared secret of an HMAC method. Equality depends only on the key
 /// itself, not on the file format that it was read from. The type does not implement `Debug`, so that a secret cannot
 /// be logged by accident.
@@ -192,11 +201,12 @@ fn check_rsa_size(der: &[u8]) -> Result<(), String> {
 }
 
 /// Reads the public keys in a PEM file. If the file starts with a certificate, only that certificate's key is returned.
-/// Any further certificates belong to its issuers, whose keys must not be trusted to sign tokens.
+/// Any further certificates belong to its issuers, whose keys must not be trusted to sign tokens. The second value
+/// describes the blocks that are not used, if there are any.
 ///
 /// # Errors
 /// Returns a message if the file has no key, ends within a block, or has a key that cannot be used.
-pub(super) fn read_pem_keys(text: &[u8]) -> Result<Vec<VerificationKey>, String> {
+pub(super) fn read_pem_keys(text: &[u8]) -> Result<(Vec<VerificationKey>, Option<String>), String> {
     let blocks = pem::parse_many(text).map_err(|cause| cause.to_string())?;
     // The parser skips an incomplete block, which would silently drop a key of a half-written file.
     let is_marker = |line: &&[u8]| line.trim_ascii_start().starts_with(b"-----BEGIN");
@@ -205,8 +215,33 @@ pub(super) fn read_pem_keys(text: &[u8]) -> Result<Vec<VerificationKey>, String>
     if is_cut || text.split(|byte| *byte == b'\n').filter(is_marker).count() > blocks.len() {
         return Err("the file ends in the middle of a PEM block".to_owned());
     }
-    let (first, rest) = blocks.split_first().ok_or("the file contains no PEM key")?;
-    let is_key = |block: &&Pem| first.tag() != "CERTIFICATE" && block.tag().ends_with("PUBLIC KEY");
-    let keys = std::iter::once(first).chain(rest.iter().filter(is_key));
-    keys.map(VerificationKey::from_pem).collect()
+    let first = blocks.first().ok_or("the file contains no PEM key")?;
+    let is_key = |block: &Pem| first.tag() != "CERTIFICATE" && block.tag().ends_with("PUBLIC KEY");
+    let is_used = |at: usize| at == 0 || is_key(&blocks[at]);
+    let used = (0..blocks.len()).filter(|at| is_used(*at));
+    let keys: Result<_, _> = used
+        .map(|at| VerificationKey::from_pem(&blocks[at]))
+        .collect();
+    let unused = describe_unused_blocks(&blocks, is_used).map(|unused| {
+        format!("{unused}; a file holds either one certificate or any number of public keys")
+    });
+    Ok((keys?, unused))
+}
+
+/// Names the `blocks` of a PEM file whose position is not used. Returns `None` if all are.
+pub(super) fn describe_unused_blocks(
+    blocks: &[Pem],
+    is_used: impl Fn(usize) -> bool,
+) -> Option<String> {
+    let mut unused = (0..blocks.len()).filter(|at| !is_used(*at));
+    let first = unused.next()?;
+    let block = format!(
+        "PEM block {} ({})",
+        first + 1,
+        blocks[first].tag().escape_debug()
+    );
+    Some(match unused.count() {
+        0 => block,
+        others => format!("{block} and {others} more"),
+    })
 }

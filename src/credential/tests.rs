@@ -184,8 +184,20 @@ fn user_name_can_be_derived_from_the_email_claim_of_a_jwt() {
     let jwt = load(&settings, JWKS).unwrap();
     let user = |changes| user_of(&jwt, &provider_token(&changes));
     assert_eq!(user(json!({ "email": "root" })).as_deref(), Ok("sso:root"));
-    assert!(user(json!({ "email": "a@b", "email_verified": true })).is_ok());
-    assert!(user(json!({ "email": "a@b", "email_verified": false })).is_err());
+    let is_accepted =
+        |verified| user(json!({ "email": "a@b", "email_verified": verified })).is_ok();
+    for verified in [json!(true), json!("true"), json!("True")] {
+        assert!(is_accepted(verified.clone()), "{verified}");
+    }
+    for verified in [
+        json!(false),
+        json!("false"),
+        json!(""),
+        json!(1),
+        json!([true]),
+    ] {
+        assert!(!is_accepted(verified.clone()), "{verified}");
+    }
 }
 
 #[test]
@@ -352,4 +364,70 @@ fn hmac_secret_is_not_reloaded() {
     files.write("key", "a");
     reload(&jwt);
     assert_eq!(login(&jwt), before);
+}
+
+/// Returns `JWKS` with the same field in each key.
+fn jwks_with(field: &str, value: &str) -> Value {
+    let mut set: Value = serde_json::from_str(JWKS).unwrap();
+    for key in set["keys"].as_array_mut().unwrap() {
+        key[field] = value.into();
+    }
+    set
+}
+
+#[test]
+fn only_the_jwt_keys_of_a_spiffe_bundle_verify_tokens() {
+    for (purpose, is_trusted) in [
+        ("jwt-svid", true),
+        ("x509-svid", false),
+        ("wit-svid", false),
+    ] {
+        let mut bundle = jwks_with("use", purpose);
+        bundle["spiffe_sequence"] = 1.into();
+        let other = json!({ "use": "jwt-svid", "kty": "OKP", "crv": "Ed25519", "x": BASE64.encode([7; 32]) });
+        bundle["keys"].as_array_mut().unwrap().push(other);
+        let jwt = load(&provider_settings(), bundle.to_string()).unwrap();
+        for token in data!("service-account.tokens").lines() {
+            assert_eq!(user_of(&jwt, token).is_ok(), is_trusted, "{purpose}");
+        }
+    }
+    let empty = load(&provider_settings(), r#"{"keys":null}"#).unwrap();
+    assert_eq!(empty.key_status().trusted, 0);
+}
+
+#[test]
+fn optional_issuer_may_be_missing_but_not_wrong() {
+    for (issuers, accepts_issuer) in [(vec![], false), (vec![ISSUER.to_owned()], true)] {
+        let mut settings = provider_settings();
+        (settings.claims.issuers, settings.claims.issuer_optional) = (issuers, true);
+        let jwt = load(&settings, JWKS).unwrap();
+        for (changes, is_accepted) in [
+            (json!({ "iss": null }), true),
+            (json!({ "iss": ISSUER }), accepts_issuer),
+            (json!({ "iss": "other" }), false),
+            (json!({ "iss": [] }), false),
+            (json!({ "iss": null, "aud": null }), false),
+            (json!({ "iss": null, "aud": "other" }), false),
+        ] {
+            let user = user_of(&jwt, &provider_token(&changes));
+            assert_eq!(user.is_ok(), is_accepted, "{changes}");
+        }
+    }
+}
+
+#[test]
+fn both_names_of_the_ed25519_method_work_in_keys_and_tokens() {
+    let names = ["EdDSA", "Ed25519"];
+    let sets = names.map(|name| jwks_with("alg", name).to_string());
+    for keys in [&sets[0], &sets[1], JWKS, data!("ed25519.pub")] {
+        let jwt = load(&provider_settings(), keys).unwrap();
+        for name in ["EdDSA", "Ed25519", "Ed448", "ed25519"] {
+            let token = sign(&json!({ "alg": name }), &claims_with(&json!({})));
+            assert_eq!(
+                user_of(&jwt, &token).is_ok(),
+                names.contains(&name),
+                "{name}"
+            );
+        }
+    }
 }

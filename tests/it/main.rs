@@ -65,6 +65,10 @@ mod jwt;
 #[cfg(not(simulated))]
 mod jwt_rotation;
 
+/// Tests of the forms of the keys and tokens of identity providers.
+#[cfg(not(simulated))]
+mod provider_formats;
+
 /// Tests of TLS and of client certificate authentication.
 #[cfg(not(simulated))]
 mod certificates;

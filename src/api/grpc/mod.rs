@@ -74,7 +74,13 @@ fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
         .find(|key| metadata.contains_key(*key))
         .map(|key| {
             let value = text(key).unwrap_or_default();
-            value.strip_prefix("Bearer ").unwrap_or(value).to_owned()
+            match value.split_once(' ') {
+                Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
+                    token.trim_start()
+                }
+                _ => value,
+            }
+            .to_owned()
         });
     CallMetadata {
         id: text("x-request-id").map(ToOwned::to_owned),

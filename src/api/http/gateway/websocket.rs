@@ -27,7 +27,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
-/// Name of the WebSocket subprotocol that marks an auth token.
+/// Name of the WebSocket subprotocol that marks an auth token, in any case.
 ///
 /// A web page passes its token by requesting two subprotocols: this name, followed by the token. The server's reply
 /// selects this name, because browsers require the server to select one of the requested subprotocols.
@@ -62,8 +62,11 @@ pub(super) fn upgrade_connection(call: JsonGatewayCall, mut request: Request) ->
     if let Ok(accepted) = HeaderValue::from_str(&accepted) {
         response_headers.insert(SEC_WEBSOCKET_ACCEPT, accepted);
     }
-    if protocols(headers).next() == Some(BEARER) {
-        response_headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
+    let bearer = protocols(headers)
+        .next()
+        .filter(|word| word.eq_ignore_ascii_case(BEARER));
+    if let Some(bearer) = bearer.and_then(|word| HeaderValue::from_str(word).ok()) {
+        response_headers.insert(SEC_WEBSOCKET_PROTOCOL, bearer);
     }
     tokio::spawn(async move {
         match upgrade.await {
@@ -84,7 +87,7 @@ fn accept_key(key: Option<&HeaderValue>) -> String {
 /// Copies the auth token from the list of WebSocket subprotocols to the `Authorization` header. Browsers send the token
 /// in that list, while all other clients send it in the header.
 pub(super) fn with_token(mut headers: HeaderMap) -> HeaderMap {
-    let token = protocols(&headers).find(|word| *word != BEARER);
+    let token = protocols(&headers).find(|word| !word.eq_ignore_ascii_case(BEARER));
     if let Some(token) = token.and_then(|token| HeaderValue::from_str(token).ok()) {
         headers.insert(AUTHORIZATION, token);
     }
@@ -179,6 +182,7 @@ mod tests {
     fn websocket_token_is_read_from_subprotocol_header() {
         for (protocols, token) in [
             ("Bearer, abc.12", Some("abc.12")),
+            ("bearer, abc.12", Some("abc.12")),
             ("abc.12", Some("abc.12")),
             ("Bearer", None),
         ] {
