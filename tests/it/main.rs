@@ -55,6 +55,9 @@ mod access_table;
 /// Tests of the audit log.
 #[cfg(not(simulated))]
 mod audit;
+
+/// Tests of the destinations of the audit log, and of the size of its records.
+#[cfg(not(simulated))]
 mod audit_output;
 
 /// Tests of JWT authentication.
