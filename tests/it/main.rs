@@ -84,6 +84,10 @@ mod pki;
 #[cfg(not(simulated))]
 mod certificate_kinds;
 
+/// Differential test: Gatehouse and Go must give the same verdict on generated certificate chains.
+#[cfg(not(simulated))]
+mod certificate_chains;
+
 /// Tests of the flags that restrict which certificate names and peer addresses a member accepts, and of the warnings
 /// that it logs about certificates.
 #[cfg(not(simulated))]

@@ -1,0 +1,3 @@
+module gatehouse.test/chains
+
+go 1.26.0
