@@ -1,4 +1,4 @@
-//! Checks a member's own certificates at startup, as its peers and clients will check them.
+//! Checks certificates at startup: a member's own, as its peers and clients will check them, and those that it trusts.
 //!
 //! A finding is only a warning, because the other side may trust a different CA than this member does.
 
@@ -7,8 +7,37 @@ use gatehouse::platform::{
     CertificatePolicy, TlsFiles, TlsSide, address_in, unix_socket_host, unix_socket_path,
 };
 
+/// Logs a warning for each problem with the member's own or trusted certificates.
+pub(super) fn warn_about_certificates(settings: &ServerSettings) {
+    warn_about_own_certificates(settings);
+    warn_about_trusted_certificates(settings);
+}
+
+fn warn_about_trusted_certificates(settings: &ServerSettings) {
+    let roles = [&[TlsSide::Client][..], &[TlsSide::Client, TlsSide::Server]];
+    let ports = settings.tls.iter().zip(&settings.certificate_policies);
+    for ((source, policy), roles) in ports.zip(roles) {
+        let Some(
+            CertificateSource::Files(TlsFiles {
+                authority: Some(path),
+                ..
+            })
+            | CertificateSource::SelfSigned {
+                authority: Some(path),
+                ..
+            },
+        ) = source
+        else {
+            continue;
+        };
+        for error in policy.unusable_authorities(path, roles) {
+            tracing::warn!(ca_file = %path.display(), %error, "a trusted certificate cannot sign other certificates");
+        }
+    }
+}
+
 /// Logs a warning for each reason why peers or clients would reject one of the member's certificates.
-pub(super) fn warn_about_own_certificates(settings: &ServerSettings) {
+fn warn_about_own_certificates(settings: &ServerSettings) {
     let ([clients, peers], config) = (&settings.tls, &settings.config);
     if let Some(CertificateSource::Files(files)) = clients {
         // The configured certificate policy is for the certificates that clients present, so it is not applied to the

@@ -82,7 +82,7 @@ pub(crate) fn run() -> ExitCode {
     for flag in &settings.unused_tls_flags {
         tracing::warn!("--{flag} has no effect, because the URLs that it applies to use http://");
     }
-    certificate_check::warn_about_own_certificates(&settings);
+    certificate_check::warn_about_certificates(&settings);
     match serve(settings, jwt, tls) {
         Ok(()) => ExitCode::SUCCESS,
         // Removal from the cluster is not a failure, and a restart would not help.

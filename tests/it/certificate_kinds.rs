@@ -310,6 +310,31 @@ fn certificate_chain_validation_also_applies_to_x509_v1_and_ca_certificates() {
     }
 }
 
+#[test]
+fn chain_that_needs_too_many_name_comparisons_is_rejected() {
+    let pki = TestCertificateAuthority::new(P256, "sha256");
+    let list = |prefix: &str, count| {
+        let names: Vec<_> = (0..count).map(|it| format!("{prefix}DNS:n{it}")).collect();
+        names.join(",")
+    };
+    pki.issue(
+        "sub",
+        &format!("{IS_CA}\nnameConstraints={}", list("permitted;", 1000)),
+    );
+    let cluster = pki.start("ca", &[]);
+    let member = &cluster.members[0];
+    for (name, count, is_served) in [("at-limit", 250, true), ("above-limit", 251, false)] {
+        let names = format!("subjectAltName={}", list("", count));
+        pki.issue_with(name, name, &names, "-cert sub.crt -keyfile sub.key");
+        pki.append_issuer(name, "sub");
+        assert_eq!(pki.is_served(&member.client_url(), name, &[]), is_served);
+    }
+    wait_for_log(
+        member,
+        &["rejected connection", "too many possible issuers, names"],
+    );
+}
+
 /// Returns whether the member at `address` responds to a TLS client that presents the certificate `name`. The client
 /// signs the handshake with the private key `key`, which need not belong to that certificate.
 #[expect(

@@ -146,6 +146,56 @@ fn unsuitable_member_certificate_causes_a_warning_at_startup() {
 }
 
 #[test]
+fn trusted_certificate_that_cannot_sign_causes_a_warning_at_startup() {
+    const WARNING: &str = "a trusted certificate cannot sign other certificates";
+    let pki = pki();
+    let expired = "-startdate 200101000000Z -enddate 200102000000Z";
+    let rows = [
+        ("pinned", "FALSE", "", "lacks CA:TRUE"),
+        ("old", "TRUE", expired, "expired at 2020-01-02"),
+        ("lists", "TRUE\nkeyUsage=cRLSign", "", "lacks keyCertSign"),
+        (
+            "web",
+            "TRUE\nextendedKeyUsage=serverAuth",
+            "",
+            "excludes clients",
+        ),
+        (
+            "users",
+            "TRUE\nextendedKeyUsage=clientAuth",
+            "",
+            "excludes servers",
+        ),
+        (
+            "odd",
+            "TRUE\n1.2.3.4=critical,ASN1:NULL",
+            "",
+            "unknown critical",
+        ),
+        ("lost", "TRUE", "", "is revoked"),
+    ];
+    for (name, extensions, arguments, _) in rows {
+        pki.issue_with(
+            name,
+            name,
+            &format!("basicConstraints=CA:{extensions}"),
+            arguments,
+        );
+    }
+    pki.ca("-revoke lost.crt");
+    pki.ca("-gencrl -out crl");
+    rows.iter().for_each(|row| pki.append_issuer("ca", row.0));
+    let cluster = pki.start("a", &[&format!("--peer-crl-file={}", pki.path("crl"))]);
+    let member = &cluster.members[0];
+    for (number, (name, _, _, cause)) in (2..).zip(rows) {
+        let which = format!("certificate {number}, with the common name '{name}'");
+        wait_for_log(member, &[WARNING, "ca.crt", &which, cause]);
+    }
+    // The last row and the one for servers concern only the peer port.
+    assert_eq!(member.log().matches(WARNING).count(), 2 * rows.len() - 2);
+}
+
+#[test]
 fn repeated_handshake_failure_is_logged_once_and_counted() {
     let pki = pki();
     let cluster = pki.start("a", &["--client-cert-allowed-cn=a"]);

@@ -4,7 +4,7 @@
 //! must be listed, or a listed name must resolve to it, or its reverse lookup must give a listed name.
 
 use super::cause::quoted;
-use super::certificate::CertificateFields;
+use super::x509::Certificate;
 use std::net::IpAddr;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -27,15 +27,16 @@ impl PeerAddressNotInCertificate {
     /// - The certificate lists neither addresses nor host names.
     pub(super) fn find(certificate: &[u8], address: IpAddr) -> Option<PeerAddressNotInCertificate> {
         let address = address.to_canonical();
-        let fields = CertificateFields::parse(certificate);
-        let lists = fields.map(|fields| (fields.ip_addresses(), fields.dns_names()));
-        let matches = |(addresses, names): &(Vec<IpAddr>, Vec<String>)| {
-            addresses.contains(&address) || (addresses.is_empty() && names.is_empty())
-        };
-        if lists.as_ref().is_some_and(matches) {
-            return None;
+        let (mut addresses, mut names) = (Vec::new(), Vec::new());
+        if let Ok(certificate) = Certificate::parse(certificate) {
+            let listed = certificate.names();
+            if listed.has_address(address) || (listed.addresses.is_empty() && listed.dns.is_empty())
+            {
+                return None;
+            }
+            addresses.clone_from(&listed.addresses);
+            names.extend(listed.dns.iter().map(ToString::to_string));
         }
-        let (addresses, names) = lists.unwrap_or_default();
         Some(PeerAddressNotInCertificate {
             address,
             addresses,

@@ -1,6 +1,6 @@
 //! Explains in plain words why a certificate was rejected or a handshake failed.
 
-use super::certificate::RSA_BITS_MIN;
+use super::x509::{RSA_BITS_MIN, Rejection};
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, OtherError};
 use std::io;
@@ -24,7 +24,7 @@ pub(super) fn rejection(reason: String) -> Error {
 
 /// Returns the error message for an RSA key that is too short, with only `bits` bits. `owner` is the phrase with which
 /// the message refers to the key's certificate, such as "the certificate's CA".
-pub(super) fn weak_rsa_key(owner: &str, bits: usize) -> String {
+fn weak_rsa_key(owner: &str, bits: usize) -> String {
     format!(
         "{owner} has an RSA key of {bits} bits, but at least {RSA_BITS_MIN} are required; replace the key"
     )
@@ -44,39 +44,101 @@ pub(super) fn quoted(names: &[String]) -> String {
     quoted.join(", ")
 }
 
-/// Converts a certificate error from webpki into a rustls error. Uses the matching rustls variant if there is one,
-/// because the variant determines which TLS alert is sent to the other side.
-pub(super) fn from_webpki(error: webpki::Error) -> Error {
-    use webpki::Error as E;
-    let reason = match error {
-        E::CertExpired { time, not_after } => {
-            return CertificateError::ExpiredContext { time, not_after }.into();
+/// Converts the rejection of a chain into a rustls error. Uses the matching rustls variant if there is one, because the
+/// variant determines which TLS alert is sent to the other side.
+pub(super) fn to_tls_error(cause: Rejection, now: UnixTime) -> Error {
+    use Rejection as R;
+    let at = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+    match cause {
+        R::Expired(end) => CertificateError::ExpiredContext {
+            time: now,
+            not_after: at(end),
         }
-        E::CertNotValidYet { time, not_before } => {
-            return CertificateError::NotValidYetContext { time, not_before }.into();
+        .into(),
+        R::NotValidYet(start) => CertificateError::NotValidYetContext {
+            time: now,
+            not_before: at(start),
         }
-        E::UnknownIssuer => return CertificateError::UnknownIssuer.into(),
-        E::CertRevoked => return CertificateError::Revoked.into(),
-        E::InvalidSignatureForPublicKey => return CertificateError::BadSignature.into(),
-        E::RequiredEkuNotFoundContext(_) => return CertificateError::InvalidPurpose.into(),
-        E::BadDer | E::BadDerTime | E::TrailingData(_) => "the certificate is malformed",
-        E::InvalidCertValidity => "the certificate's validity ends before it begins",
-        E::EndEntityUsedAsCa | E::UnsupportedCertVersion => {
-            "the certificate's issuer is not a trusted CA, nor an intermediate CA of version 3 with CA:TRUE"
+        .into(),
+        R::UnknownIssuer => CertificateError::UnknownIssuer.into(),
+        R::Revoked => CertificateError::Revoked.into(),
+        R::BadSignature => CertificateError::BadSignature.into(),
+        R::WrongUsage => CertificateError::InvalidPurpose.into(),
+        other => rejection(explain_rejection(other)),
+    }
+}
+
+/// Returns a readable description of why a chain is rejected.
+pub(super) fn explain_rejection(cause: Rejection) -> String {
+    use Rejection as R;
+    let text = match cause {
+        R::Malformed(part) => {
+            return format!("the certificate has a malformed or unsupported {part}");
         }
-        E::PathLenConstraintViolated => "the certificate chain is longer than its CA allows",
-        E::NameConstraintViolation => "the certificate has a name that its CA may not sign",
-        E::UnsupportedCriticalExtension => "the certificate has an unknown critical extension",
-        E::InvalidCrlSignatureForPublicKey | E::IssuerNotCrlSigner => {
-            "the revocation list for the certificate's CA is not validly signed by that CA"
+        R::Expired(end) => {
+            return format!(
+                "the certificate or its issuer expired at {}; renew it",
+                date(end)
+            );
         }
-        E::UnsupportedSignatureAlgorithmContext(_)
-        | E::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+        R::NotValidYet(start) => {
+            return format!(
+                "the certificate or its issuer is not valid before {}; check the clocks",
+                date(start)
+            );
+        }
+        R::ShortKey(bits) => return weak_rsa_key("the certificate", bits),
+        R::ShortIssuerKey(bits) => return weak_rsa_key("the certificate's CA", bits),
+        R::UnknownIssuer => {
+            "the certificate is not signed by a trusted CA; check the CA file, \
+             and that intermediate certificates are sent"
+        }
+        R::BadSignature => {
+            "the certificate is not signed by a trusted CA but by another CA with the same name, \
+             or its sender lacks the private key"
+        }
+        R::Revoked => "the certificate or its issuer is revoked",
+        R::WrongUsage => {
+            "the certificate's extended key usage does not allow this use, or its issuer's does not; \
+             servers need serverAuth, clients need clientAuth, and members need both"
+        }
+        R::UnknownCriticalExtension => {
+            "the certificate or its issuer has an unknown critical extension"
+        }
+        R::UnsupportedSignature => {
             "the certificate is signed with an unsupported algorithm, such as SHA-1; sign it again with SHA-256"
         }
-        other => return rejection(format!("the certificate is invalid ({other})")),
+        R::IssuerIsNoCa => {
+            "the certificate's issuer is not a trusted CA, nor an intermediate CA of version 3 with CA:TRUE"
+        }
+        R::IssuerLacksKeyCertSign => "the key usage of the certificate's issuer lacks keyCertSign",
+        R::PathTooLong => "the certificate chain is longer than its CA allows",
+        R::NameNotPermitted => "the certificate has a name that its CA may not sign",
+        R::PolicyNotSatisfied => "the certificate lacks a certificate policy that its CA requires",
+        R::TooComplex => {
+            "the certificate chain has too many possible issuers, names or name constraints"
+        }
     };
-    rejection(reason.to_owned())
+    text.to_owned()
+}
+
+/// Returns a readable description of why a trusted certificate cannot sign the certificates of `signed`, such as
+/// "clients".
+pub(super) fn explain_unusable_authority(cause: Rejection, signed: &str) -> String {
+    use Rejection as R;
+    match cause {
+        R::IssuerIsNoCa => {
+            "it lacks CA:TRUE, so only the certificate itself is accepted".to_owned()
+        }
+        R::IssuerLacksKeyCertSign => "its key usage lacks keyCertSign".to_owned(),
+        R::WrongUsage => format!("its extended key usage excludes {signed}"),
+        R::Expired(end) => format!("it expired at {}", date(end)),
+        R::NotValidYet(start) => format!("it is not valid before {}", date(start)),
+        R::UnknownCriticalExtension => "it has an unknown critical extension".to_owned(),
+        R::ShortIssuerKey(bits) => weak_rsa_key("it", bits),
+        R::Revoked => "it is revoked".to_owned(),
+        other => explain_rejection(other),
+    }
 }
 
 /// Returns a readable explanation of the TLS error inside `error`, which comes from a failed handshake. Returns `None`
@@ -104,36 +166,20 @@ pub(super) fn explain(error: &Error) -> String {
 }
 
 fn explain_certificate(error: &CertificateError) -> String {
-    let text = match error {
+    explain_rejection(match error {
         CertificateError::ExpiredContext { not_after, .. } => {
-            return format!(
-                "the certificate or its issuer expired at {}; renew it",
-                date(*not_after)
-            );
+            Rejection::Expired(not_after.as_secs())
         }
         CertificateError::NotValidYetContext { not_before, .. } => {
-            return format!(
-                "the certificate is not valid before {}; check the clocks",
-                date(*not_before)
-            );
+            Rejection::NotValidYet(not_before.as_secs())
         }
+        CertificateError::UnknownIssuer => Rejection::UnknownIssuer,
+        CertificateError::BadSignature => Rejection::BadSignature,
+        CertificateError::Revoked => Rejection::Revoked,
+        CertificateError::InvalidPurpose => Rejection::WrongUsage,
         CertificateError::Other(OtherError(reason)) => return reason.to_string(),
-        CertificateError::UnknownIssuer => {
-            "the certificate is not signed by a trusted CA; check the CA file, \
-             and that intermediate certificates are sent"
-        }
-        CertificateError::BadSignature => {
-            "the certificate is not signed by a trusted CA but by another CA with the same name, \
-             or its sender lacks the private key"
-        }
-        CertificateError::Revoked => "the certificate or its issuer is revoked",
-        CertificateError::InvalidPurpose => {
-            "the certificate's extended key usage does not allow this use; \
-             servers need serverAuth, clients need clientAuth, and members need both"
-        }
         other => return format!("the certificate is invalid ({other})"),
-    };
-    text.to_owned()
+    })
 }
 
 fn explain_alert(alert: AlertDescription) -> String {
@@ -154,6 +200,6 @@ fn explain_alert(alert: AlertDescription) -> String {
     format!("the other side {text} (TLS alert {alert:?})")
 }
 
-fn date(time: UnixTime) -> humantime::Rfc3339Timestamp {
-    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + Duration::from_secs(time.as_secs()))
+fn date(unix_seconds: u64) -> humantime::Rfc3339Timestamp {
+    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + Duration::from_secs(unix_seconds))
 }

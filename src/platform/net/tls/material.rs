@@ -1,12 +1,11 @@
 //! Reads certificates, keys and revocation lists, and builds rustls configurations from them.
 
-use super::cause::{explain, from_webpki, weak_rsa_key};
-use super::certificate::{CertificateFields, RSA_BITS_MIN};
-use super::leaf::LeafCertificate;
+use super::cause::{explain, explain_rejection};
 use super::policy::CertificatePolicy;
 use super::provider::{provider, signing_key};
 use super::rules::TlsVersionsAndCipherSuites;
-use super::verifier::{CertificateVerifier, ServerVerifier, TlsSide, check_hosts};
+use super::verifier::{CertificateVerifier, ServerVerifier, TlsSide, check_hosts, parse};
+use super::x509::{Certificate, Rejection, RevocationList};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime};
@@ -15,7 +14,6 @@ use rustls::{CertificateError, ClientConfig, ServerConfig};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use webpki::{CertRevocationList, EndEntityCert, OwnedCertRevocationList};
 
 /// ALPN protocol id of HTTP/2, which members and gRPC clients use.
 const HTTP_2: &[u8] = b"h2";
@@ -72,15 +70,29 @@ impl TlsFiles {
         };
         let verified = match material.verifier {
             Some(verifier) => verify(verifier),
-            // webpki checks validity and usage before it looks for the issuer.
-            None => match CertificateVerifier::new(Vec::new()).and_then(verify) {
+            // Validity and usage are checked before the search for the issuer.
+            None => match verify(CertificateVerifier::default()) {
                 Err(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => Ok(()),
                 other => other,
             },
         };
-        let names = hosts.chunks(1).map(|host| check_hosts(certificate, host));
+        let names = hosts
+            .chunks(1)
+            .map(|host| check_hosts(&parse(certificate)?, host));
         let errors = [verified].into_iter().chain(names).filter_map(Result::err);
         errors.map(|error| explain(&error)).collect()
+    }
+}
+
+impl CertificatePolicy {
+    /// Checks the CA file `authority`. Returns one message for each certificate in it that cannot sign certificates for
+    /// all of `roles`.
+    #[doc(hidden)]
+    pub fn unusable_authorities(&self, authority: &Path, roles: &[TlsSide]) -> Vec<String> {
+        match read_verifier(authority, self) {
+            Ok(verifier) => verifier.unusable_authorities(roles, UnixTime::now()),
+            Err(error) => vec![error.to_string()],
+        }
     }
 }
 
@@ -113,16 +125,10 @@ impl TlsMaterial {
         files: &TlsFiles,
         policy: &CertificatePolicy,
     ) -> Result<TlsMaterial, TlsError> {
-        let crls = policy.crl_file.as_deref().map(read_crls).transpose()?;
-        let mut verifier = files
-            .authority
-            .as_deref()
-            .map(read_authorities)
+        let authority = files.authority.as_deref();
+        let verifier = authority
+            .map(|path| read_verifier(path, policy))
             .transpose()?;
-        if let Some(verifier) = &mut verifier {
-            verifier.crls = crls.unwrap_or_default();
-            verifier.policy = policy.clone();
-        }
         let chain = certificates(&files.certificate, &read(&files.certificate)?)?;
         let key = private_key(&files.key, &read(&files.key)?)?;
         Ok(TlsMaterial {
@@ -199,7 +205,10 @@ impl TlsMaterial {
 
 /// Builds the configuration of a client that has no certificate, and verifies servers against the CA file `authority`.
 pub(super) fn anonymous_client(authority: &Path) -> Result<ClientConfig, TlsError> {
-    let verifier = ServerVerifier::Trusted(Box::new(read_authorities(authority)?));
+    let verifier = ServerVerifier::Trusted(Box::new(read_verifier(
+        authority,
+        &CertificatePolicy::default(),
+    )?));
     let builder = ClientConfig::builder_with_provider(Arc::new(provider()))
         .with_safe_default_protocol_versions()
         .map_err(|cause| file_error(authority, cause))?;
@@ -218,22 +227,17 @@ fn identity(
     chain_path: &Path,
     key_path: &Path,
 ) -> Result<CertifiedKey, TlsError> {
-    let bits = CertificateFields::parse(&chain[0]).and_then(|fields| fields.rsa_bits());
-    if let Some(bits) = bits.filter(|bits| *bits < RSA_BITS_MIN) {
-        return Err(file_error(
-            chain_path,
-            weak_rsa_key("the certificate", bits),
-        ));
+    let invalid = |cause| file_error(chain_path, explain_rejection(cause));
+    let certified = Certificate::parse(&chain[0]).map_err(invalid)?.key;
+    if let Some(bits) = certified.short_rsa_bits() {
+        return Err(invalid(Rejection::ShortKey(bits)));
     }
     let unsupported = "the private key is malformed or unsupported; use RSA with 2048 to 4096 bits, Ed25519, or ECDSA \
                        with P-256, P-384 or P-521";
     let key = signing_key(key).ok_or_else(|| file_error(key_path, unsupported))?;
-    let leaf = LeafCertificate::new(&chain[0]);
-    let parsed = EndEntityCert::try_from(&leaf.der);
-    let parsed = parsed.map_err(|cause| file_error(chain_path, explain(&from_webpki(cause))))?;
     if key
         .public_key()
-        .is_some_and(|key| key != parsed.subject_public_key_info())
+        .is_some_and(|key| *key != *certified.encoded)
     {
         let cause = format!(
             "the first certificate does not match the private key in {}",
@@ -272,29 +276,32 @@ fn private_key(path: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, TlsEr
     PrivateKeyDer::from_pem_slice(text).map_err(|_| file_error(path, cause))
 }
 
-fn read_authorities(path: &Path) -> Result<CertificateVerifier, TlsError> {
-    let verifier = CertificateVerifier::new(certificates(path, &read(path)?)?);
-    verifier.map_err(|cause| file_error(path, explain(&cause)))
+/// Reads the CA file `authority`, and the CRL file of `policy`.
+fn read_verifier(
+    authority: &Path,
+    policy: &CertificatePolicy,
+) -> Result<CertificateVerifier, TlsError> {
+    let verifier = CertificateVerifier::new(certificates(authority, &read(authority)?)?);
+    let mut verifier = verifier.map_err(|cause| file_error(authority, cause))?;
+    if let Some(path) = &policy.crl_file {
+        verifier.crls = read_crls(path)?;
+    }
+    verifier.policy = policy.clone();
+    Ok(verifier)
 }
 
 /// Reads the CRLs in a file, which holds either PEM blocks or a single DER-encoded list.
-fn read_crls(path: &Path) -> Result<Vec<CertRevocationList<'static>>, TlsError> {
+fn read_crls(path: &Path) -> Result<Vec<RevocationList>, TlsError> {
     let bytes = read(path)?;
     let mut lists: Vec<CertificateRevocationListDer<'_>> = pem_blocks(path, &bytes)?;
     if lists.is_empty() {
         lists.push(bytes.into());
     }
-    let invalid = |cause| {
-        let advice = "it must have version 2, which `openssl ca` writes if its configuration has a `crlnumber`";
+    let parsed: Option<_> = lists.iter().map(|der| RevocationList::parse(der)).collect();
+    parsed.ok_or_else(|| {
         file_error(
             path,
-            format!("the CRL cannot be parsed ({cause}); {advice}"),
+            "the CRL cannot be parsed; it must be in PEM or DER format",
         )
-    };
-    let parsed = lists
-        .iter()
-        .map(|der| OwnedCertRevocationList::from_der(der));
-    parsed
-        .map(|list| list.map(Into::into).map_err(invalid))
-        .collect()
+    })
 }

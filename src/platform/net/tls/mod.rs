@@ -3,14 +3,13 @@
 
 mod address_check;
 mod cause;
-mod certificate;
-mod leaf;
 mod log_limit;
 mod material;
 mod policy;
 mod provider;
 mod rules;
 mod verifier;
+mod x509;
 
 #[cfg(simulated)]
 pub use material::TlsPemData;
@@ -21,7 +20,6 @@ pub use verifier::TlsSide;
 
 use address_check::PeerAddressNotInCertificate;
 use cause::explain_io;
-use certificate::CertificateFields;
 use log_limit::WarningRateLimiter;
 use material::{TlsMaterial, anonymous_client};
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -34,6 +32,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
+use x509::Certificate;
 
 /// Time limit for the DNS lookups that check whether a peer's IP address belongs to a host name in its certificate. It
 /// applies with [`ClientAddressCheck::Warn`], where a mismatch is only logged.
@@ -348,7 +347,6 @@ pub struct CommonName(pub String);
 /// Returns the CN in the client's certificate, or `None` if there is no certificate or its CN is missing or empty.
 pub(super) fn common_name(connection: &rustls::ServerConnection) -> Option<CommonName> {
     let leaf = connection.peer_certificates()?.first()?;
-    CertificateFields::parse(leaf)?
-        .common_name()
-        .map(CommonName)
+    let name = Certificate::parse(leaf).ok()?.common_name;
+    (!name.is_empty()).then_some(CommonName(name))
 }

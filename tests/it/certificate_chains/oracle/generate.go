@@ -242,6 +242,9 @@ func (g *generator) issue(subject, issuer *entity) certificate {
 		made.isDamaged = true
 	}
 	made.der = signer.sign(sequence(content), algorithm, options)
+	if g.varies("damage", 3) {
+		made.der, made.isDamaged = pick(g, append(made.der, 0), made.der[:len(made.der)-1], sequence(sequence(content))), true
+	}
 	g.issued = append(g.issued, made)
 	return made
 }

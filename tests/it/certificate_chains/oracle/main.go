@@ -17,6 +17,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -37,6 +38,8 @@ func main() {
 	first := flag.Uint64("seed", 1, "seed of the first case")
 	cases := flag.Uint64("cases", 1, "number of cases")
 	flag.Parse()
+	// The heap is small, so collections would be frequent.
+	debug.SetGCPercent(800)
 	var current atomic.Pointer[testCase]
 	sockets := serve(*directory, &current)
 	listener := must(net.Listen("unix", filepath.Join(*directory, "oracle")))

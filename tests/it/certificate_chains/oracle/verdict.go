@@ -15,6 +15,8 @@ import (
 	"strings"
 )
 
+const shortKey = "an RSA key below 2048 bits"
+
 type verdict struct {
 	// The reason for a rejection.
 	Error string `json:"error,omitempty"`
@@ -44,6 +46,9 @@ func (c *testCase) judge(asClient bool, listener net.Listener) verdict {
 	}
 	if err != nil {
 		return verdict{Error: err.Error()}
+	}
+	if slices.ContainsFunc(state.PeerCertificates, hasShortRSAKey) {
+		return verdict{Difference: shortKey, MustDiffer: true}
 	}
 	if !asClient && state.PeerCertificates[0].VerifyHostname(strings.TrimSuffix(c.host, ".")) != nil {
 		return verdict{Difference: "only with a final dot"}
@@ -107,7 +112,7 @@ func (c *testCase) difference(paths [][]*x509.Certificate, all []*x509.Certifica
 	for _, path := range paths {
 		switch {
 		case slices.ContainsFunc(path, hasShortRSAKey):
-			result.Difference = "an RSA key below 2048 bits"
+			result.Difference = shortKey
 		case c.isRevokedByIssuer(path):
 			result.Difference = "revoked by a list of its issuer"
 		case hasAmbiguousConstraint(path):
