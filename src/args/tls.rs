@@ -133,7 +133,7 @@ pub(crate) struct TlsArgs {
           action = clap::ArgAction::Set)]
     peer_enforce_client_san_verification: bool,
 
-    /// Accepted for compatibility with etcd; members always check each other's certificates.
+    /// Require --peer-trusted-ca-file, with which members always check each other's certificates.
     #[arg(long, env = "ETCD_PEER_CLIENT_CERT_AUTH", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     peer_client_cert_auth: bool,
@@ -223,8 +223,7 @@ impl TlsArgs {
         )
     }
 
-    /// Determines where the certificate for peer connections comes from. The flags must name a CA, because members
-    /// cannot authenticate each other without one. The only exception is `--peer-auto-tls`, which needs no CA.
+    /// Determines where the certificate for peer connections comes from. As in etcd, a CA is optional.
     ///
     /// # Errors
     /// Returns an error if a required flag is missing or two flags conflict.
@@ -249,8 +248,18 @@ impl TlsArgs {
             return Ok(Some(self.self_signed(urls, None)));
         }
         if https && self.peer_trusted_ca_file.is_none() {
-            let reason = "is needed for https:// between members";
-            return Err(ArgsError::new("peer-trusted-ca-file", "", reason));
+            let reason =
+                "needs --peer-trusted-ca-file, without which peer certificates are not checked";
+            if self.peer_client_cert_auth {
+                return Err(ArgsError::new("peer-client-cert-auth", true, reason));
+            }
+            if self.peer_crl_file.is_some() {
+                return Err(file_flag_error(
+                    "peer-crl-file",
+                    &self.peer_crl_file,
+                    reason,
+                ));
+            }
         }
         let certificate = ("peer-cert-file", &self.peer_cert_file);
         let key = ("peer-key-file", &self.peer_key_file);

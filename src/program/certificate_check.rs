@@ -11,6 +11,13 @@ use gatehouse::platform::{
 pub(super) fn warn_about_certificates(settings: &ServerSettings) {
     warn_about_own_certificates(settings);
     warn_about_trusted_certificates(settings);
+    if matches!(&settings.tls[1], Some(CertificateSource::Files(files)) if files.authority.is_none())
+    {
+        tracing::warn!(
+            "--peer-trusted-ca-file is not set, so anyone who can reach the peer port can act as a member, and read \
+             and change all data; this member connects only to peers whose certificate a system CA has signed"
+        );
+    }
 }
 
 fn warn_about_trusted_certificates(settings: &ServerSettings) {

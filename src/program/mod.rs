@@ -159,10 +159,11 @@ fn load_tls(settings: &ServerSettings) -> Result<MemberTlsConfig, Box<dyn std::e
         None => (None, None),
         Some(CertificateSource::Files(files)) => {
             let files = with_rules(files.clone());
-            let to_peers = ClientTls::load_with_policy(
-                settings.outgoing_peer_files(&files),
-                peer_policy.clone(),
-            )?;
+            let outgoing = settings.outgoing_peer_files(&files);
+            let to_peers = match files.authority {
+                Some(_) => ClientTls::load_with_policy(outgoing, peer_policy.clone())?,
+                None => ClientTls::with_system_authorities(outgoing)?,
+            };
             let from_peers = ServerTls::load_with_policy(files, peer_policy)?;
             (Some(from_peers), Some(to_peers))
         }

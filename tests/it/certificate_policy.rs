@@ -196,6 +196,46 @@ fn trusted_certificate_that_cannot_sign_causes_a_warning_at_startup() {
 }
 
 #[test]
+fn peers_without_a_ca_file_admit_anyone_and_dial_only_servers_that_the_system_trusts() {
+    let (pki, other) = (pki(), pki());
+    let mut flags = pki.flags("a", &[]);
+    flags.retain(|flag| !flag.starts_with("--peer-trusted-ca-file"));
+    let start = |system_file: String| {
+        let mut cluster = GatehouseCluster::prepare_tls(2, &[]);
+        for member in &mut cluster.members {
+            member.flags.extend(flags.clone());
+            member
+                .environment
+                .push(("SSL_CERT_FILE", system_file.clone()));
+            member.start();
+        }
+        cluster
+    };
+    let mut cluster = start(pki.path("ca.crt"));
+    let member = &mut cluster.members[0];
+    member.wait_until_ready(1);
+    wait_for_log(member, &["anyone who can reach the peer port"]);
+    assert!(other.is_served(&member.peer_url(), "a", &[]));
+    assert!(!other.is_served(&member.client_url(), "a", &[]));
+    for system_file in [other.path("ca.crt"), other.path("missing")] {
+        let cluster = start(system_file);
+        wait_for_log(
+            &cluster.members[0],
+            &["TLS handshake failed", "not signed by a trusted CA"],
+        );
+    }
+    for flag in ["--peer-client-cert-auth", "--peer-crl-file=crl"] {
+        let cluster = GatehouseCluster::prepare_tls(1, &[flag]);
+        let mut command = cluster.members[0].command();
+        command.args(&flags);
+        let output = run_to_exit(command);
+        let errors = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{flag}: {errors}");
+        assert!(errors.contains("needs --peer-trusted-ca-file"), "{errors}");
+    }
+}
+
+#[test]
 fn repeated_handshake_failure_is_logged_once_and_counted() {
     let pki = pki();
     let cluster = pki.start("a", &["--client-cert-allowed-cn=a"]);

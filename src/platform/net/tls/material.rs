@@ -155,6 +155,12 @@ impl TlsMaterial {
         })
     }
 
+    /// Replaces the verifier for the other side's certificate.
+    pub(super) fn trusting(self, verifier: CertificateVerifier) -> TlsMaterial {
+        let verifier = Some(verifier);
+        TlsMaterial { verifier, ..self }
+    }
+
     fn provider(&self) -> Result<Arc<CryptoProvider>, TlsError> {
         let all = provider();
         if !self.rules.is_supported_by(&all) {
@@ -288,6 +294,14 @@ fn read_verifier(
     }
     verifier.policy = policy.clone();
     Ok(verifier)
+}
+
+/// Returns a verifier that trusts the system's CA certificates. As in Go, unreadable files and malformed certificates
+/// are skipped, and a system without any trusts no server.
+pub(super) fn system_verifier() -> CertificateVerifier {
+    let mut authorities = rustls_native_certs::load_native_certs().certs;
+    authorities.retain(|it| Certificate::parse(it).is_ok());
+    CertificateVerifier::new(authorities).expect("every remaining certificate can be parsed")
 }
 
 /// Reads the CRLs in a file, which holds either PEM blocks or a single DER-encoded list.

@@ -21,7 +21,7 @@ pub use verifier::TlsSide;
 use address_check::PeerAddressNotInCertificate;
 use cause::explain_io;
 use log_limit::WarningRateLimiter;
-use material::{TlsMaterial, anonymous_client};
+use material::{TlsMaterial, anonymous_client, system_verifier};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ServerConfig};
 use std::io;
@@ -279,6 +279,21 @@ impl ClientTls {
         policy: CertificatePolicy,
     ) -> Result<ClientTls, TlsError> {
         let loader = Box::new(move || TlsMaterial::read(&files, &policy)?.client(true));
+        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
+    }
+
+    /// Loads the configuration from `files`, but verifies servers against the system's CA certificates, which are read
+    /// only once.
+    ///
+    /// # Errors
+    /// Returns a [`TlsError`] that names the unusable file.
+    #[doc(hidden)]
+    pub fn with_system_authorities(files: TlsFiles) -> Result<ClientTls, TlsError> {
+        let (verifier, policy) = (system_verifier(), CertificatePolicy::default());
+        let loader = Box::new(move || {
+            let material = TlsMaterial::read(&files, &policy)?;
+            material.trusting(verifier.clone()).client(true)
+        });
         ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
