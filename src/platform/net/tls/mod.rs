@@ -3,7 +3,6 @@
 
 mod address_check;
 mod cause;
-mod log_limit;
 mod material;
 mod policy;
 mod provider;
@@ -18,9 +17,9 @@ pub use policy::{CertificatePolicy, ClientAddressCheck};
 pub use rules::TlsVersionsAndCipherSuites;
 pub use verifier::TlsSide;
 
+use super::log_limit::WarningRateLimiter;
 use address_check::PeerAddressNotInCertificate;
 use cause::explain_io;
-use log_limit::WarningRateLimiter;
 use material::{TlsMaterial, anonymous_client, system_verifier};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ServerConfig};
