@@ -54,6 +54,8 @@ pub(in crate::storage::snapshot::backup) struct EtcdBuckets {
     pub(in crate::storage::snapshot::backup) leases: InMemoryBoltBucket,
     pub(in crate::storage::snapshot::backup) alarms: InMemoryBoltBucket,
     pub(in crate::storage::snapshot::backup) members: InMemoryBoltBucket,
+    /// The ids of removed members.
+    pub(in crate::storage::snapshot::backup) removed: InMemoryBoltBucket,
     pub(in crate::storage::snapshot::backup) versions: KeyBucket,
     /// Version of the etcd cluster, if it is recorded.
     pub(in crate::storage::snapshot::backup) release: Option<EtcdRelease>,
@@ -78,7 +80,6 @@ impl EtcdBuckets {
         let mut buckets: BTreeMap<Bytes, BucketLocation> =
             database.buckets()?.into_iter().collect();
         let stored = buckets.remove(KEY_BUCKET.as_bytes());
-        buckets.remove(b"members_removed".as_slice());
         let mut take = |name: &str| match buckets.remove(name.as_bytes()) {
             Some(bucket) => InMemoryBoltBucket::read(database, bucket),
             None => Ok(InMemoryBoltBucket::default()),
@@ -100,6 +101,7 @@ impl EtcdBuckets {
             leases: take("lease")?,
             alarms: take("alarm")?,
             members: take("members")?,
+            removed: take("members_removed")?,
             versions: KeyBucket {
                 stored: stored.ok_or(BackupError::Damaged("the `key` bucket is missing"))?,
                 appended: Vec::new(),

@@ -41,6 +41,13 @@ pub enum EtcdDirError {
          snapshot save`, and restore that snapshot"
     )]
     Request(u64),
+    /// The write-ahead log was written in another cluster than the database. The field is the path of the database.
+    #[error(
+        "etcd's write-ahead log belongs to another cluster than the database {}. Give the --wal-dir with which this \
+         member ran",
+        .0.display()
+    )]
+    OtherCluster(PathBuf),
 }
 
 impl EtcdDirError {

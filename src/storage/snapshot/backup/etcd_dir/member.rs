@@ -5,7 +5,7 @@ use super::super::error::BackupError;
 use super::super::etcd::{EtcdBuckets, EtcdRelease, EtcdSnapshotFile};
 use super::super::file::BackupFile;
 use super::error::EtcdDirError;
-use super::membership::{EtcdDataDirOrigin, EtcdMembership};
+use super::membership::{EtcdDataDirOrigin, EtcdMembership, MembershipReplay, is_of_other_cluster};
 use super::messages::{ConfState, Entry, PartlyDecodedRequest, Request};
 use super::replay::replay;
 use super::snap_file::SnapFile;
@@ -79,11 +79,34 @@ impl<F: Read + Seek> EtcdDatabaseFile<F> {
         })
     }
 
+    /// Returns the database to which the entries of `wal` apply. That is `self`, unless etcd stopped before it had
+    /// replaced its database with one from the leader.
+    fn newest(
+        mut self,
+        wal: &Wal,
+        snap_dir: &Path,
+        open: &impl Fn(&Path) -> io::Result<F>,
+    ) -> Result<Self, EtcdDirError> {
+        let newest = wal.snapshots.last();
+        if let Some(newest) = newest.filter(|newest| newest.index > self.applied) {
+            let received = snap_dir.join(format!("{:016x}.snap.db", newest.index));
+            match EtcdDatabaseFile::open(received, open) {
+                Err(error) if error.is_not_found() => {}
+                opened => self = opened?,
+            }
+        }
+        if let Some(version) = &wal.cluster_version {
+            let release = EtcdRelease::parse(version).map_err(EtcdDirError::in_file(&self.path))?;
+            self.buckets.release = Some(release);
+        }
+        Ok(self)
+    }
+
     /// Turns the database into a backup by applying `requests`, which come from the write-ahead log `wal`. `index`
     /// becomes the backup's applied index.
     ///
-    /// Returns the backup and the log indexes of the ambiguous requests. A request is ambiguous if some patch releases
-    /// of etcd accept it and others reject it.
+    /// Returns the backup and the log indexes of the ambiguous requests. A request is ambiguous if etcd's files do not
+    /// show whether etcd accepted it.
     fn into_backup(
         mut self,
         wal: &Wal,
@@ -92,9 +115,6 @@ impl<F: Read + Seek> EtcdDatabaseFile<F> {
         bcrypt_cost: u32,
     ) -> Result<(BackupFile<F>, Vec<u64>), EtcdDirError> {
         let in_file = EtcdDirError::in_file::<BackupError>(&self.path);
-        if let Some(version) = &wal.cluster_version {
-            self.buckets.release = Some(EtcdRelease::parse(version).map_err(&in_file)?);
-        }
         let ambiguous = replay(
             &mut self.file.database,
             &mut self.buckets,
@@ -128,36 +148,23 @@ impl<F: Read + Seek> EtcdMemberData<F> {
         open: impl Fn(&Path) -> io::Result<F>,
         options: WalReplayOptions,
     ) -> Result<EtcdMemberData<F>, EtcdDirError> {
-        let mut database = EtcdDatabaseFile::open(paths.snap_dir.join("db"), &open)?;
+        let database = EtcdDatabaseFile::open(paths.snap_dir.join("db"), &open)?;
         let wal = Wal::read(&paths.wal_files, &open, database.applied)?;
-        if let Some(newest) = wal
-            .snapshots
-            .last()
-            .filter(|newest| newest.index > database.applied)
-        {
-            // etcd stopped before it had replaced its database with one from the leader.
-            let received = paths
-                .snap_dir
-                .join(format!("{:016x}.snap.db", newest.index));
-            match EtcdDatabaseFile::open(received, &open) {
-                Err(error) if error.is_not_found() => {}
-                opened => database = opened?,
-            }
-        }
+        let database = database.newest(&wal, &paths.snap_dir, &open)?;
         let applied = database.applied;
         let pending = pending_entries(&wal, applied)?;
         let (base_index, base) = newest_snapshot(&wal, &paths.snap_dir, &open)?;
+        // A restored database keeps the members of the old cluster until etcd has run on it.
+        if applied > base_index && is_of_other_cluster(&wal, &base, &database.buckets) {
+            return Err(EtcdDirError::OtherCluster(database.path));
+        }
         let commit = wal.hard_state.commit.max(applied);
-        let (membership, is_sole_voter) = EtcdMembership::read(
-            &wal,
-            (base_index, &base.conf_state),
-            commit,
-            &database.buckets.members,
-        );
+        let members =
+            MembershipReplay::run(&wal, (base_index, &base), (applied, &database.buckets));
         // etcd syncs an entry before it responds to the client, but it does not sync the commit index. Entries after
         // the stored commit index may therefore have been acknowledged. If the member is the only voter, etcd would
         // commit all of them at its next start.
-        let applies_all = is_sole_voter || options.apply_uncommitted;
+        let applies_all = members.commits_alone || options.apply_uncommitted;
         let end = if applies_all {
             wal.last_index.max(commit)
         } else {
@@ -165,7 +172,7 @@ impl<F: Read + Seek> EtcdMemberData<F> {
         };
         let mut requests = decode_requests(pending)?;
         let mut notes = Vec::new();
-        let mut warnings = log_warnings(&wal, applied, &membership, is_sole_voter);
+        let mut warnings = log_warnings(&wal, applied, &members);
         if end > applied {
             let first = applied + 1;
             let entries = format!("entries {first} to {end}");
@@ -174,7 +181,7 @@ impl<F: Read + Seek> EtcdMemberData<F> {
             ));
         }
         if let Some(entries) = describe_after(commit, &requests) {
-            match (is_sole_voter, applies_all) {
+            match (members.commits_alone, applies_all) {
                 (true, _) => notes.push(format!(
                     "{entries} were not marked as committed. They are applied, as etcd would do at its next start, \
                      because they may have been acknowledged"
@@ -191,7 +198,8 @@ impl<F: Read + Seek> EtcdMemberData<F> {
         warnings.extend(ambiguous.into_iter().map(|index| {
             format!(
                 "it is unknown whether etcd accepted the request in entry {index}, because early and current patch \
-                 releases of etcd check it differently. The request is treated as in the current patch releases"
+                 releases of etcd check it differently, or because one of its key ranges ends before it begins. The \
+                 request is applied if the current patch releases' rules permit it"
             )
         }));
         let has_v2_data = base.has_v2_data || wal.last_v2_write > base_index;
@@ -203,7 +211,7 @@ impl<F: Read + Seek> EtcdMemberData<F> {
         }
         Ok(EtcdMemberData {
             backup,
-            membership,
+            membership: members.membership,
             has_v2_data,
             notes,
             warnings,
@@ -242,7 +250,7 @@ fn newest_snapshot<F: Read>(
                 .or((marker.index == 0).then(ConfState::default))?;
             Some(SnapFile {
                 conf_state,
-                has_v2_data: false,
+                ..SnapFile::default()
             })
         };
         Some((
@@ -294,18 +302,14 @@ fn describe_after(commit: u64, requests: &[(u64, Request)]) -> Option<String> {
     Some(format!("entries {first} to {last} ({})", counts.join(", ")))
 }
 
-/// Returns warnings for the operator about writes that may be missing from the write-ahead log `wal`. Each of these
+/// Returns warnings for the operator about changes that may be missing after the replay of the log `wal`. Each of these
 /// cases gives one warning:
 ///
 /// - The last record is torn.
 /// - The log ends before `applied`, the applied index of the database.
 /// - Other members may have newer entries.
-fn log_warnings(
-    wal: &Wal,
-    applied: u64,
-    membership: &EtcdMembership,
-    is_sole_voter: bool,
-) -> Vec<String> {
+/// - It is unknown whether a learner was added.
+fn log_warnings(wal: &Wal, applied: u64, members: &MembershipReplay) -> Vec<String> {
     let (last, term) = (wal.last_index, wal.last_term);
     let mut warnings = Vec::new();
     if let Some((path, offset)) = &wal.torn {
@@ -321,11 +325,17 @@ fn log_warnings(
              older copy or lacks its last segment, later writes are missing"
         ));
     }
-    if membership.kind == EtcdDataDirOrigin::Replicated && !is_sole_voter {
+    if members.membership.kind == EtcdDataDirOrigin::Replicated && !members.is_sole_voter {
         warnings.push(format!(
             "this member's log ends in term {term} at entry {last}, and other members may have later writes. Use the \
              directory with the highest term, and among those the highest entry, for all new members"
         ));
     }
+    warnings.extend(members.uncertain_learners.iter().map(|id| {
+        format!(
+            "learner {id:x} is not counted as a member. etcd rejected it unless --max-learners allowed another \
+             learner, and etcd's files do not record that flag"
+        )
+    }));
     warnings
 }

@@ -1,13 +1,13 @@
-//! Determines the members of an etcd cluster from a raft snapshot and the membership changes after it. etcd's database
-//! is used only for names and URLs. Its list of members is unreliable: after a restore or an upgrade, the list can lack
-//! current members or contain removed ones.
+//! Determines the members of an etcd cluster from a raft snapshot and the membership changes after it. The list of
+//! members in etcd's database cannot be used instead: after a restore or an upgrade, it can lack current members or
+//! contain removed ones.
 
-use super::super::etcd::InMemoryBoltBucket;
-use super::messages::{ConfChange, ConfState};
+use super::super::etcd::{EtcdBuckets, EtcdRelease};
+use super::member_changes::{ReplayedMembers, parse_member, stored_member};
+use super::snap_file::SnapFile;
 use super::wal::Wal;
 use crate::state::{MemberRecord, MemberRole};
-use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The cluster to which an etcd member belonged.
 #[derive(Clone, Debug)]
@@ -38,64 +38,66 @@ pub enum EtcdDataDirOrigin {
     Replicated,
 }
 
-type Members = BTreeMap<u64, MemberRecord>;
+/// The result of replaying the membership changes in etcd's write-ahead log.
+pub(super) struct MembershipReplay {
+    /// The cluster at the end of the log.
+    pub(super) membership: EtcdMembership,
+    /// Whether the owner of the log is the only voter at the commit index. etcd would then commit the rest of the log
+    /// at its next start.
+    pub(super) commits_alone: bool,
+    /// Whether the owner of the log is the only voter both at the commit index and at the end of the log.
+    pub(super) is_sole_voter: bool,
+    /// Learners that etcd accepted only if it ran with a raised `--max-learners`. `membership` lacks them.
+    pub(super) uncertain_learners: BTreeSet<u64>,
+}
 
-impl EtcdMembership {
-    /// Determines the cluster's members at the end of the write-ahead log `wal`. It applies the log's membership
-    /// changes to `base`, the members in the raft snapshot at `base_index`. Names and URLs come from `stored`, etcd's
-    /// `members` bucket.
-    ///
-    /// Also returns whether the owner of `wal` is the only voter. For `true`, that must hold both at index `commit` and
-    /// at the end of the log.
-    pub(super) fn read(
+impl MembershipReplay {
+    /// Applies the membership changes in `wal` to `base`, the raft snapshot at `base_index`. `database` holds the
+    /// changes of the log entries up to `applied`.
+    pub(super) fn run(
         wal: &Wal,
-        (base_index, base): (u64, &ConfState),
-        commit: u64,
-        stored: &InMemoryBoltBucket,
-    ) -> (EtcdMembership, bool) {
-        let own = wal.owner.member_id;
-        let stored = |id: u64| {
-            stored
-                .get(&format!("{id:x}"))
-                .map(|json| parse_member(json))
-        };
-        let described = |id: u64, role| {
-            let changes = wal.conf_changes.iter();
-            let mut changes =
-                changes.filter(|(at, change)| *at <= base_index && change.member_id == id);
-            let logged = changes
-                .next_back()
-                .map(|(_, change)| parse_member(&change.context));
-            (
-                id,
-                MemberRecord {
-                    role,
-                    ..stored(id).or(logged).unwrap_or_default()
-                },
-            )
-        };
-        let voters = base
-            .voters
-            .iter()
-            .map(|id| described(*id, MemberRole::Voter));
-        let learners = base
-            .learners
-            .iter()
-            .map(|id| described(*id, MemberRole::Learner));
-        let mut members: Members = voters.chain(learners).collect();
-        let mut committed = members.clone();
-        for (index, change) in wal.conf_changes.iter().filter(|(at, _)| *at > base_index) {
-            apply(&mut members, change);
-            if *index <= commit {
-                committed.clone_from(&members);
-            }
-        }
-        let is_sole_voter = [&committed, &members].into_iter().all(|members| {
+        (base_index, base): (u64, &SnapFile),
+        (applied, database): (u64, &EtcdBuckets),
+    ) -> MembershipReplay {
+        let (own, commit) = (wal.owner.member_id, wal.hard_state.commit.max(applied));
+        let is_alone = |members: &BTreeMap<u64, MemberRecord>| {
             let voters = members
                 .iter()
                 .filter(|(_, member)| member.role == MemberRole::Voter);
             voters.map(|(id, _)| *id).eq([own])
-        });
+        };
+        let is_updated = |id: &u64| {
+            let listed = base.members.get(id);
+            database.release == Some(EtcdRelease(3, 4))
+                && listed.is_some_and(|listed| listed.role == MemberRole::Voter)
+        };
+        let mut replayed = ReplayedMembers {
+            members: members_of_snapshot(wal, (base_index, base), database),
+            removed: base.removed.clone(),
+            updated_learners: base
+                .conf_state
+                .learners
+                .iter()
+                .copied()
+                .filter(is_updated)
+                .collect(),
+            uncertain_learners: BTreeSet::new(),
+            database,
+            applied,
+        };
+        let mut commits_alone = is_alone(&replayed.members);
+        let mut later = &wal.conf_changes[wal
+            .conf_changes
+            .partition_point(|(at, _)| *at <= base_index)..];
+        while let Some((index, change)) = later.split_off_first() {
+            replayed.apply(*index, change, later);
+            if *index <= commit {
+                commits_alone = is_alone(&replayed.members);
+            }
+        }
+        let (mut members, mut uncertain_learners) = (replayed.members, replayed.uncertain_learners);
+        uncertain_learners.retain(|id| !members.contains_key(id));
+        let is_sole_voter = commits_alone && is_alone(&members);
         let kind = if is_sole_voter && members.len() == 1 {
             EtcdDataDirOrigin::Single
         } else if wal.hard_state.term == 1 && base_index > 0 && base_index == wal.last_index {
@@ -109,54 +111,49 @@ impl EtcdMembership {
             .iter_mut()
             .filter(|(_, member)| member.name.is_empty())
         {
-            member.name = stored(*id).unwrap_or_default().name;
+            member.name = stored_member(database, *id).unwrap_or_default().name;
         }
-        let membership = EtcdMembership {
-            cluster_id: wal.owner.cluster_id,
-            member_id: own,
-            members,
-            kind,
-        };
-        (membership, is_sole_voter)
+        MembershipReplay {
+            membership: EtcdMembership {
+                cluster_id: wal.owner.cluster_id,
+                member_id: own,
+                members,
+                kind,
+            },
+            commits_alone,
+            is_sole_voter,
+            uncertain_learners,
+        }
     }
 }
 
-fn apply(members: &mut Members, change: &ConfChange) {
-    let id = change.member_id;
-    let given = parse_member(&change.context);
-    let shares_url = |other: &MemberRecord| {
-        other
-            .peer_urls
-            .iter()
-            .any(|url| given.peer_urls.contains(url))
+/// Returns the members at the time of `base`, the raft snapshot at `base_index`.
+fn members_of_snapshot(
+    wal: &Wal,
+    (base_index, base): (u64, &SnapFile),
+    database: &EtcdBuckets,
+) -> BTreeMap<u64, MemberRecord> {
+    let described = |id: &u64, role| {
+        let mut changes = wal.conf_changes.iter();
+        let logged = changes.rfind(|(at, change)| *at <= base_index && change.member_id == *id);
+        let logged = logged.map(|(_, change)| parse_member(&change.context));
+        let mut member = stored_member(database, *id).or(logged).unwrap_or_default();
+        // The database can have later URLs, which would change the outcome of the changes in between.
+        if let Some(listed) = base.members.get(id) {
+            member.peer_urls.clone_from(&listed.peer_urls);
+        }
+        (*id, MemberRecord { role, ..member })
     };
-    // etcd logs a change before it validates it, so the log can hold a change that etcd rejected.
-    let is_url_taken = members
-        .iter()
-        .any(|(other_id, other)| *other_id != id && shares_url(other));
-    match (change.kind, members.get_mut(&id)) {
-        (ConfChange::REMOVE, _) => drop(members.remove(&id)),
-        _ if is_url_taken => {}
-        (ConfChange::UPDATE, Some(member)) => member.peer_urls = given.peer_urls,
-        (ConfChange::UPDATE, None) | (ConfChange::ADD_LEARNER, Some(_)) => {}
-        (ConfChange::ADD_LEARNER, None) => {
-            let role = MemberRole::Learner;
-            members.insert(id, MemberRecord { role, ..given });
-        }
-        // The promotion of a learner is logged as the addition of a voter without URLs.
-        (_, Some(member)) => member.role = MemberRole::Voter,
-        (_, None) if given.peer_urls.is_empty() => {}
-        (_, None) => drop(members.insert(id, given)),
-    }
+    let (voters, learners) = (&base.conf_state.voters, &base.conf_state.learners);
+    let voters = voters.iter().map(|id| described(id, MemberRole::Voter));
+    let learners = learners.iter().map(|id| described(id, MemberRole::Learner));
+    voters.chain(learners).collect()
 }
 
-/// Reads the name and the peer URLs from etcd's JSON form of a member.
-fn parse_member(json: &[u8]) -> MemberRecord {
-    let member: Value = serde_json::from_slice(json).unwrap_or_default();
-    let urls = member["peerURLs"].as_array().into_iter().flatten();
-    MemberRecord {
-        name: member["name"].as_str().unwrap_or_default().to_owned(),
-        peer_urls: urls.filter_map(Value::as_str).map(str::to_owned).collect(),
-        ..MemberRecord::default()
-    }
+/// Whether `wal` and `database` belong to different clusters, because they have no member in common. `base` is the
+/// newest raft snapshot of `wal`.
+pub(super) fn is_of_other_cluster(wal: &Wal, base: &SnapFile, database: &EtcdBuckets) -> bool {
+    let logged = wal.conf_changes.iter().map(|(_, change)| &change.member_id);
+    let mut ids = base.conf_state.voters.iter().chain(logged);
+    !database.members.0.is_empty() && ids.all(|id| stored_member(database, *id).is_none())
 }

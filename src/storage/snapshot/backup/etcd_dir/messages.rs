@@ -98,6 +98,7 @@ pub(super) struct ConfChange {
 }
 
 impl ConfChange {
+    pub(super) const ADD_VOTER: i32 = 0;
     pub(super) const REMOVE: i32 = 1;
     pub(super) const UPDATE: i32 = 2;
     pub(super) const ADD_LEARNER: i32 = 3;

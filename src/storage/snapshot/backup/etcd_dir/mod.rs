@@ -4,6 +4,7 @@
 
 mod error;
 mod member;
+mod member_changes;
 mod membership;
 mod messages;
 mod replay;

@@ -2,6 +2,7 @@
 //! between the patch releases of one minor version, and etcd's files do not record which patch release wrote them.
 
 use super::super::messages::{Caller, EtcdMutation};
+use super::alarms::Alarms;
 use super::auth::AuthTables;
 use super::keys::KeySpace;
 use super::range::{KeyInterval, both_branches};
@@ -15,7 +16,7 @@ use pb::request_op::Request as TxnOp;
 pub(super) struct EtcdPermissionChecks<'a> {
     pub(super) auth: &'a AuthTables,
     pub(super) keys: &'a KeySpace,
-    pub(super) alarms: &'a [pb::AlarmMember],
+    pub(super) alarms: &'a Alarms,
     pub(super) caller: &'a Caller,
     /// Selects which etcd releases to imitate. If true, the checks are those of the early patch releases of etcd 3.4,
     /// 3.5 and 3.6. If false, they are those of the current patch releases.
@@ -25,10 +26,8 @@ pub(super) struct EtcdPermissionChecks<'a> {
 impl EtcdPermissionChecks<'_> {
     /// Returns whether `change` passes etcd's alarm and permission checks, so that etcd would execute it.
     pub(super) fn admits(&self, change: &EtcdMutation) -> bool {
-        let has_alarm =
-            |kind: pb::AlarmType| self.alarms.iter().any(|alarm| alarm.alarm == kind as i32);
-        let is_intact = !has_alarm(pb::AlarmType::Corrupt);
-        let may_grow = is_intact && !has_alarm(pb::AlarmType::Nospace);
+        let is_intact = !self.alarms.enforces(pb::AlarmType::Corrupt);
+        let may_grow = is_intact && !self.alarms.enforces(pb::AlarmType::Nospace);
         match change {
             EtcdMutation::Put(put) => may_grow && self.permits_put(put),
             EtcdMutation::DeleteRange(delete) => is_intact && self.permits_delete(delete),
@@ -62,7 +61,8 @@ impl EtcdPermissionChecks<'_> {
     /// Returns whether etcd would skip all permission checks. Early patch releases do so while an alarm is active (see
     /// etcd pull request 22386).
     fn is_unchecked(&self) -> bool {
-        self.early_release && !self.alarms.is_empty()
+        let kinds = [pb::AlarmType::Nospace, pb::AlarmType::Corrupt];
+        self.early_release && kinds.into_iter().any(|kind| self.alarms.enforces(kind))
     }
 
     fn is_admin(&self) -> bool {

@@ -5,6 +5,7 @@
 //! even if an unrelated auth change was applied after the caller was authenticated. etcd rejects such a write.
 
 mod admission;
+mod alarms;
 mod auth;
 mod keys;
 mod range;

@@ -58,6 +58,19 @@ impl KeyInterval {
     }
 }
 
+/// Returns whether `txn` has a key range that ends before it begins.
+pub(super) fn has_reversed_range(txn: &pb::TxnRequest) -> bool {
+    let is_reversed = |key: &[u8], end: &[u8]| !matches!(end, [] | [0]) && end < key;
+    let mut compares = txn.compare.iter();
+    compares.any(|compare| is_reversed(&compare.key, &compare.range_end))
+        || both_branches(txn).any(|op| match op {
+            TxnOp::RequestRange(range) => is_reversed(&range.key, &range.range_end),
+            TxnOp::RequestDeleteRange(delete) => is_reversed(&delete.key, &delete.range_end),
+            TxnOp::RequestTxn(nested) => has_reversed_range(nested),
+            TxnOp::RequestPut(_) => false,
+        })
+}
+
 /// Returns the operations in both branches of `txn`.
 pub(super) fn both_branches(txn: &pb::TxnRequest) -> impl Iterator<Item = &TxnOp> {
     txn.success

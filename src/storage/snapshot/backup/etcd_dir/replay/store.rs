@@ -4,13 +4,13 @@ use super::super::super::error::BackupError;
 use super::super::super::etcd::{EtcdBuckets, EtcdRelease, decode_row, encode_revision};
 use super::super::messages::{Caller, EtcdMutation, Request};
 use super::admission::EtcdPermissionChecks;
+use super::alarms::Alarms;
 use super::auth::AuthTables;
 use super::keys::{KeySpace, KeysNeededForWalReplay};
+use super::range::has_reversed_range;
 use crate::bolt::BoltDatabase;
 use crate::pb::{etcdserverpb as pb, leasepb};
 use crate::state::KvRevision;
-use bytes::Bytes;
-use pb::alarm_request::AlarmAction;
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
@@ -26,7 +26,7 @@ const LEASE_TTL_MAX: i64 = 9_000_000_000;
 /// index.
 ///
 /// etcd's patch releases differ in their permission checks, and the replay follows the current ones. Returns the log
-/// indexes of the requests for which an early patch release would decide differently.
+/// indexes of the requests that etcd may have decided differently.
 ///
 /// # Errors
 /// Returns a [`BackupError`] if the database is unreadable or damaged.
@@ -49,16 +49,11 @@ pub(in super::super) fn replay<F: Read + Seek>(
     }
     let leases = buckets.leases.0.values().map(decode_row::<leasepb::Lease>);
     let leases = leases.map(|lease| lease.map(|lease| (lease.id, lease)));
-    let alarms = buckets
-        .alarms
-        .0
-        .keys()
-        .filter_map(|row| pb::AlarmMember::decode(row.clone()).ok());
     let mut store = ReplayedEtcdState {
         keys: KeySpace::load(database, &buckets.versions, buckets.compacted()?, &needed)?,
         auth: AuthTables::load(buckets, bcrypt_cost)?,
         leases: leases.collect::<Result<_, _>>()?,
-        alarms: alarms.collect(),
+        alarms: Alarms::load(buckets),
     };
     let may_be_early = buckets.release < Some(EtcdRelease(3, 7));
     for (index, Request { caller, change }) in requests {
@@ -66,7 +61,11 @@ pub(in super::super) fn replay<F: Read + Seek>(
             continue;
         };
         let is_admitted = store.admits(&caller, &change, false);
-        if may_be_early && store.admits(&caller, &change, true) != is_admitted {
+        // etcd's permission check has no defined result for a reversed range.
+        let is_undefined = is_admitted
+            && !store.auth.is_admin(&caller)
+            && matches!(&change, EtcdMutation::Txn(txn) if has_reversed_range(txn));
+        if is_undefined || may_be_early && store.admits(&caller, &change, true) != is_admitted {
             ambiguous.push(index);
         }
         if is_admitted {
@@ -82,7 +81,7 @@ struct ReplayedEtcdState {
     keys: KeySpace,
     auth: AuthTables,
     leases: BTreeMap<i64, leasepb::Lease>,
-    alarms: Vec<pb::AlarmMember>,
+    alarms: Alarms,
 }
 
 impl ReplayedEtcdState {
@@ -131,21 +130,7 @@ impl ReplayedEtcdState {
                     }
                 }
             }
-            EtcdMutation::Alarm(pb::AlarmRequest {
-                action,
-                member_id,
-                alarm,
-            }) => {
-                let named = pb::AlarmMember { member_id, alarm };
-                if action == AlarmAction::Deactivate as i32 {
-                    self.alarms.retain(|active| *active != named);
-                } else if action == AlarmAction::Activate as i32
-                    && alarm != 0
-                    && !self.alarms.contains(&named)
-                {
-                    self.alarms.push(named);
-                }
-            }
+            EtcdMutation::Alarm(request) => self.alarms.apply(request),
             other => self.auth.apply(caller, other),
         }
     }
@@ -160,11 +145,7 @@ impl ReplayedEtcdState {
             )
         });
         buckets.leases.0 = leases.collect();
-        let alarms = self
-            .alarms
-            .iter()
-            .map(|alarm| (alarm.encode_to_vec().into(), Bytes::new()));
-        buckets.alarms.0 = alarms.collect();
+        self.alarms.save(buckets);
         if self.keys.compacted >= 0 {
             let revision = KvRevision {
                 main: self.keys.compacted,

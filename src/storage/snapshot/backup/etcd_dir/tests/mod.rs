@@ -1,11 +1,13 @@
 //! Tests with handmade logs, for the cases that a real etcd produces rarely or only in a larger cluster.
 //! `tests/it/etcd_takeover/` compares the replay with real etcd.
 
+mod membership;
+
 use super::messages::{
     Caller, ConfChange, ConfState, Entry, EtcdMutation, HardState, PartlyDecodedRequest, Request,
     WalOwnerIds, WalRecord, WalSnapshotRecord,
 };
-use super::{EtcdDataDirOrigin, EtcdDirError, EtcdMemberData, EtcdMemberPaths, WalReplayOptions};
+use super::{EtcdDirError, EtcdMemberData, EtcdMemberPaths, WalReplayOptions};
 use crate::bolt::{PageWriter, TreeBuilder};
 use crate::pb::{authpb, etcdserverpb as pb};
 use crate::storage::record::decode_kv;
@@ -310,35 +312,6 @@ fn restore_uses_a_received_but_not_yet_installed_raft_snapshot() {
     assert_eq!(directory.keys(), "a");
 }
 
-#[test]
-fn single_member_cluster_is_recognised_from_membership_changes_in_the_wal() {
-    let (add, remove, add_learner) = (0, ConfChange::REMOVE, ConfChange::ADD_LEARNER);
-    let (single, replicated) = (EtcdDataDirOrigin::Single, EtcdDataDirOrigin::Replicated);
-    for (size, changes, expected) in [
-        (1, vec![(add, 2, 2)], replicated),
-        (1, vec![(add_learner, 2, 2)], replicated),
-        (1, vec![(add, 2, 2), (remove, 2, 2)], single),
-        // etcd rejects a member whose URL is taken.
-        (1, vec![(add, 2, 1)], single),
-        (3, vec![(remove, 2, 2), (remove, 3, 3)], single),
-        (2, vec![(remove, 1, 1)], replicated),
-    ] {
-        let mut directory = EtcdTestDirectory::new(size);
-        for (kind, id, host) in &changes {
-            directory.change_member(*kind, *id, *host);
-        }
-        directory.commit();
-        assert_eq!(
-            directory.read(false).unwrap().membership.kind,
-            expected,
-            "{changes:?}"
-        );
-    }
-    let mut uncommitted = EtcdTestDirectory::new(2);
-    uncommitted.change_member(remove, 2, 2);
-    assert_eq!(uncommitted.read(false).unwrap().membership.kind, replicated);
-}
-
 /// Builds an etcd data directory whose write-ahead log holds four puts. The values of the second and the fourth put
 /// consist of `filler` bytes, and span several disk sectors.
 fn log_with_large_values(filler: u8) -> EtcdTestDirectory {
@@ -515,8 +488,15 @@ fn wal_replay_skips_unauthorised_writes() {
         ("alice", 7),
         EtcdMutation::Txn(txn(vec![TxnOp::RequestTxn(nested)])),
     );
+    let reversed = TxnOp::RequestDeleteRange(pb::DeleteRangeRequest {
+        key: "b".into(),
+        range_end: "a".into(),
+        prev_kv: false,
+    });
+    directory.request(("alice", 7), EtcdMutation::Txn(txn(vec![reversed])));
     let (keys, warnings) = directory.outcome(false).unwrap();
     assert_eq!(keys, "b");
+    assert!(warnings.contains("the request in entry 14,"), "{warnings}");
     assert!(
         warnings.starts_with("it is unknown whether etcd accepted the request in entry 13,"),
         "{warnings}"
