@@ -11,7 +11,7 @@
 
 use super::data_dir::{STORE_FILE, create_private, move_store_files, rename_durably};
 use super::error::ProgramError;
-use super::etcd_files::{LockedEtcdDataFiles, MEMBER_DIR};
+use super::etcd_files::{DATABASE, LockedEtcdDataFiles, MEMBER_DIR, wal_dir_of};
 use super::restore::build_store;
 use crate::args::ServerSettings;
 use gatehouse::node;
@@ -94,8 +94,8 @@ fn convert(settings: &ServerSettings) -> Result<(), ProgramError> {
     let (member_dir, staging) = (data_dir.join(MEMBER_DIR), data_dir.join(STAGING_DIR));
     tracing::info!("the data directory holds the data of an etcd member; converting it");
     let files = LockedEtcdDataFiles::lock(
-        &member_dir,
-        settings.etcd_wal_dir.as_deref(),
+        &member_dir.join(DATABASE),
+        &wal_dir_of(&member_dir, settings.etcd_wal_dir.as_deref()),
         File::try_lock,
     )?;
     let mut etcd = files.read(WalReplayOptions {
@@ -113,7 +113,7 @@ fn convert(settings: &ServerSettings) -> Result<(), ProgramError> {
     }
     let remarks = etcd.backup.remarks();
     let remarks =
-        remarks.map_err(|error| ProgramError::backup(&member_dir.join("snap/db"), error))?;
+        remarks.map_err(|error| ProgramError::backup(&member_dir.join(DATABASE), error))?;
     for note in &etcd.notes {
         tracing::info!("{note}");
     }

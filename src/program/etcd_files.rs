@@ -9,28 +9,35 @@ use std::path::{Path, PathBuf};
 /// Subdirectory of etcd's data directory that holds all its data.
 pub(super) const MEMBER_DIR: &str = "member";
 
+/// Path of etcd's database in its `member` directory.
+pub(super) const DATABASE: &str = "snap/db";
+
 /// The database and write-ahead log files of a stopped etcd member. This value holds a lock on the database, so etcd
 /// cannot start on these files until it is dropped.
 pub(super) struct LockedEtcdDataFiles {
     paths: EtcdMemberPaths,
+    /// Path of the database. A copy need not have the name `db`.
+    database: PathBuf,
     /// etcd's database file, which is kept open to hold a lock on it. etcd needs an exclusive lock on this file to run.
     _locked: File,
 }
 
 impl LockedEtcdDataFiles {
-    /// Lists the files in `member_dir` and `wal_dir`, and locks the database with `try_lock`.
+    /// Lists the files in `wal_dir`, and locks `database` with `try_lock`.
     ///
     /// # Errors
     /// Returns an error if the database or the write-ahead log is missing, or if etcd is running.
     pub(super) fn lock(
-        member_dir: &Path,
-        wal_dir: Option<&Path>,
+        database: &Path,
+        wal_dir: &Path,
         try_lock: fn(&File) -> Result<(), TryLockError>,
     ) -> Result<LockedEtcdDataFiles, ProgramError> {
-        let refuse = |reason: String| ProgramError::data_dir(member_dir, io::Error::other(reason));
-        let snap_dir = member_dir.join("snap");
-        let database = snap_dir.join("db");
-        let locked = File::open(&database).map_err(|error| {
+        let snap_dir = database.parent().unwrap_or(database);
+        let member_dir = snap_dir.parent().filter(|_| database.ends_with(DATABASE));
+        let refuse = |reason: String| {
+            ProgramError::data_dir(member_dir.unwrap_or(database), io::Error::other(reason))
+        };
+        let locked = File::open(database).map_err(|error| {
             refuse(format!(
                 "it should hold the data of an etcd member, but {} cannot be opened: {error}",
                 database.display()
@@ -41,20 +48,21 @@ impl LockedEtcdDataFiles {
             let reason = "another process is using it; stop etcd first, or restore a file from `etcdctl snapshot save`";
             return Err(refuse(reason.to_owned()));
         }
-        let wal_dir = wal_dir.map_or_else(|| member_dir.join("wal"), Path::to_owned);
-        let wal_files = list_wal(&wal_dir).map_err(|error| {
+        let wal_files = list_wal(wal_dir).map_err(|error| {
             refuse(format!(
                 "cannot read etcd's write-ahead log in {}: {error}. If etcd ran with --wal-dir, give the same flag. \
-                 If the log is lost, `gatehouse restore {}` restores the database alone, without the latest writes",
+                 If the log is lost, `gatehouse restore {}` without --wal-dir restores the database alone, which \
+                 lacks the latest writes",
                 wal_dir.display(),
                 database.display()
             ))
         })?;
         Ok(LockedEtcdDataFiles {
             paths: EtcdMemberPaths {
-                snap_dir,
+                snap_dir: snap_dir.to_owned(),
                 wal_files,
             },
+            database: database.to_owned(),
             _locked: locked,
         })
     }
@@ -64,11 +72,12 @@ impl LockedEtcdDataFiles {
         &self,
         options: WalReplayOptions,
     ) -> Result<EtcdMemberData<File>, ProgramError> {
-        Ok(EtcdMemberData::read(
-            &self.paths,
-            |path: &Path| File::open(path),
-            options,
-        )?)
+        let usual_path = self.paths.snap_dir.join("db");
+        let open = |path: &Path| match path == usual_path {
+            true => File::open(&self.database),
+            false => File::open(path),
+        };
+        Ok(EtcdMemberData::read(&self.paths, open, options)?)
     }
 }
 
@@ -81,17 +90,21 @@ pub(super) fn member_dir_in(directory: &Path) -> PathBuf {
     }
 }
 
+/// Returns the directory of etcd's write-ahead log: the value of `--wal-dir`, or else its default in `member_dir`.
+pub(super) fn wal_dir_of(member_dir: &Path, flag: Option<&Path>) -> PathBuf {
+    flag.map_or_else(|| member_dir.join("wal"), Path::to_owned)
+}
+
 /// Returns etcd's `member` directory if `file` is the database `snap/db` inside it, and if that directory also holds a
 /// write-ahead log. Returns `None` otherwise.
 pub(super) fn member_dir_of_database(file: &Path) -> Option<PathBuf> {
     let file = file
         .canonicalize()
         .ok()
-        .filter(|file| file.ends_with("snap/db"))?;
+        .filter(|file| file.ends_with(DATABASE))?;
     let member_dir = file.parent()?.parent()?;
-    list_wal(&member_dir.join("wal"))
-        .is_ok()
-        .then(|| member_dir.to_owned())
+    let wal_files = list_wal(&wal_dir_of(member_dir, None));
+    wal_files.is_ok().then(|| member_dir.to_owned())
 }
 
 fn list_wal(wal_dir: &Path) -> io::Result<Vec<PathBuf>> {

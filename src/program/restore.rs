@@ -3,7 +3,7 @@
 use super::background_sync::with_background_sync;
 use super::data_dir::{STORE_FILE, create_private, move_store_files, rename_durably, temp_path};
 use super::error::ProgramError;
-use super::etcd_files::{self, LockedEtcdDataFiles};
+use super::etcd_files::{self, DATABASE, LockedEtcdDataFiles};
 use super::output::print_line;
 use super::runtime::run_to_completion;
 use crate::args::commands::backup::{RestoreArgs, RestoreSettings};
@@ -35,7 +35,8 @@ pub(super) fn run(args: RestoreArgs) -> Result<(), ProgramError> {
         true => data_dir.join(STAGING_DIR),
         false => temp_path(&data_dir, ".restoring")?,
     };
-    let (mut backup, _locked) = open_source(&restore)?;
+    let (mut backup, locked) = open_source(&restore)?;
+    warn_of_unused_flags(&restore, locked.is_some(), backup.has_checksum());
     let invalid = |error| ProgramError::backup(&restore.file, error);
     if restore.bump_revision > 0 {
         backup
@@ -114,32 +115,81 @@ fn exists_empty(data_dir: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Opens the source of a restore: a backup file, an etcd snapshot or etcd's data directory. For a data directory, the
-/// returned `LockedEtcdDataFiles` keeps etcd's database locked until it is dropped.
+/// Prints a warning for each given flag that does not apply to the source of the restore. These flags are not errors,
+/// because commands that were written for `etcdutl` have them.
+fn warn_of_unused_flags(restore: &RestoreSettings, reads_wal: bool, has_checksum: bool) {
+    let source = restore.file.display();
+    let warn = |is_unused: bool, flag: &str, reason: &str| {
+        if is_unused {
+            eprintln!("warning: --{flag} has no effect: {reason}");
+        }
+    };
+    let no_wal =
+        format!("{source} is restored without a write-ahead log, so it has no later writes");
+    warn(restore.wal_dir.is_some() && !reads_wal, "wal-dir", &no_wal);
+    warn(
+        restore.apply_uncommitted && !reads_wal,
+        "apply-uncommitted",
+        &no_wal,
+    );
+    let no_checksum = "etcd's database has no checksum to skip";
+    warn(
+        restore.skip_hash_check && !has_checksum,
+        "skip-hash-check",
+        no_checksum,
+    );
+    let no_map = "the store is not mapped into memory";
+    warn(
+        restore.has_memory_map_size,
+        "initial-memory-map-size",
+        no_map,
+    );
+}
+
+/// Opens the source of a restore: a backup file, an etcd snapshot, or etcd's database with its log. In the last case,
+/// the returned `LockedEtcdDataFiles` keeps the database locked until it is dropped.
 fn open_source(
     restore: &RestoreSettings,
 ) -> Result<(BackupFile<File>, Option<LockedEtcdDataFiles>), ProgramError> {
-    let source = &restore.file;
-    let files = if source.is_dir() {
-        LockedEtcdDataFiles::lock(
-            &etcd_files::member_dir_in(source),
-            restore.wal_dir.as_deref(),
-            File::try_lock_shared,
-        )?
+    let (source, flag) = (&restore.file, restore.wal_dir.as_deref());
+    let (database, wal_dir) = if source.is_dir() {
+        let member_dir = etcd_files::member_dir_in(source);
+        (
+            member_dir.join(DATABASE),
+            etcd_files::wal_dir_of(&member_dir, flag),
+        )
     } else if let Some(member_dir) = etcd_files::member_dir_of_database(source) {
-        LockedEtcdDataFiles::lock(&member_dir, None, File::try_lock_shared)?
-    } else {
-        let backup = open_backup(source, !restore.skip_hash_check)?;
-        if !backup.has_checksum() {
+        // In a command for etcdutl, the flag names the new member's log, which does not exist yet.
+        let new_dir = flag.filter(|wal_dir| exists_empty(wal_dir).is_ok());
+        if let Some(new_dir) = new_dir {
+            let (new_dir, member_dir) = (new_dir.display(), member_dir.display());
             eprintln!(
-                "warning: {} looks like a copy of etcd's member/snap/db. Unless etcd was stopped cleanly, that file \
-                 lacks the latest acknowledged writes, which are only in the write-ahead log (WAL). To keep them, \
-                 restore etcd's whole data directory: `gatehouse restore DIR`",
-                source.display()
+                "warning: --wal-dir has no effect: {new_dir} holds no log, so the one in {member_dir} is used"
             );
         }
-        return Ok((backup, None));
+        let flag = flag.filter(|_| new_dir.is_none());
+        (
+            member_dir.join(DATABASE),
+            etcd_files::wal_dir_of(&member_dir, flag),
+        )
+    } else {
+        let backup = open_backup(source, !restore.skip_hash_check)?;
+        match (backup.has_checksum(), flag) {
+            (true, _) => return Ok((backup, None)),
+            (false, Some(wal_dir)) => (source.clone(), wal_dir.to_owned()),
+            (false, None) => {
+                eprintln!(
+                    "warning: {} looks like a copy of etcd's member/snap/db. Unless etcd was stopped cleanly, that \
+                     file lacks the latest acknowledged writes, which are only in the write-ahead log (WAL). To keep \
+                     them, restore etcd's whole data directory (`gatehouse restore DIR`), or give the log's directory \
+                     with --wal-dir",
+                    source.display()
+                );
+                return Ok((backup, None));
+            }
+        }
     };
+    let files = LockedEtcdDataFiles::lock(&database, &wal_dir, File::try_lock_shared)?;
     let member = files.read(WalReplayOptions {
         apply_uncommitted: restore.apply_uncommitted,
         bcrypt_cost: BCRYPT_COST,

@@ -136,6 +136,38 @@ fn restore_with_skip_hash_check_accepts_a_wrong_checksum() {
 }
 
 #[test]
+fn restore_warns_of_each_flag_that_does_not_apply_to_its_source() {
+    let directory = tempfile::tempdir().unwrap();
+    let (snapshot, database) = (testdata_path("etcd/3.6.db"), directory.path().join("db"));
+    let bytes = fs::read(&snapshot).unwrap();
+    fs::write(&database, &bytes[..bytes.len() - 32]).unwrap();
+    for (number, (source, flag, has_effect)) in [
+        (&snapshot, "--wal-dir=unused", false),
+        (&snapshot, "--apply-uncommitted", false),
+        (&snapshot, "--initial-memory-map-size=1", false),
+        (&snapshot, "--skip-hash-check", true),
+        (&database, "--apply-uncommitted", false),
+        (&database, "--skip-hash-check", false),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let output = restore(source, &directory.path().join(number.to_string()), &[flag]);
+        assert!(output.status.success(), "{output:?}");
+        let name = flag.split('=').next().unwrap();
+        let warning = format!("warning: {name} has no effect");
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(stderr.contains(&warning), !has_effect, "{flag}: {stderr}");
+    }
+    let data_dir = directory.path().join("new");
+    assert_failed(
+        &restore(&database, &data_dir, &["--wal-dir=missing"]),
+        "cannot read etcd's write-ahead log in missing",
+    );
+    assert!(!data_dir.exists());
+}
+
+#[test]
 fn backup_contains_the_etcd_storage_version_field() {
     let cluster = GatehouseCluster::start(1, &[]);
     let backup = cluster.directory().join("backup.db");

@@ -71,8 +71,8 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value_t = false,
           default_missing_value = "true", action = clap::ArgAction::Set, value_parser = BoolishValueParser::new())]
     apply_uncommitted: bool,
-    /// With etcd's data directory: the directory of its write-ahead log [default: member/wal in it]. No effect with a
-    /// file.
+    /// With etcd's data directory or its file member/snap/db: the directory of its write-ahead log [default:
+    /// member/wal]. No effect with a snapshot.
     #[arg(long, env = "ETCD_WAL_DIR", value_name = "DIR")]
     wal_dir: Option<PathBuf>,
     /// No effect: the store is not mapped into memory.
@@ -92,6 +92,8 @@ pub(crate) struct RestoreSettings {
     /// Whether a restore from etcd's data directory also applies the log entries that the etcd member had not seen
     /// committed (`--apply-uncommitted`).
     pub(crate) apply_uncommitted: bool,
+    /// Whether `--initial-memory-map-size` was given.
+    pub(crate) has_memory_map_size: bool,
     /// Path of the data directory to create.
     pub(crate) data_dir: PathBuf,
     /// Identity of the restored member: its cluster id, its member id, and the list of members in its new cluster.
@@ -132,6 +134,7 @@ impl RestoreArgs {
             bump_revision: self.bump_revision,
             skip_hash_check: self.skip_hash_check,
             apply_uncommitted: self.apply_uncommitted,
+            has_memory_map_size: self.initial_memory_map_size.is_some(),
             data_dir: self.cluster.data_dir(),
             member: RestoredMemberConfig {
                 cluster_id,

@@ -155,6 +155,31 @@ fn missing_or_damaged_etcd_wal_is_reported() {
 }
 
 #[test]
+fn restore_rejects_the_wal_of_another_cluster_and_ignores_a_new_wal_dir() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let (mut cluster, mut other) = (prepare(1, &[]), prepare(1, &[]));
+    let (member, other) = (&mut cluster.members[0], &mut other.members[0]);
+    kill_etcd_after_a_put(other);
+    start_etcd(member, &[]);
+    block_on(GrpcTestClient::anonymous(&member.address()).set("k", "own")).unwrap();
+    member.terminate();
+    let database = member.data_dir.join("member/snap/db");
+    member.data_dir.set_extension("restored");
+    let restore = |wal_dir: &str| {
+        let mut command = restore_command(member, &database);
+        command.arg("--wal-dir").arg(other.data_dir.join(wal_dir));
+        run_to_exit(command)
+    };
+    assert_failed(&restore("member/wal"), "belongs to another cluster");
+    // For etcdutl, the flag names the directory to create.
+    let messages = String::from_utf8(restore("new").stderr).unwrap();
+    assert!(messages.contains("--wal-dir has no effect"), "{messages}");
+    assert_eq!(served_value(member).as_deref(), Some("own"));
+}
+
+#[test]
 fn data_directory_of_multi_member_etcd_is_rejected_with_migration_instructions() {
     if EtcdVersion::installed().is_none() {
         return;
