@@ -1,30 +1,76 @@
 //! Reads everything that a server holds, as lines that can be compared between etcd and Gatehouse.
 
-use super::workload::PASSWORDS;
+use super::workload::{PASSWORDS, enable_auth};
 use crate::client::{GrpcTestClient, block_on, grpc_error};
+use crate::harness::WAIT_TIMEOUT;
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::BTreeSet;
+use std::time::Instant;
 
 /// Dump of a server's keys, leases, users and roles, as lines of text that can be compared between etcd and Gatehouse.
-/// The server must have auth enabled.
 pub(super) struct ServerDataDump {
     pub(super) lines: BTreeSet<String>,
+    /// One line for each user with a known password, if the passwords were tried.
+    pub(super) passwords: Option<BTreeSet<String>>,
     /// The auth revision, which etcd 3.4 does not report.
     auth_revision: Option<u64>,
+    /// The ids of the cluster and of the member.
+    pub(super) ids: (u64, u64),
+    /// The members, without their client URLs.
+    pub(super) members: Vec<pb::Member>,
+    pub(super) alarms: BTreeSet<String>,
 }
 
 impl ServerDataDump {
-    pub(super) fn read(address: &str) -> ServerDataDump {
+    /// Reads the server's data. With `tries_passwords`, finally enables authentication if it is off, and logs in as
+    /// each user.
+    pub(super) fn read(address: &str, tries_passwords: bool) -> ServerDataDump {
         block_on(async {
-            let anonymous = GrpcTestClient::anonymous(address);
-            assert!(anonymous.get("any").await.is_err(), "authentication is on");
-            let root = anonymous.logged_in("root", PASSWORDS[0]).await;
+            let mut root = GrpcTestClient::anonymous(address);
+            let has_auth = root.get("any").await.is_err();
+            if has_auth {
+                root =
+                    root.with_token("token", &log_in(&root, "root", PASSWORDS[0]).await.unwrap());
+            }
             let mut lines = keys_and_leases(&root).await;
+            lines.insert(format!("authentication: {has_auth}"));
             lines.extend(users_and_roles(&root).await);
             let status = root.auth_status(pb::AuthStatusRequest {}).await;
+            let alarms = root
+                .alarm(pb::AlarmRequest::default())
+                .await
+                .unwrap()
+                .alarms;
+            // etcd 3.4 also stores an alarm of the kind `NONE`, which has no effect.
+            let alarms = alarms.iter().filter(|alarm| alarm.alarm != 0).map(|alarm| {
+                format!(
+                    "{} of member {:x}",
+                    alarm.alarm().as_str_name(),
+                    alarm.member_id
+                )
+            });
+            let mut list = root
+                .member_list(pb::MemberListRequest::default())
+                .await
+                .unwrap();
+            list.members
+                .iter_mut()
+                .for_each(|member| member.client_ur_ls.clear());
+            let header = list.header.unwrap();
+            if tries_passwords && !has_auth {
+                root = enable_auth(address).await;
+            }
             ServerDataDump {
                 lines,
+                passwords: if tries_passwords {
+                    Some(passwords(&root).await)
+                } else {
+                    None
+                },
                 auth_revision: status.ok().map(|status| status.auth_revision),
+                ids: (header.cluster_id, header.member_id),
+                members: list.members,
+                alarms: alarms.collect(),
             }
         })
     }
@@ -38,6 +84,9 @@ impl ServerDataDump {
             missing.is_empty() && extra.is_empty(),
             "only in etcd: {missing:#?}\nonly in Gatehouse: {extra:#?}"
         );
+        if self.passwords.is_some() {
+            assert_eq!(self.passwords, etcd.passwords);
+        }
         if let Some(revision) = etcd.auth_revision {
             assert_eq!(self.auth_revision, Some(revision + (1 << 32)));
         }
@@ -53,10 +102,7 @@ async fn keys_and_leases(root: &GrpcTestClient) -> BTreeSet<String> {
     };
     let all = root.range(range("\0", "\0", 0)).await.unwrap();
     let header = all.header.unwrap();
-    let mut lines = BTreeSet::from([format!(
-        "{} {} at {}",
-        header.cluster_id, header.member_id, header.revision
-    )]);
+    let mut lines = BTreeSet::from([format!("revision {}", header.revision)]);
     for kv in all.kvs {
         lines.insert(format!(
             "key {} at {}",
@@ -95,6 +141,39 @@ async fn keys_and_leases(root: &GrpcTestClient) -> BTreeSet<String> {
     lines
 }
 
+/// Returns a token, or `None` if the password is wrong. Repeats a login that times out on a busy machine.
+async fn log_in(client: &GrpcTestClient, name: &str, password: &str) -> Option<String> {
+    let start = Instant::now();
+    loop {
+        match client.login(name, password).await {
+            Ok(token) => return Some(token),
+            Err(error) if error.message().contains("authentication failed") => return None,
+            Err(error) => assert!(
+                error.message().contains("timed out") && start.elapsed() < WAIT_TIMEOUT,
+                "login of {name}: {error}"
+            ),
+        }
+    }
+}
+
+async fn passwords(root: &GrpcTestClient) -> BTreeSet<String> {
+    let mut lines = BTreeSet::new();
+    for name in root
+        .user_list(pb::AuthUserListRequest {})
+        .await
+        .unwrap()
+        .users
+    {
+        for password in PASSWORDS {
+            if log_in(root, &name, password).await.is_some() {
+                lines.insert(format!("user {name} has password {password}"));
+                break;
+            }
+        }
+    }
+    lines
+}
+
 async fn users_and_roles(root: &GrpcTestClient) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     for name in root
@@ -108,11 +187,6 @@ async fn users_and_roles(root: &GrpcTestClient) -> BTreeSet<String> {
             .await
             .unwrap();
         lines.insert(format!("user {name} has roles {:?}", user.roles));
-        for password in PASSWORDS {
-            if root.login(&name, password).await.is_ok() {
-                lines.insert(format!("user {name} has password {password}"));
-            }
-        }
     }
     for role in root
         .role_list(pb::AuthRoleListRequest {})
@@ -120,6 +194,11 @@ async fn users_and_roles(root: &GrpcTestClient) -> BTreeSet<String> {
         .unwrap()
         .roles
     {
+        lines.insert(format!("role {role}"));
+        // The permissions of `root` have no effect, and only etcd 3.4 reports the stored ones.
+        if role == "root" {
+            continue;
+        }
         // etcd can list the same key range twice for a role, so the dump has separate lines for read and write access.
         for grant in root
             .role_get(pb::AuthRoleGetRequest { role: role.clone() })
@@ -136,7 +215,6 @@ async fn users_and_roles(root: &GrpcTestClient) -> BTreeSet<String> {
                 }
             }
         }
-        lines.insert(format!("role {role}"));
     }
     lines
 }

@@ -1,222 +1,206 @@
-//! Tests that Gatehouse gets the same data out of etcd's write-ahead log as etcd itself.
+//! Tests that Gatehouse gets the same data and members out of a generated data directory as etcd does at a restart.
 
+use super::directory::{DirectoryPlan, GeneratedDirectory, UNCOMMITTED_KEY};
 use super::dump::ServerDataDump;
-use super::node::{copy_directory, prepare, start_etcd, start_gatehouse};
-use super::workload::{EtcdWorkloadGenerator, PASSWORDS, change_password, enable_auth, user_add};
-use crate::client::{GrpcTestClient, block_on};
+use super::node::{copy_directory, start_gatehouse, wait_until_serving};
+use crate::backup::restore_command;
 use crate::etcd::EtcdVersion;
-use crate::harness::GatehouseMember;
-use gatehouse::pb::etcdserverpb as pb;
-use pb::alarm_request::AlarmAction;
-use std::cell::{Cell, RefCell};
-use std::fs;
+use crate::harness::{eventually, run_to_exit};
+use crate::rng::Rng;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::{env, fs, panic, thread};
 
-/// Returns the random seeds for a test that runs once per seed. `default` is the number of seeds, unless the
-/// environment variable `GATEHOUSE_ETCD_KILLS` sets another number. The range is empty if etcd is not installed.
-fn seeds(default: u64) -> std::ops::Range<u64> {
-    let count =
-        std::env::var("GATEHOUSE_ETCD_KILLS").map_or(default, |count| count.parse().unwrap());
-    0..EtcdVersion::installed().map_or(0, |_| count)
-}
+/// Number of directories that are tested at the same time. Each spends most of its time waiting for etcd.
+const THREADS: usize = 4;
 
-/// Writes keys and changes users from several concurrent clients, and kills `etcd` while they are running. Returns one
-/// line for each write and user change that etcd acknowledged. A later [`ServerDataDump`] must contain all these lines.
-async fn write_until_killed(etcd: &mut GatehouseMember, seed: u64) -> Vec<String> {
-    let root = enable_auth(&etcd.address()).await;
-    let (expected, is_killed) = (RefCell::new(Vec::new()), Cell::new(false));
-    let writer = async |name: &str| {
-        for number in (0..).take_while(|_| !is_killed.get()) {
-            let key = format!("{name}{number}");
-            // etcd rejects a put that races with an auth change.
-            if let Ok(put) = root.set(&key, "v").await {
-                expected
-                    .borrow_mut()
-                    .push(format!("key {key} at {}", put.header.unwrap().revision));
-            }
-        }
-    };
-    let administrator = async {
-        let mut workload = EtcdWorkloadGenerator::new(seed, root.clone());
-        for number in (0..).take_while(|_| !is_killed.get()) {
-            for _ in 0..5 {
-                workload.step().await;
-            }
-            let name = format!("user{number}");
-            if root.user_add(user_add(&name, PASSWORDS[1])).await.is_ok() {
-                expected
-                    .borrow_mut()
-                    .push(format!("user {name} has roles []"));
-                if root
-                    .user_change_password(change_password(&name, PASSWORDS[2]))
-                    .await
-                    .is_ok()
-                {
-                    expected
-                        .borrow_mut()
-                        .push(format!("user {name} has password {}", PASSWORDS[2]));
-                }
-            }
-        }
-    };
-    let killer = async {
-        let enough = 80 + usize::try_from(seed * 37 % 300).unwrap();
-        while expected.borrow().len() < enough {
-            root.get("any").await.ok();
-        }
-        etcd.kill();
-        is_killed.set(true);
-    };
-    tokio::join!(writer("a"), writer("b"), writer("c"), administrator, killer);
-    expected.take()
-}
+/// The ways to name etcd's data to `gatehouse restore`, as paths in the data directory. `copy` is a copy of the
+/// database.
+const SOURCES: [&str; 4] = ["", "member", "member/snap/db", "member/snap/copy"];
 
 #[test]
-fn migration_from_a_killed_etcd_keeps_all_acknowledged_changes() {
-    for seed in seeds(2) {
-        let mut cluster = prepare(1, &[]);
-        let copy = cluster.directory().join("copy");
-        let member = &mut cluster.members[0];
-        // A raft snapshot makes etcd commit its database, which leaves less to replay. Only every second seed therefore
-        // uses snapshots.
-        start_etcd(
-            member,
-            &[["--backend-batch-interval=10s"], ["--snapshot-count=70"]]
-                [usize::from(seed % 2 == 1)],
-        );
-        let expected = block_on(write_until_killed(member, seed));
-        copy_directory(&member.data_dir, &copy);
-
-        start_gatehouse(member);
-        let ours = ServerDataDump::read(&member.address());
-        member.kill();
-        let lost: Vec<_> = expected
-            .iter()
-            .filter(|line| !ours.lines.contains(*line))
-            .collect();
-        assert!(lost.is_empty(), "seed {seed}: {lost:?}");
-        let log = member.log();
-        let notes = log.lines().filter_map(|line| {
-            line.split_once("etcd_conversion: ")?
-                .1
-                .split([',', '.'])
-                .next()
-        });
-        let notes: Vec<_> = notes.filter(|note| note.contains("entr")).collect();
-        eprintln!(
-            "kill {seed}: {} acknowledged changes; {notes:?}",
-            expected.len()
-        );
-
-        member.data_dir = copy;
-        start_etcd(member, &[]);
-        ours.assert_same_as(&ServerDataDump::read(&member.address()));
-    }
-}
-
-/// Sends random requests, some of them while an alarm is active or authentication is off.
-async fn send_random_requests(address: &str, seed: u64) {
-    let login = async || {
-        GrpcTestClient::anonymous(address)
-            .logged_in("root", PASSWORDS[0])
-            .await
+fn generated_etcd_directory_gives_the_same_data_and_members_as_a_restart_of_etcd() {
+    let Some(version) = EtcdVersion::installed() else {
+        return;
     };
-    let mut workload = EtcdWorkloadGenerator::new(seed, login().await);
-    let mut succeeded = 0;
-    for step in 0..400 {
-        let alarm = |action: AlarmAction, alarm| pb::AlarmRequest {
-            action: action.into(),
-            member_id: 1,
-            alarm,
-        };
-        // Send only root's requests in two periods. During the alarm, etcd's patch releases differ in how they treat
-        // other users. While auth is off, a random request could delete `root`.
-        workload.only_root = (150..165).contains(&step) || (200..230).contains(&step);
-        match step {
-            // Only puts are sent under NOSPACE, because patch releases differ in how they count nested transactions.
-            100 => {
-                workload
-                    .root
-                    .alarm(alarm(AlarmAction::Activate, 1))
-                    .await
-                    .unwrap();
-                workload.root.set("ra", "no space").await.unwrap_err();
-                workload
-                    .root
-                    .alarm(alarm(AlarmAction::Deactivate, 1))
-                    .await
-                    .unwrap();
+    let number = |name, default| env::var(name).map_or(default, |text| text.parse().unwrap());
+    let first: u64 = number("GATEHOUSE_ETCD_SEED", 0);
+    let seeds = Mutex::new(first..first + number("GATEHOUSE_ETCD_KILLS", 4));
+    let next_seed = || seeds.lock().unwrap().next();
+    let (failed, answers) = (Mutex::new(BTreeSet::new()), Mutex::new(BTreeMap::new()));
+    let test_seeds = || {
+        while let Some(seed) = next_seed() {
+            let Ok(counts) = panic::catch_unwind(|| test_seed(seed, version)) else {
+                eprintln!(
+                    "seed {seed} failed; repeat it with GATEHOUSE_ETCD_SEED={seed} GATEHOUSE_ETCD_KILLS=1"
+                );
+                failed.lock().unwrap().insert(seed);
+                continue;
+            };
+            for (answer, count) in counts {
+                *answers.lock().unwrap().entry(answer).or_insert(0) += count;
             }
-            150 => drop(
-                workload
-                    .root
-                    .alarm(alarm(AlarmAction::Activate, 2))
-                    .await
-                    .unwrap(),
-            ),
-            165 => drop(
-                workload
-                    .root
-                    .alarm(alarm(AlarmAction::Deactivate, 2))
-                    .await
-                    .unwrap(),
-            ),
-            200 => {
-                workload
-                    .root
-                    .auth_disable(pb::AuthDisableRequest {})
-                    .await
-                    .unwrap();
-                workload.root = GrpcTestClient::anonymous(address);
-            }
-            230 => {
-                workload
-                    .root
-                    .auth_enable(pb::AuthEnableRequest {})
-                    .await
-                    .unwrap();
-                workload.root.set("rb", "anonymous").await.unwrap_err();
-                workload.root = login().await;
-            }
-            _ => succeeded += usize::from(workload.step().await),
         }
-    }
+    };
+    thread::scope(|scope| {
+        for _ in 0..THREADS {
+            scope.spawn(test_seeds);
+        }
+    });
+    eprintln!("etcd's answers: {:#?}", answers.lock().unwrap());
+    let failed = failed.into_inner().unwrap();
     assert!(
-        (100..350).contains(&succeeded),
-        "{succeeded} requests succeeded"
+        failed.is_empty(),
+        "{version:?} differs for the seeds {failed:?}"
     );
 }
 
-/// Gatehouse must rebuild etcd's data by replaying etcd's write-ahead log. The test replaces etcd's database file with
-/// an older copy, so that hundreds of log entries have to be replayed.
-#[test]
-fn replaying_etcd_wal_produces_the_same_data_as_in_etcd() {
-    for seed in seeds(1) {
-        let mut cluster = prepare(1, &[]);
-        let member = &mut cluster.members[0];
-        start_etcd(member, &[]);
-        block_on(async {
-            let mut workload =
-                EtcdWorkloadGenerator::new(seed + 1000, enable_auth(&member.address()).await);
-            for _ in 0..100 {
-                workload.step().await;
-            }
-            // etcd 3.4 stores its applied index in the database only together with a write.
-            workload.root.set("last", "v").await.unwrap();
-        });
-        member.terminate();
-        let database = member.data_dir.join("member/snap/db");
-        let early = fs::read(&database).unwrap();
-        start_etcd(member, &[]);
-        block_on(send_random_requests(&member.address(), seed));
-        let etcd = ServerDataDump::read(&member.address());
-        member.kill();
-        fs::write(&database, early).unwrap();
-
-        start_gatehouse(member);
-        ServerDataDump::read(&member.address()).assert_same_as(&etcd);
-        assert!(
-            !member.log().contains("it is unknown whether"),
-            "seed {seed}"
-        );
+/// Tests one directory, and returns how often etcd gave each answer while it was generated.
+fn test_seed(seed: u64, version: EtcdVersion) -> BTreeMap<String, usize> {
+    let mut rng = Rng::new(seed);
+    let plan = DirectoryPlan::new(&mut rng, version);
+    let source = rng.pick(&SOURCES);
+    eprintln!("seed {seed}: {plan:?}, restored from `{source}`");
+    let mut directory = GeneratedDirectory::generate(&mut rng, plan, version);
+    let (mut restored, mut messages) = restore(&mut directory, source, false);
+    let reports_second_voter = messages.contains("other members may have later writes");
+    if reports_second_voter {
+        let uncommitted = restored
+            .lines
+            .iter()
+            .find(|line| line.contains(UNCOMMITTED_KEY));
+        assert_eq!(uncommitted, None, "{messages}");
+        // etcd commits the rest of the log as soon as the second voter runs.
+        (restored, messages) = restore(&mut directory, source, true);
     }
+    let converted = convert(&mut directory);
+
+    directory.restart_etcd();
+    let etcd = ServerDataDump::read(&directory.cluster.members[0].address(), true);
+    restored.assert_same_as(&etcd);
+    let kept = &etcd.lines | etcd.passwords.as_ref().unwrap();
+    let lost = directory
+        .acknowledged
+        .iter()
+        .find(|line| !kept.contains(*line));
+    assert_eq!(lost, None);
+    let alarms = messages.lines().filter_map(|line| {
+        Some(
+            line.strip_prefix("note: alarm ")?
+                .split_once(" is not")?
+                .0
+                .to_owned(),
+        )
+    });
+    let alarms = alarms.filter(|alarm| !alarm.starts_with("NONE"));
+    assert_eq!(alarms.collect::<BTreeSet<_>>(), etcd.alarms);
+    let final_ids = etcd.members.iter().map(|member| &member.id);
+    let mut accepted = final_ids.chain(&directory.member_changes.ids);
+    if directory.plan.etcd_flags.contains(&"--max-learners=2")
+        && accepted.any(|id| messages.contains(&format!("learner {id:x} is not counted")))
+    {
+        eprintln!(
+            "seed {seed}: the members are not compared, because they depend on --max-learners"
+        );
+        return directory.workload.answers;
+    }
+    assert_eq!(
+        reports_second_voter,
+        directory.plan.has_second_voter(),
+        "{messages}"
+    );
+    match converted {
+        Ok(converted) => {
+            converted.assert_same_as(&etcd);
+            assert_eq!((converted.ids, converted.members), (etcd.ids, etcd.members));
+        }
+        Err(listed) => assert_lists_members(&listed, &etcd),
+    }
+    directory.workload.answers
+}
+
+/// Runs `gatehouse restore` on `source` in the directory, and starts Gatehouse on the result. Returns its data and the
+/// messages of the command.
+fn restore(
+    directory: &mut GeneratedDirectory,
+    source: &str,
+    apply_uncommitted: bool,
+) -> (ServerDataDump, String) {
+    let member = &mut directory.cluster.members[0];
+    let original = member.data_dir.clone();
+    let (is_copy, source) = (source.ends_with("copy"), original.join(source));
+    let mut wal_dir = directory.wal_dir.clone();
+    if is_copy {
+        fs::copy(source.with_file_name("db"), &source).unwrap();
+        wal_dir.get_or_insert(original.join("member/wal"));
+    }
+    member.data_dir = original.with_extension(format!("restored-{apply_uncommitted}"));
+    let mut command = restore_command(member, &source);
+    command.args(wal_dir.map(|path| format!("--wal-dir={}", path.display())));
+    command.arg(format!("--apply-uncommitted={apply_uncommitted}"));
+    let output = run_to_exit(command);
+    assert!(output.status.success(), "{output:?}");
+    if is_copy {
+        fs::remove_file(source).unwrap();
+    }
+    start_gatehouse(member);
+    // `restore` hashes the plain passwords of etcd 3.4 with the default cost, which makes logins slow. The conversion
+    // at start uses the cost in the flags, so they are tried there.
+    let tries_passwords = directory.workload.version >= EtcdVersion([3, 5, 0]);
+    let dump = ServerDataDump::read(&member.address(), tries_passwords);
+    member.kill();
+    member.data_dir = original;
+    (dump, String::from_utf8(output.stderr).unwrap())
+}
+
+/// Starts Gatehouse on a copy of the directory, and returns its data. If Gatehouse refuses because of other members,
+/// returns their list from its message, in the form of `--initial-cluster`.
+fn convert(directory: &mut GeneratedDirectory) -> Result<ServerDataDump, String> {
+    let member = &mut directory.cluster.members[0];
+    let original = member.data_dir.clone();
+    member.data_dir = original.with_extension("converted");
+    copy_directory(&original, &member.data_dir);
+    let earlier = member.log().len();
+    member.start();
+    let listed = eventually("the conversion", || {
+        let log = member.log().split_off(earlier);
+        let listed = log
+            .split_once("--initial-cluster ")
+            .and_then(|(_, rest)| rest.split_once('`'));
+        let listed = listed.map(|(listed, _)| listed.to_owned());
+        (listed.is_some() || log.contains("converted etcd's data directory")).then_some(listed)
+    });
+    let outcome = match listed {
+        Some(listed) => Err(listed),
+        None => {
+            wait_until_serving(member);
+            Ok(ServerDataDump::read(&member.address(), true))
+        }
+    };
+    member.kill();
+    member.data_dir = original;
+    outcome
+}
+
+/// Asserts that `listed`, a value of `--initial-cluster`, has the members of `etcd`, and that there are several.
+fn assert_lists_members(listed: &str, etcd: &ServerDataDump) {
+    let mut expected = BTreeSet::new();
+    for member in &etcd.members {
+        // A member whose name is not in the database yet is listed by its id.
+        let id = format!("{:x}", member.id);
+        let name = if listed.contains(&format!("{id}=")) {
+            &id
+        } else {
+            &member.name
+        };
+        expected.extend(member.peer_ur_ls.iter().map(|url| format!("{name}={url}")));
+    }
+    assert_eq!(
+        listed
+            .split(',')
+            .map(str::to_owned)
+            .collect::<BTreeSet<_>>(),
+        expected
+    );
+    assert!(etcd.members.len() > 1, "{listed}");
 }
