@@ -26,7 +26,7 @@ fn with_log(mut script: TestHistoryBuilder, lines: &[&str]) -> History {
     script.history()
 }
 
-const START: &str = r#"{"event":"start"}"#;
+const START: &str = r#"{"event":"start","level":"auth"}"#;
 const FIRST: &str = r#"{"event":"change","call":"UserAdd","index":2,"auth_revision":2}"#;
 const SECOND: &str = r#"{"event":"change","call":"UserAdd","index":3,"auth_revision":3}"#;
 
