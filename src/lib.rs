@@ -45,6 +45,8 @@ pub mod manual;
 #[doc(hidden)]
 pub mod message_hooks;
 mod metrics;
+#[doc(hidden)]
+pub mod mirror;
 #[cfg(simulated)]
 #[doc(hidden)]
 pub mod mutant;

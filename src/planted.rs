@@ -459,11 +459,20 @@ pub enum Bug {
     /// The last step of a defragmentation copies all changed rows on the event loop and without heartbeats, even after a
     /// large deletion. Detected by property P23 (maintenance without elections).
     DefragmentUnboundedLastStep,
+    /// The mirror takes the revision in the response that confirms its watch as copied, although the events up to that
+    /// revision are still to come. Detected by property P30 (mirror lag).
+    MirrorFalseZero,
+    /// After a compaction of the source, the mirror makes the destination equal to the source again, as in its first
+    /// comparison. Detected by property P31 (writes in the mirror's destination).
+    MirrorRevertsMovedClients,
+    /// The mirror copies the deletions that the expiry of a lease causes in the source, although a client renews that
+    /// lease in the destination. Detected by property P31 (writes in the mirror's destination).
+    MirrorCopiesLeaseExpiry,
 }
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 136] = [
+    pub const ALL: [Bug; 139] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -600,6 +609,9 @@ impl Bug {
         Bug::EmptyKeyDeleted,
         Bug::DeletionExpiresLeases,
         Bug::DefragmentUnboundedLastStep,
+        Bug::MirrorFalseZero,
+        Bug::MirrorRevertsMovedClients,
+        Bug::MirrorCopiesLeaseExpiry,
     ];
 
     /// Returns the bug's name, as used on the command line and in reports. An example is `root-unprotected`. If a bug
@@ -743,6 +755,9 @@ impl Bug {
             Bug::TokenInLog => "token-in-log",
             Bug::WatchOutlivesStream => "watch-outlives-stream",
             Bug::EmptyKeyDeleted => "empty-key-deleted",
+            Bug::MirrorFalseZero => "mirror-false-zero",
+            Bug::MirrorRevertsMovedClients => "mirror-reverts-moved-clients",
+            Bug::MirrorCopiesLeaseExpiry => "mirror-copies-lease-expiry",
         }
     }
 
@@ -871,6 +886,8 @@ impl Bug {
             Bug::BackupContentsA | Bug::BackupContentsB => &["P26"],
             Bug::TokenInLog | Bug::WatchOutlivesStream => &["P27"],
             Bug::EmptyKeyDeleted => &["P28"],
+            Bug::MirrorFalseZero => &["P30"],
+            Bug::MirrorRevertsMovedClients | Bug::MirrorCopiesLeaseExpiry => &["P31"],
         }
     }
 

@@ -243,6 +243,9 @@ fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usiz
             "the scenario needs certificates or signing keys that only simulated members have",
         );
     }
+    if plan.mirror.is_some() {
+        return unsupported("the scenario runs a mirror between two simulated clusters");
+    }
     for step in steps {
         let is_about_root = match &step.op {
             Op::UserAdd { user, .. }

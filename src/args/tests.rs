@@ -345,7 +345,7 @@ fn backup_subcommands_parse_their_arguments() {
 
 #[test]
 fn mirror_subcommand_parses_and_validates_its_flags() {
-    use commands::mirror::{ClientTlsFiles, MirrorConnectionSettings, MirrorSettings};
+    use gatehouse::mirror::{ClientTlsFiles, MirrorConnectionSettings, MirrorSettings};
     let settings = |flags: &str| {
         let line = format!("gatehouse mirror --from http://a:1,http://b:1 {flags}");
         match Args::try_parse_from(line.split(' ')).map(|args| args.command) {

@@ -1,5 +1,7 @@
 //! Tests of `gatehouse mirror`, which copies keys from one cluster to another. Some tests kill one of the clusters or
 //! the mirror process.
+//!
+//! The file is long because all these tests share the handle of a mirror process.
 
 use crate::backup::restore_command;
 use crate::client::{GrpcTestClient, block_on};
@@ -51,6 +53,15 @@ impl MirrorProcess {
         eventually("the mirror to start following the source", || {
             self.log().contains("following").then_some(())
         });
+    }
+
+    /// Waits until the mirror's latest output says that it has caught up, and returns that line.
+    fn wait_for_zero_lag(&self) -> String {
+        eventually("the mirror to catch up", || {
+            let line = self.log().lines().last()?.to_owned();
+            line.starts_with("following: 0 revisions behind")
+                .then_some(line)
+        })
     }
 
     fn wait_for_exit(&mut self) -> ExitStatus {
@@ -448,4 +459,135 @@ fn mirror_detects_a_restore_of_the_source_cluster() {
     set("newer");
     MirrorProcess::start(&source, &target, &[])
         .assert_fails_with("or of a different history of the source");
+}
+
+/// Runs `etcdctl` commands without a user, and returns the output of the last one as words.
+fn run_commands(address: &str, commands: &[&str]) -> String {
+    let mut words = String::new();
+    for command in commands {
+        let output = EtcdctlRunner::anonymous(address).run(command);
+        assert_eq!(output.code, 0, "{command}");
+        words = output
+            .stdout
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
+    }
+    words
+}
+
+/// Compacts a cluster at the revision of a put outside the mirrored prefix.
+fn compact(address: &str) {
+    block_on(async {
+        let client = GrpcTestClient::anonymous(address);
+        let revision = client
+            .set("other", "1")
+            .await
+            .unwrap()
+            .header
+            .unwrap()
+            .revision;
+        let physical = true;
+        client
+            .compact(pb::CompactionRequest { revision, physical })
+            .await
+            .unwrap();
+    });
+}
+
+/// While the mirror is stopped, clients change keys in etcd and then in the destination. The position is of this or of
+/// an earlier release, and the mirror resumes with a watch or, after a compaction, with a comparison.
+#[test]
+fn mirror_keeps_what_moved_clients_have_written_and_deleted() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let (etcd, new) = (EtcdCluster::start(), GatehouseCluster::start(1, &[]));
+    let (from, to) = (etcd.address(), new.addresses());
+    for (p, is_compacted, is_earlier_release) in [
+        ("a/", false, false),
+        ("b/", true, false),
+        ("c/", false, true),
+        ("d/", true, true),
+    ] {
+        let run = |address: &str, commands: &str| {
+            let commands = commands.replace('@', p);
+            run_commands(address, &commands.split("; ").collect::<Vec<_>>())
+        };
+        let flags = [&format!("--prefix={p}"), "--overwrite"];
+        run(
+            &from,
+            "put @changed 1; put @deleted 1; put @gone 1; put @same 1",
+        );
+        let mirror = MirrorProcess::start(&from, &to, &flags);
+        mirror.wait_for_zero_lag();
+        run(&to, "put @created moved; put @same 1");
+        run(&from, "put @copied 1; put other 1");
+        assert!(mirror.stop().starts_with("stopped; following: 0 rev"));
+        if is_earlier_release {
+            let position = run(&to, "get gatehouse-mirror/@ --print-value-only");
+            let mut position: serde_json::Value = serde_json::from_str(&position).unwrap();
+            let earlier = ["from", "prefix", "revision", "unfinished", "marks"];
+            let fields = position.as_object_mut().unwrap();
+            fields.retain(|name, _| earlier.contains(&name.as_str()));
+            run(&to, &format!("put gatehouse-mirror/@ {position}"));
+        }
+        run(
+            &from,
+            "put @changed 2; put @deleted 2; put @same 2; put @brief 2",
+        );
+        run(&from, "put @copied 2; del @gone; put @new 2");
+        run(
+            &to,
+            "put @changed moved; del @deleted; put @brief moved; del @brief",
+        );
+        if is_compacted {
+            compact(&from);
+        }
+        let mirror = MirrorProcess::start(&from, &to, &flags);
+        assert!(mirror.wait_for_zero_lag().ends_with(", 4 conflicts"));
+        assert!(
+            mirror
+                .log()
+                .contains(&format!("conflict: a change of \"{p}brief\""))
+        );
+        let expected = "@changed moved @copied 2 @created moved @new 2 @same 1";
+        assert_eq!(run(&to, "get --prefix @"), expected.replace('@', p));
+    }
+}
+
+/// One client moves with its lease, which then expires in etcd. Another one revokes its lease in etcd.
+#[test]
+fn mirror_copies_the_revocation_of_a_lease_but_not_its_expiry() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let (etcd, new) = (EtcdCluster::start(), GatehouseCluster::start(1, &[]));
+    let (from, to) = (etcd.address(), new.addresses());
+    let [source, target] = [&from, &to].map(|address| GrpcTestClient::anonymous(address));
+    let mirror = MirrorProcess::start(&from, &to, &[]);
+    mirror.wait_for_zero_lag();
+    block_on(async {
+        for (key, id, ttl) in [("revoked", 1, 600), ("moved", 2, 5)] {
+            source
+                .lease_grant(pb::LeaseGrantRequest { id, ttl })
+                .await
+                .unwrap();
+            let put = pb::PutRequest {
+                key: key.into(),
+                lease: id,
+                ..Default::default()
+            };
+            source.put(put).await.unwrap();
+        }
+    });
+    let get = |key| block_on(target.get(key)).unwrap();
+    eventually("the leased keys to be copied", || get("moved"));
+    block_on(source.lease_revoke(pb::LeaseRevokeRequest { id: 1 })).unwrap();
+    eventually("the mirror to notice the renewals", || {
+        assert_eq!(block_on(target.lease_keep_alive(2)).unwrap().ttl, 5);
+        mirror.log().contains("a change of \"moved\"").then_some(())
+    });
+    mirror.wait_for_zero_lag();
+    assert_eq!((get("moved"), get("revoked")), (Some(String::new()), None));
 }

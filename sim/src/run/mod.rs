@@ -17,6 +17,7 @@ mod faults;
 mod health;
 mod liveness;
 pub mod log_lines;
+mod mirror;
 mod recorder;
 mod watchdog;
 
@@ -159,7 +160,7 @@ struct SetupAndLivenessResults {
     liveness: Result<(), liveness::LivenessFailure>,
     /// First violation of the promises about loading JWT keys, in any phase.
     jwt_key_violation: Option<String>,
-    /// First violation that the plan's extra checks found at the end of the run.
+    /// First violation that the plan's extra checks, or the checks of its mirror, found at the end of the run.
     extra_checks: Result<(), Verdict>,
     key_log_lines: ExpectedKeyLogLines,
 }
@@ -290,6 +291,15 @@ async fn run_phases(
     tracker: InjectedDelayTracker,
 ) -> SetupAndLivenessResults {
     recorder.branch_at_start();
+    if let Some(spec) = &plan.mirror {
+        return SetupAndLivenessResults {
+            setup: Ok(()),
+            liveness: Ok(()),
+            jwt_key_violation: None,
+            extra_checks: mirror::run(&plan, spec, seed, recorder).await,
+            key_log_lines: ExpectedKeyLogLines::default(),
+        };
+    }
     let context = Arc::new(RunContext {
         cluster: SimulatedCluster::boot(&plan, seed, &recorder),
         labels: PlanStepProgressByLabel::new(&plan),

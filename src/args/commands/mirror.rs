@@ -2,14 +2,11 @@
 
 use crate::args::error::ArgsError;
 use crate::args::url::{HttpUrl, joined, require_same_scheme};
-use std::convert::Infallible;
-use std::fmt;
+use gatehouse::mirror::{
+    ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials, MirrorSettings,
+    POSITION_KEY_PREFIX,
+};
 use std::path::PathBuf;
-use std::str::FromStr;
-
-/// Prefix of the default key under which `gatehouse mirror` records its progress. The user can choose a different key
-/// with `--position`.
-pub(crate) const POSITION_KEY_PREFIX: &str = "gatehouse-mirror/";
 
 /// Arguments of `gatehouse mirror`.
 #[derive(clap::Args, Debug)]
@@ -72,7 +69,7 @@ pub(crate) struct MirrorArgs {
     #[arg(long, value_name = "FILE", requires = "to_cert")]
     to_key: Option<PathBuf>,
     /// Start even if the destination already has keys with the prefix: delete keys that the source does not have, and
-    /// overwrite keys that differ.
+    /// overwrite keys that differ. Applies to the first comparison only.
     #[arg(long)]
     overwrite: bool,
     /// Key in the destination that stores the mirror's progress [default: gatehouse-mirror/PREFIX].
@@ -81,78 +78,6 @@ pub(crate) struct MirrorArgs {
     /// Maximum number of operations in one transaction; must not exceed the destination cluster's limit.
     #[arg(long, value_name = "COUNT", default_value_t = 128, value_parser = clap::value_parser!(u16).range(2..))]
     max_txn_ops: u16,
-}
-
-/// User name and password with which the mirror logs in to a cluster.
-#[derive(Clone)]
-pub(crate) struct MirrorCredentials {
-    /// Name of the user that the mirror logs in as.
-    pub(crate) name: String,
-    /// The password. It is omitted from `Debug` output.
-    pub(crate) password: Option<String>,
-}
-
-impl fmt::Debug for MirrorCredentials {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Login")
-            .field("name", &self.name)
-            .finish_non_exhaustive()
-    }
-}
-
-impl FromStr for MirrorCredentials {
-    /// Parsing `NAME:PASSWORD` must never fail. If it did, clap would print the value, including the password, in its
-    /// error message.
-    type Err = Infallible;
-
-    fn from_str(text: &str) -> Result<MirrorCredentials, Infallible> {
-        let (name, password) = match text.split_once(':') {
-            Some((name, password)) => (name, Some(password.to_owned())),
-            None => (text, None),
-        };
-        Ok(MirrorCredentials {
-            name: name.to_owned(),
-            password,
-        })
-    }
-}
-
-/// Connection settings for the source or the destination cluster of a mirror.
-#[derive(Debug)]
-pub(crate) struct MirrorConnectionSettings {
-    /// The members to connect to. Each item holds a member's URL (`http://host:port`) and the same member's address
-    /// (`host:port`).
-    pub(crate) members: Vec<(String, String)>,
-    /// Credentials to log in with, if any.
-    pub(crate) login: Option<MirrorCredentials>,
-    /// Certificate files for connecting to the cluster. They are present only if the cluster's URLs use `https://`.
-    pub(crate) tls: Option<ClientTlsFiles>,
-}
-
-/// Certificate files for a TLS client.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ClientTlsFiles {
-    /// Path of the file with the CA certificates against which the servers' certificates are verified.
-    pub(crate) authority: PathBuf,
-    /// Client certificate and its private key, if any.
-    pub(crate) client_certificate: Option<(PathBuf, PathBuf)>,
-}
-
-/// Validated settings of `gatehouse mirror`.
-#[derive(Debug)]
-pub(crate) struct MirrorSettings {
-    /// Settings for connecting to the source cluster.
-    pub(crate) from: MirrorConnectionSettings,
-    /// Settings for connecting to the destination cluster.
-    pub(crate) to: MirrorConnectionSettings,
-    /// Prefix of the keys to copy.
-    pub(crate) prefix: String,
-    /// Key under which the mirror records its progress. The key is stored in the destination cluster.
-    pub(crate) position_key: String,
-    /// Whether the mirror may overwrite or delete keys that already exist in the destination cluster.
-    pub(crate) overwrite: bool,
-    /// Maximum number of operations in one transaction.
-    pub(crate) max_txn_ops: usize,
 }
 
 impl MirrorArgs {

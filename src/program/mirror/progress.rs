@@ -1,5 +1,6 @@
 //! Progress output of the mirror: a continuously updated line on a terminal, and periodic lines otherwise.
 
+use gatehouse::mirror::{MirrorPhase, MirrorProgress, MirrorReport};
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -7,27 +8,21 @@ use tokio::time::Instant;
 /// Interval between progress lines when standard error is not a terminal.
 const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Current phase of a mirror, with its progress in that phase.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum MirrorPhase {
-    /// The mirror is still connecting to the clusters.
-    Connecting,
-    /// The initial full copy is running. Holds the number of keys compared so far between source and destination.
-    Copying(u64),
-    /// The mirror is copying new changes as they happen. The field is the number of revisions by which the mirror lags
-    /// behind the source cluster.
-    Following(i64),
-}
+/// Age at which a measured lag is no longer shown. The mirror measures once a second, unless a cluster is slow.
+const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(3);
+
+/// Maximum number of conflicts whose keys are printed in one `LOG_INTERVAL`. All conflicts are counted.
+const CONFLICT_LINES_MAX: u32 = 100;
 
 /// Prints the progress of a `gatehouse mirror` run to standard error.
 pub(super) struct ProgressReporter {
     is_terminal: bool,
-    phase: MirrorPhase,
-    /// Number of changes applied to the destination.
-    changes: u64,
-    logged: Option<Instant>,
-    /// Whether the mirror has made progress since the retry loop last checked.
-    has_progressed: bool,
+    progress: MirrorProgress,
+    /// Whether the lag in `progress` is outdated.
+    is_outdated: bool,
+    logged: Instant,
+    /// Start of the current period for `CONFLICT_LINES_MAX`, and the number of conflicts in it.
+    conflict_lines: (Instant, u32),
     /// The error that was last printed. It is kept so that the same error is not printed twice in a row.
     last_error: Option<String>,
 }
@@ -36,75 +31,99 @@ impl ProgressReporter {
     pub(super) fn new() -> ProgressReporter {
         ProgressReporter {
             is_terminal: stderr().is_terminal(),
-            phase: MirrorPhase::Connecting,
-            changes: 0,
-            logged: None,
-            has_progressed: false,
+            progress: MirrorProgress::default(),
+            is_outdated: false,
+            logged: Instant::now(),
+            conflict_lines: (Instant::now(), 0),
             last_error: None,
         }
     }
 
-    /// Adds to the number of changes applied to the destination.
-    pub(super) fn add_changes(&mut self, changes: usize) {
-        self.changes += changes as u64;
-    }
-
-    /// Records the mirror's current phase. Also prints a progress line if it is time for the next one.
-    pub(super) fn report(&mut self, phase: MirrorPhase) {
-        let is_new = std::mem::discriminant(&phase) != std::mem::discriminant(&self.phase);
-        self.phase = phase;
-        self.has_progressed = true;
-        self.last_error = None;
-        if self.is_terminal {
-            self.write(&format!("\r{}\x1b[K", self.line()));
-        } else if is_new
-            || self
-                .logged
-                .is_none_or(|last| last.elapsed() >= LOG_INTERVAL)
-        {
-            self.logged = Some(Instant::now());
-            self.write(&format!("{}\n", self.line()));
-        }
-    }
-
-    /// Returns whether the mirror has made progress since the last call of this method, and resets that flag.
-    pub(super) fn take_progressed(&mut self) -> bool {
-        std::mem::take(&mut self.has_progressed)
-    }
-
-    /// Prints the error that causes a retry, unless it is the same as the previous one.
-    pub(super) fn report_retry(&mut self, error: String) {
-        if self.last_error.as_ref() != Some(&error) {
-            let begin = if self.is_terminal { "\r\x1b[K" } else { "" };
-            self.write(&format!("{begin}{error}; trying again\n"));
-            self.last_error = Some(error);
-        }
-    }
-
-    /// Formats the current progress as one line.
-    pub(super) fn line(&self) -> String {
-        let changes = self.changes;
-        match self.phase {
-            MirrorPhase::Connecting => "connecting".to_owned(),
-            MirrorPhase::Copying(keys) => {
-                format!("copying: {keys} keys compared, {changes} keys changed in the destination")
+    pub(super) fn report(&mut self, report: MirrorReport) {
+        match report {
+            MirrorReport::Progress(progress) => {
+                let is_new = self.is_outdated || summary(progress) != summary(self.progress);
+                (self.progress, self.is_outdated) = (progress, false);
+                if progress.phase != MirrorPhase::Connecting {
+                    self.last_error = None;
+                }
+                self.print_progress(is_new);
             }
-            MirrorPhase::Following(revisions) => {
-                format!("following: {revisions} revisions behind, {changes} changes copied")
+            MirrorReport::Retry(error) if self.last_error.as_ref() != Some(&error) => {
+                self.print_message(&format!("{error}; trying again"));
+                self.last_error = Some(error);
             }
+            MirrorReport::Conflict(key) => {
+                if self.conflict_lines.0.elapsed() >= LOG_INTERVAL {
+                    self.conflict_lines = (Instant::now(), 0);
+                }
+                if self.conflict_lines.1 < CONFLICT_LINES_MAX {
+                    self.conflict_lines.1 += 1;
+                    self.print_message(&format!(
+                        "conflict: a change of \"{}\" was not copied, because it could undo what a client has done in \
+                         the destination",
+                        key.escape_ascii()
+                    ));
+                }
+            }
+            _ => {}
         }
     }
 
-    /// Prints a newline to end the progress line, if standard error is a terminal.
-    pub(super) fn finish(&self) {
+    /// Stops showing a lag that is outdated. Returns the time at which the lag that is still shown was measured.
+    pub(super) fn withdraw_if_outdated(&mut self) -> Option<Instant> {
+        let MirrorPhase::Following { measured, .. } = self.progress.phase else {
+            return None;
+        };
+        if !self.is_outdated && measured.elapsed() >= MEASUREMENT_AGE_MAX {
+            self.is_outdated = true;
+            self.print_progress(true);
+        }
+        (!self.is_outdated).then_some(measured)
+    }
+
+    /// Ends the progress line on a terminal, and returns its text.
+    pub(super) fn finish(&self) -> String {
         if self.is_terminal {
-            self.write("\n");
+            write("\n");
+        }
+        self.line()
+    }
+
+    fn line(&self) -> String {
+        match self.is_outdated {
+            true => "waiting for the clusters: the lag is unknown".to_owned(),
+            false => self.progress.to_string(),
         }
     }
 
-    #[expect(clippy::unused_self, reason = "all output goes through the reporter")]
-    fn write(&self, text: &str) {
-        // A closed standard error must not stop the mirror.
-        let _ = stderr().write_all(text.as_bytes());
+    fn print_progress(&mut self, is_new: bool) {
+        if self.is_terminal {
+            write(&format!("\r{}\x1b[K", self.line()));
+        } else if is_new || self.logged.elapsed() >= LOG_INTERVAL {
+            self.logged = Instant::now();
+            write(&format!("{}\n", self.line()));
+        }
     }
+
+    fn print_message(&self, text: &str) {
+        let begin = if self.is_terminal { "\r\x1b[K" } else { "" };
+        write(&format!("{begin}{text}\n"));
+    }
+}
+
+/// Returns the parts of `progress` whose change is logged at once: the phase, whether the lag is zero, and the number
+/// of conflicts.
+fn summary(progress: MirrorProgress) -> impl PartialEq {
+    let is_zero = matches!(progress.phase, MirrorPhase::Following { behind: 0, .. });
+    (
+        std::mem::discriminant(&progress.phase),
+        is_zero,
+        progress.conflicts,
+    )
+}
+
+fn write(text: &str) {
+    // A closed standard error must not stop the mirror.
+    let _ = stderr().write_all(text.as_bytes());
 }

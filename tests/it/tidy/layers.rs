@@ -125,6 +125,7 @@ const SERVER: &ModuleLayerTable = &[
     ("platform", &["planted"]),
     ("metrics", &["platform", "state"]),
     ("wire", &["pb", "state"]),
+    ("mirror", &["pb", "planted", "platform"]),
     (
         "audit",
         &["config", "observer", "planted", "platform", "state"],

@@ -169,7 +169,7 @@ fn errors_are_mapped_to_grpc_status_codes_in_only_one_file() {
     let except = [
         "src/api/grpc/status.rs",
         // The mirror is a gRPC client, so it reads status codes.
-        "src/program/mirror",
+        "src/mirror",
         "src/pb/",
         "src/platform",
         "src/node/tests",
@@ -188,6 +188,7 @@ fn protobuf_types_are_used_only_in_an_allowlist_of_modules() {
     let except = [
         "src/api",
         "src/wire",
+        "src/mirror",
         "src/node",
         "src/storage",
         "src/pb",

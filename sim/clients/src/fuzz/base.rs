@@ -75,6 +75,7 @@ pub(super) fn empty_plan(
         tokens: SimpleTokenConfig::default(),
         liveness: None,
         expect: RunExpectations::default(),
+        mirror: None,
         clients: Vec::new(),
         faults: Vec::new(),
         windows: Vec::new(),

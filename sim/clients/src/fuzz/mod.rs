@@ -6,7 +6,8 @@
 //! part of a plan has its own RNG, so that a change in one part does not affect the others.
 //!
 //! The `topics` module holds the workloads, such as leases or watches. `broad` combines many workloads in one plan, and
-//! `focused` combines one workload with one fault scenario. `recovery` generates plans that force a new cluster.
+//! `focused` combines one workload with one fault scenario. `recovery` generates plans that force a new cluster, and
+//! `mirror` those that run a mirror between two clusters.
 
 mod base;
 mod broad;
@@ -21,6 +22,7 @@ mod focused;
 mod focused_builder;
 mod initial_state;
 mod live;
+mod mirror;
 mod ops;
 mod profile;
 mod recovery;
@@ -47,6 +49,9 @@ pub use crate::deprecated::fuzz::*;
 
 /// Generates the plan for `profile` and `seed`. The result passes [`Plan::check`].
 pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
+    if profile == FuzzProfile::Mirror {
+        return mirror::plan(seed);
+    }
     let mut plan = plan_without_extra_checks(profile, seed);
     extra_checks::add(
         &mut plan,

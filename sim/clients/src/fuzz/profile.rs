@@ -17,16 +17,19 @@ pub enum FuzzProfile {
     Jwt,
     /// Generates plans that test etcd's v2 API. These plans have few faults.
     V2,
+    /// Generates plans in which clients move from one cluster to another while a mirror copies their keys.
+    Mirror,
 }
 
 impl FuzzProfile {
     /// All profiles.
-    pub const ALL: [FuzzProfile; 5] = [
+    pub const ALL: [FuzzProfile; 6] = [
         FuzzProfile::Default,
         FuzzProfile::Auth,
         FuzzProfile::Disk,
         FuzzProfile::Jwt,
         FuzzProfile::V2,
+        FuzzProfile::Mirror,
     ];
 
     /// Returns the profile's name on the command line.
@@ -37,6 +40,7 @@ impl FuzzProfile {
             FuzzProfile::Disk => "disk",
             FuzzProfile::Jwt => "jwt",
             FuzzProfile::V2 => "v2",
+            FuzzProfile::Mirror => "mirror",
         }
     }
 
@@ -99,6 +103,9 @@ impl FuzzProfile {
             | Bug::ProviderTokenB
             | Bug::ProviderTokenC => FuzzProfile::Jwt,
             Bug::V2DecidedByReceiver => FuzzProfile::V2,
+            Bug::MirrorFalseZero
+            | Bug::MirrorRevertsMovedClients
+            | Bug::MirrorCopiesLeaseExpiry => FuzzProfile::Mirror,
             // All other bugs need auth changes that race with other calls.
             _ => FuzzProfile::Auth,
         }

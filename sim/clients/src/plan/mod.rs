@@ -12,6 +12,7 @@ mod expected_bug;
 mod extra_check;
 mod fault;
 mod jwt;
+mod mirror;
 mod read;
 pub mod scenarios;
 mod seeds;
@@ -30,6 +31,7 @@ pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, Messa
 pub use jwt::{
     ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, ProviderTokenFlaw,
 };
+pub use mirror::{MirrorFault, MirrorFaultKind, MirrorSide, MirrorSpec, MovingClient};
 pub use read::{PlanReadError, read};
 pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS, TokenForgery};
 pub use suggestions::{bug_names, no_such_bug};
@@ -103,6 +105,9 @@ pub struct Plan {
     /// The minimum activity, such as successful logins, that a run must show for its result to be meaningful.
     #[serde(default)]
     pub expect: RunExpectations,
+    /// A mirror between two clusters. A plan with this section has its clients and faults there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<MirrorSpec>,
     /// The clients, which all run concurrently.
     #[serde(default, rename = "client", skip_serializing_if = "Vec::is_empty")]
     pub clients: Vec<ClientSpec>,

@@ -35,6 +35,9 @@ fn with_each_change(plan: &Plan, changes: &[&dyn Fn(&mut Plan)]) -> Vec<Plan> {
 }
 
 fn simplify_settings(plan: &Plan) -> Vec<Plan> {
+    if plan.mirror.is_some() {
+        return simplify_mirror(plan);
+    }
     let defaults = ClusterSpec::default();
     with_each_change(
         plan,
@@ -75,6 +78,27 @@ fn simplify_settings(plan: &Plan) -> Vec<Plan> {
             &|plan| plan.network = NetworkSpec::default(),
         ],
     )
+}
+
+/// Returns copies of a mirror's `plan` that have one member per cluster, or lack one client or fault.
+fn simplify_mirror(plan: &Plan) -> Vec<Plan> {
+    let mut plans = with_each_change(plan, &[&|plan| plan.cluster.members = 1]);
+    let Some(mirror) = &plan.mirror else {
+        return plans;
+    };
+    for at in 0..mirror.clients.len() + mirror.faults.len() {
+        let mut mirror = mirror.clone();
+        if let Some(fault) = at.checked_sub(mirror.clients.len()) {
+            mirror.faults.remove(fault);
+        } else {
+            mirror.clients.remove(at);
+        }
+        plans.push(Plan {
+            mirror: Some(mirror),
+            ..plan.clone()
+        });
+    }
+    plans
 }
 
 /// Returns one candidate plan for the minimiser: a copy of `plan` in which the delay of every step and the start time

@@ -203,6 +203,18 @@ const PROPERTIES: &[PropertyDescription] = &[
         rule: "watches, observers and waiting lock calls end when the identity provider's token expires, and not before",
     },
     PropertyDescription {
+        id: "P30",
+        name: "mirror lag",
+        headline: "the mirror reported no lag although the destination was behind",
+        rule: "at `0 revisions behind`, the destination has everything that the source had acknowledged",
+    },
+    PropertyDescription {
+        id: "P31",
+        name: "writes in the mirror's destination",
+        headline: "the mirror undid what a client had done in the destination",
+        rule: "neither an older state of the source nor the expiry of a lease there undoes a write in the destination",
+    },
+    PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
         headline: "a step of the scenario had an unexpected outcome",

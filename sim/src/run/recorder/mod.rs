@@ -170,6 +170,11 @@ impl HistoryRecorder {
         call
     }
 
+    /// Counts a call that the history does not contain as an `Invoke` event.
+    pub(crate) fn count_call(&self) {
+        self.record().calls += 1;
+    }
+
     /// Logs a fault and records its description in the history.
     pub(crate) fn fault(&self, what: impl Into<String>) {
         let what = what.into();

@@ -1,11 +1,14 @@
 //! Detects plans that parse but cannot be run. Validation rejects numbers out of range, steps that wait for each other,
 //! and unknown members, step labels, delay windows or planted bugs. Each error names the field and says what is
 //! allowed.
+//!
+//! The file is long because it has the checks that most plans need. Those of optional parts are in the submodules.
 
 mod clock;
 mod cost;
 mod credentials;
 mod disk;
+mod mirror;
 mod passwords;
 mod race;
 mod recovery;
@@ -70,6 +73,7 @@ impl Plan {
         for (at, shown) in self.shows.iter().enumerate() {
             check_bug_name(&format!("shows {}, bug", at + 1), &shown.bug)?;
         }
+        self.check_mirror()?;
         self.check_windows()?;
         self.check_steps()?;
         self.check_shows()?;

@@ -1,7 +1,7 @@
 //! Key changes to replicate, and their batching into transactions.
 
+use crate::pb::{etcdserverpb as pb, mvccpb};
 use bytes::Bytes;
-use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use pb::request_op::Request;
 use std::collections::BTreeSet;
 
@@ -32,20 +32,13 @@ impl KeyChange {
         }
     }
 
-    /// Returns the lease that the key is attached to, or 0 if there is none.
-    pub(super) fn lease(&self) -> i64 {
-        match self {
-            KeyChange::Put(kv) => kv.lease,
-            KeyChange::Delete(_) => 0,
-        }
-    }
-
     fn bytes(&self) -> usize {
         let value = match self {
             KeyChange::Put(kv) => kv.value.len(),
             KeyChange::Delete(_) => 0,
         };
-        self.key().len() + value
+        // The key is sent twice, because the transaction also compares it.
+        2 * self.key().len() + value
     }
 
     /// Converts the change to an operation of a transaction.
@@ -121,6 +114,11 @@ impl KeyChangeBatch {
         self.bytes = 0;
         std::mem::take(&mut self.changes)
     }
+}
+
+/// Whether two key-value pairs have the same value and lease. Revisions and versions differ between clusters.
+pub(super) fn has_same_contents(one: &mvccpb::KeyValue, other: &mvccpb::KeyValue) -> bool {
+    (&one.value, one.lease) == (&other.value, other.lease)
 }
 
 #[cfg(test)]

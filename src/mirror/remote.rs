@@ -1,22 +1,29 @@
 //! The mirror's gRPC client for the source or the destination cluster.
 
 use super::error::{MirrorError, strip_control_chars};
-use crate::args::commands::mirror::{ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials};
-use gatehouse::pb::etcdserverpb as pb;
-use gatehouse::platform::{
+use super::lease_observation::LeaseObservation;
+use super::settings::{ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials};
+use crate::pb::{etcdserverpb as pb, mvccpb};
+use crate::platform::{
     Channel, ChannelOptions, ClientTls, Keepalive, TlsError, TlsFiles, TlsVersionsAndCipherSuites,
     with_deadline,
 };
+use bytes::Bytes;
 use pb::auth_client::AuthClient;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
+use pb::maintenance_client::MaintenanceClient;
 use pb::watch_client::WatchClient;
+use pb::watch_request::RequestUnion;
 use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Request, Response, Status, Streaming};
 
 /// Timeout of a single call.
-const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Timeout for connecting to a member. It is generous because the cluster may be in a distant data centre.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -118,17 +125,52 @@ impl ClusterClient {
             .map_err(|status| self.classify_error(&status))
     }
 
+    /// Reads one key at `revision`, where 0 means the latest revision.
+    pub(super) async fn get(
+        &self,
+        key: &Bytes,
+        revision: i64,
+    ) -> Result<Option<mvccpb::KeyValue>, MirrorError> {
+        let request = pb::RangeRequest {
+            key: key.clone(),
+            revision,
+            ..Default::default()
+        };
+        Ok(self.range(request).await?.kvs.pop())
+    }
+
+    /// Returns the header of a linearizable read of `key`, which has the cluster's id and current revision.
+    pub(super) async fn header(&self, key: &Bytes) -> Result<pb::ResponseHeader, MirrorError> {
+        let request = pb::RangeRequest {
+            key: key.clone(),
+            count_only: true,
+            ..Default::default()
+        };
+        Ok(self.range(request).await?.header.unwrap_or_default())
+    }
+
+    /// Returns the raft term if the member is the leader. Returns `None` if it is not, or if the user may not ask.
+    pub(super) async fn term_as_leader(&self) -> Option<u64> {
+        let response = self.call_member(pb::StatusRequest {}, |channel, request| async move {
+            MaintenanceClient::new(channel).status(request).await
+        });
+        let status = response.await.ok()?;
+        (status.header?.member_id == status.leader).then_some(status.raft_term)
+    }
+
     pub(super) async fn txn(&self, txn: pb::TxnRequest) -> Result<pb::TxnResponse, MirrorError> {
         let response = self.call_member(txn, |channel, request| async move {
-            KvClient::new(channel).txn(request).await
+            let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);
+            client.txn(request).await
         });
         response
             .await
             .map_err(|status| self.classify_error(&status))
     }
 
-    /// Returns the TTL with which a lease was granted, or `None` if the lease has expired or been revoked.
-    pub(super) async fn granted_ttl(&self, id: i64) -> Result<Option<i64>, MirrorError> {
+    /// Returns the state of a lease, or `None` if the lease has expired or been revoked.
+    pub(super) async fn lease(&self, id: i64) -> Result<Option<LeaseObservation>, MirrorError> {
+        let sent = Instant::now();
         let request = pb::LeaseTimeToLiveRequest { id, keys: false };
         let response = self.call_member(request, |channel, request| async move {
             LeaseClient::new(channel).lease_time_to_live(request).await
@@ -136,7 +178,7 @@ impl ClusterClient {
         let response = response
             .await
             .map_err(|status| self.classify_error(&status))?;
-        Ok((response.ttl > 0).then_some(response.granted_ttl))
+        Ok(LeaseObservation::new(sent, &response))
     }
 
     /// Grants a lease with the given id. Returns `false` if the lease already exists.
@@ -174,9 +216,14 @@ impl ClusterClient {
     /// no raft leader any more.
     pub(super) async fn watch(
         &self,
-        requests: impl tonic::IntoStreamingRequest<Message = pb::WatchRequest>,
-    ) -> Result<Streaming<pb::WatchResponse>, MirrorError> {
-        let mut request = requests.into_streaming_request();
+        create: pb::WatchCreateRequest,
+    ) -> Result<OpenWatch<'_>, MirrorError> {
+        let (requests, receiver) = mpsc::channel(1);
+        // This cannot fail, because the channel is empty and has a receiver.
+        let _ = requests.try_send(pb::WatchRequest {
+            request_union: Some(RequestUnion::CreateRequest(create)),
+        });
+        let mut request = Request::new(ReceiverStream::new(receiver));
         self.add_token(&mut request);
         let yes = AsciiMetadataValue::from_static("true");
         request.metadata_mut().insert("hasleader", yes);
@@ -186,9 +233,12 @@ impl ClusterClient {
         let opened = tokio::time::timeout(CALL_TIMEOUT, client.watch(request)).await;
         let opened = opened
             .unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out opening the watch")));
-        Ok(opened
-            .map_err(|status| self.classify_error(&status))?
-            .into_inner())
+        let opened = opened.map_err(|status| self.classify_error(&status))?;
+        Ok(OpenWatch {
+            remote: self,
+            requests,
+            responses: opened.into_inner(),
+        })
     }
 
     /// Prefixes an error message with the URL of the member that this client currently uses.
@@ -228,6 +278,49 @@ impl ClusterClient {
         };
         let response = with_deadline(CALL_TIMEOUT, message, with_token).await;
         response.map(Response::into_inner)
+    }
+}
+
+/// A stream with one watch. Unread responses wait in the cluster, under the flow control of HTTP/2.
+pub(super) struct OpenWatch<'a> {
+    remote: &'a ClusterClient,
+    requests: mpsc::Sender<pb::WatchRequest>,
+    responses: Streaming<pb::WatchResponse>,
+}
+
+impl OpenWatch<'_> {
+    /// Asks for a progress notification.
+    pub(super) fn request_progress(&self) {
+        // If the channel is full, the previous request is still pending and is sufficient.
+        let _ = self.requests.try_send(pb::WatchRequest {
+            request_union: Some(RequestUnion::ProgressRequest(pb::WatchProgressRequest {})),
+        });
+    }
+
+    /// Returns the next response. Dropping the future loses no response. A response that cancels the watch is an
+    /// error, unless the cause is a compaction.
+    pub(super) async fn next(&mut self) -> Result<pb::WatchResponse, MirrorError> {
+        let response = self.responses.message().await;
+        let response = response.map_err(|status| self.remote.classify_error(&status))?;
+        let reason = match &response {
+            None => "the watch stream was closed",
+            Some(response) => match response.cancel_reason.as_str() {
+                // etcd 3.4 sends no reason.
+                "" => "the server cancelled the watch without giving a reason",
+                reason => reason,
+            },
+        };
+        if response
+            .as_ref()
+            .is_none_or(|response| response.canceled && response.compact_revision == 0)
+        {
+            let text = self.remote.with_endpoint(reason);
+            return Err(match reason.contains("permission denied") {
+                true => MirrorError::Permanent(text),
+                false => MirrorError::Transient(text),
+            });
+        }
+        Ok(response.unwrap_or_default())
     }
 }
 

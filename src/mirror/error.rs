@@ -48,6 +48,14 @@ impl MirrorError {
     }
 }
 
+/// Turns the error of a read at a compacted revision into `None`.
+pub(super) fn unless_compacted<T>(read: Result<T, MirrorError>) -> Result<Option<T>, MirrorError> {
+    match read {
+        Err(MirrorError::Compacted) => Ok(None),
+        read => read.map(Some),
+    }
+}
+
 /// Replaces control characters in a server's message with spaces, so that it stays on one line and cannot control the
 /// terminal.
 pub(super) fn strip_control_chars(text: &str) -> String {

@@ -3,7 +3,7 @@
 use super::error::MirrorError;
 use super::position::is_position_key;
 use super::remote::ClusterClient;
-use gatehouse::pb::{etcdserverpb as pb, mvccpb};
+use crate::pb::{etcdserverpb as pb, mvccpb};
 use std::collections::VecDeque;
 
 /// Number of keys in the first page.

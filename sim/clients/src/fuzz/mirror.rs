@@ -1,0 +1,104 @@
+//! Generates plans in which clients move from one cluster to another while a mirror copies their keys.
+
+use super::base::{GeneratedPlanPart, empty_plan, part_rng};
+use super::profile::FuzzProfile;
+use crate::plan::{
+    ClusterSpec, MirrorFault, MirrorFaultKind, MirrorSide, MirrorSpec, MovingClient, NetworkSpec,
+    Plan, RandomRange,
+};
+use crate::rng::Rng;
+
+const SIDES: [MirrorSide; 2] = [MirrorSide::Source, MirrorSide::Destination];
+
+pub(super) fn plan(seed: u64) -> Plan {
+    let rng_of = |part| part_rng(FuzzProfile::Mirror, seed, part);
+    let rng = &mut rng_of(GeneratedPlanPart::Config);
+    // Heartbeats take most of the time of a run with several members.
+    let cluster = ClusterSpec {
+        members: rng.one_of(&[1, 1, 1, 1, 3]),
+        heartbeat_ms: 250,
+        election_ms: 1_250,
+        ..ClusterSpec::default()
+    };
+    let high = rng.one_of(&[3, 10, 40]);
+    let network = NetworkSpec {
+        latency_ms: RandomRange { low: 1, high },
+        ..NetworkSpec::default()
+    };
+    let duration_ms = rng.between(6_000, 14_000);
+    let faults = faults(duration_ms, &mut rng_of(GeneratedPlanPart::Faults));
+    let mirror = MirrorSpec {
+        prefix: rng.chance(0.5),
+        overwrite: rng.chance(0.5),
+        max_txn_ops: rng.one_of(&[2, 3, 128, 128]),
+        duration_ms,
+        clients: clients(
+            duration_ms,
+            &faults,
+            &mut rng_of(GeneratedPlanPart::Clients),
+        ),
+        faults,
+    };
+    Plan {
+        mirror: Some(mirror),
+        ..empty_plan(FuzzProfile::Mirror, seed, cluster, network)
+    }
+}
+
+fn clients(duration_ms: u64, faults: &[MirrorFault], rng: &mut Rng) -> Vec<MovingClient> {
+    let count = rng.between(1, 3);
+    let client = |_| {
+        let hasty = rng.chance(0.5);
+        // A hasty client races with the mirror if it moves while a fault delays the copying.
+        let move_ms = match rng.pick(faults).filter(|_| hasty) {
+            Some(fault) => fault.at_ms + rng.between(1, fault.for_ms.clamp(1, 3_000)),
+            None => rng.between(1_000, duration_ms * 2 / 3),
+        };
+        MovingClient {
+            pause_ms: RandomRange {
+                low: 0,
+                high: rng.one_of(&[200, 600, 1_500]),
+            },
+            move_ms: Some(move_ms).filter(|_| rng.chance(0.8)),
+            hasty,
+            lease_s: Some(rng.between(2, 6)).filter(|_| rng.chance(0.6)),
+            only_renews: rng.chance(0.2),
+        }
+    };
+    (0..count).map(client).collect()
+}
+
+fn faults(duration_ms: u64, rng: &mut Rng) -> Vec<MirrorFault> {
+    let mut faults = Vec::new();
+    for _ in 0..rng.between(0, 4) {
+        let longest = rng.one_of(&[300, 3_000, 3_000, 7_000, 25_000]);
+        let fault = MirrorFault {
+            kind: rng.one_of(&[
+                MirrorFaultKind::Compact,
+                MirrorFaultKind::KillMember,
+                MirrorFaultKind::IsolateMember,
+                MirrorFaultKind::Partition,
+                MirrorFaultKind::BlockResponses,
+                MirrorFaultKind::KillMirror,
+                MirrorFaultKind::KillMirror,
+                MirrorFaultKind::PauseMirror,
+            ]),
+            cluster: rng.one_of(&SIDES),
+            at_ms: rng.between(0, duration_ms),
+            for_ms: rng.between(0, longest),
+        };
+        // A compaction matters most shortly before the mirror recovers.
+        for cluster in SIDES {
+            if rng.chance(0.4) {
+                faults.push(MirrorFault {
+                    kind: MirrorFaultKind::Compact,
+                    cluster,
+                    at_ms: fault.at_ms,
+                    for_ms: fault.for_ms * rng.between(60, 100) / 100,
+                });
+            }
+        }
+        faults.push(fault);
+    }
+    faults
+}

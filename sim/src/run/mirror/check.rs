@@ -1,0 +1,284 @@
+//! Checks the mirror's two properties, from the recorded evidence alone. The only knowledge about the mirror is that
+//! each of its transactions writes the position key.
+
+use super::evidence::{
+    ClientCall, ClientRequest, ClusterHistory, KeyEvent, KeyState, MirrorEvidence, POSITION_KEY,
+    PREFIX, ZeroLagReport,
+};
+use gatehouse_judge::verdict::Verdict;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const LAG: &str = "P30";
+const DESTINATION_WRITES: &str = "P31";
+
+/// Returns the first violation.
+pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), Verdict> {
+    let events = &evidence.destination.events;
+    let positions = events.iter().filter(|event| event.key == POSITION_KEY);
+    let all = evidence.source.events.iter().chain(events);
+    let keys = all.map(|event| event.key.as_str());
+    let checker = Checker {
+        evidence,
+        of_mirror: positions.map(|event| event.revision).collect(),
+        keys: keys.filter(|key| key.starts_with(PREFIX)).collect(),
+    };
+    for key in &checker.keys {
+        let violation = |sentence| Verdict::violation(DESTINATION_WRITES, sentence, Vec::new());
+        checker.check_writes(key).map_err(violation)?;
+    }
+    for report in &evidence.zeros {
+        let violation = |sentence| Verdict::violation(LAG, sentence, Vec::new());
+        checker.check_zero_lag(report).map_err(violation)?;
+    }
+    Ok(())
+}
+
+struct Checker<'e> {
+    evidence: &'e MirrorEvidence,
+    /// The revisions of the destination that the mirror wrote.
+    of_mirror: BTreeSet<i64>,
+    keys: BTreeSet<&'e str>,
+}
+
+impl Checker<'_> {
+    /// Checks that no write of the mirror to `key` undoes what a client has done in the destination. Clients never
+    /// return to the source, so all that the source has about such a key is older.
+    fn check_writes(&self, key: &str) -> Result<(), String> {
+        let events: Vec<&KeyEvent> = events_of(&self.evidence.destination, key).collect();
+        for (at, pair) in events.windows(2).enumerate() {
+            let (before, write) = (pair[0], pair[1]);
+            if !self.of_mirror.contains(&write.revision) {
+                continue;
+            }
+            let change = format!(
+                "at revision {} of the destination, it changed {key} from {} to {}",
+                write.revision,
+                describe(&before.state),
+                describe(&write.state)
+            );
+            let earlier = at.checked_sub(1).map(|at| events[at]);
+            if self.is_by_moved_client(earlier, before)
+                && !self.is_undetectable(earlier, before, write)
+            {
+                return Err(format!("the mirror undid a client's write: {change}"));
+            }
+            if let (Some((_, lease)), None) = (&before.state, &write.state)
+                && self.has_moved_with(*lease, before.revision)
+                && !self.may_be_deleted_by_client(key, before)
+            {
+                return Err(format!(
+                    "the mirror deleted a key whose lease a client renews in the destination: {change}"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether `event` of the destination certainly stems from a moved client. `earlier` is the key's previous event.
+    fn is_by_moved_client(&self, earlier: Option<&KeyEvent>, event: &KeyEvent) -> bool {
+        if self
+            .of_mirror
+            .first()
+            .is_none_or(|first| event.revision < *first)
+            || self.of_mirror.contains(&event.revision)
+        {
+            return false;
+        }
+        let lease = earlier.map_or(0, |earlier| lease_of(&earlier.state));
+        let is_cause = |call: &ClientCall| {
+            call.acknowledged
+                .is_some_and(|(_, revision)| revision == event.revision)
+                && (writes(call, &event.key, &None) || call.request == ClientRequest::Revoke(lease))
+        };
+        // A renewal with an unknown outcome can reach the source later. It is then the newer state.
+        let is_late = |call: &ClientCall| {
+            call.request == ClientRequest::Renew(lease) && call.acknowledged.is_none()
+        };
+        event.state.is_some()
+            || lease == 0
+            || (self.calls(true).any(is_cause) && !self.calls(false).any(is_late))
+    }
+
+    /// Whether the mirror's `write` creates a key whose `deletion` by a client it had no means to see. That needs a
+    /// client that writes in the destination while its changes in the source are still being copied. `docs/moving.md`:
+    /// "No key may be written in both clusters at the same time".
+    fn is_undetectable(
+        &self,
+        earlier: Option<&KeyEvent>,
+        deletion: &KeyEvent,
+        write: &KeyEvent,
+    ) -> bool {
+        let in_source = || events_of(&self.evidence.source, &write.key);
+        let Some(copied) = in_source().find(|event| event.state == write.state) else {
+            return false;
+        };
+        let written = self.calls(true).find(|call| {
+            matches!(&call.request, ClientRequest::Write(changes) if changes.iter().any(|(key, _)| *key == write.key))
+        });
+        let zeros = self.evidence.zeros.iter();
+        let zeros = zeros.filter(|zero| written.is_none_or(|call| zero.measured < call.sent));
+        let awaited = zeros.map(|zero| self.acknowledged_at(zero.measured)).max();
+        let deletions = in_source().filter(|event| event.state.is_none());
+        let absent = deletions
+            .map(|event| event.revision)
+            .filter(|at| *at < copied.revision)
+            .max();
+        let created = in_source().find(|event| event.revision > absent.unwrap_or(0));
+        let is_new = created.is_some_and(|created| created.revision > awaited.unwrap_or(0));
+        // A transaction cannot require that an absent key has not been created and deleted since it was read.
+        let mut reports = self.evidence.reports.iter();
+        let is_race = !reports.any(|(_, seen)| (deletion.revision..write.revision).contains(seen));
+        let is_compacted = self.evidence.destination.compacted >= deletion.revision;
+        // Once the source has replaced a lease, it also ends in the destination, and the deletion looks like its expiry.
+        let resembles_expiry = earlier.is_some_and(|copy| {
+            self.of_mirror.contains(&copy.revision)
+                && ![0, lease_of(&write.state)].contains(&lease_of(&copy.state))
+        });
+        deletion.state.is_none() && is_new && (is_race || is_compacted || resembles_expiry)
+    }
+
+    /// Whether a client has renewed `lease` in the destination before the lease could expire in the source, and
+    /// still renewed it when the destination had reached revision `copied`.
+    fn has_moved_with(&self, lease: i64, copied: i64) -> bool {
+        let renewals = |in_destination| {
+            self.calls(in_destination).filter_map(move |call| {
+                let renews = [ClientRequest::Grant(lease), ClientRequest::Renew(lease)];
+                Some((call, call.acknowledged?)).filter(|_| renews.contains(&call.request))
+            })
+        };
+        let valid_until = renewals(false).map(|(call, _)| call.sent + call.ttl).max();
+        renewals(true).any(|(_, (time, _))| Some(time) < valid_until)
+            && renewals(true).any(|(_, (_, revision))| revision >= copied)
+    }
+
+    /// Whether a client may have deleted `key` in the source after it had the state in `copy`.
+    fn may_be_deleted_by_client(&self, key: &str, copy: &KeyEvent) -> bool {
+        let later =
+            events_of(&self.evidence.source, key).skip_while(|event| event.state != copy.state);
+        let later: Vec<&KeyEvent> = later.collect();
+        let mut deletions = later.windows(2).filter(|pair| pair[1].state.is_none());
+        deletions.any(|pair| {
+            let lease = lease_of(&pair[0].state);
+            // A key that had got another lease no longer depends on the one in the destination.
+            lease != lease_of(&copy.state)
+                || self.calls(false).any(|call| {
+                    (writes(call, key, &None) || call.request == ClientRequest::Revoke(lease))
+                        && call
+                            .acknowledged
+                            .is_none_or(|(_, at)| at == pair[1].revision)
+                })
+        })
+    }
+
+    /// Checks that every key of the destination has the state that the source had acknowledged, or a later one.
+    fn check_zero_lag(&self, report: &ZeroLagReport) -> Result<(), String> {
+        let (source, destination) = (&self.evidence.source, &self.evidence.destination);
+        let acknowledged = self.acknowledged_at(report.measured);
+        let latest = report.latest.unwrap_or(i64::MAX);
+        for key in &self.keys {
+            let allowed = states(source, key, acknowledged, i64::MAX);
+            let found = states(destination, key, report.earliest, latest);
+            let is_copied = |state: &KeyState| allowed.contains(state);
+            if found.iter().any(is_copied) {
+                continue;
+            }
+            let problem = if !self.has_moved(key, latest) {
+                "the destination was behind"
+            } else if report.conflicts == 0 && self.is_conflict(key, &allowed) {
+                "a conflict was not counted"
+            } else {
+                continue;
+            };
+            return Err(format!(
+                "{problem} at `0 revisions behind`: measured at {:.3} s, when the source had acknowledged revision \
+                 {acknowledged}; {key} was {} there, but {} in the destination",
+                report.measured.as_secs_f64(),
+                describe(&allowed[0]),
+                describe(&found[0])
+            ));
+        }
+        Ok(())
+    }
+
+    /// Whether a client has taken over `key` in the destination by revision `until`: it has written the key, or has
+    /// renewed or revoked the key's lease.
+    fn has_moved(&self, key: &str, until: i64) -> bool {
+        let events = events_of(&self.evidence.destination, key);
+        let events: Vec<&KeyEvent> = events.filter(|event| event.revision <= until).collect();
+        let is_written = events.iter().any(|event| {
+            !self.of_mirror.contains(&event.revision)
+                && self.calls(true).any(|call| writes(call, key, &event.state))
+        });
+        // The latest versions of the key in both clusters.
+        let versions = [
+            events.iter().copied().rfind(|event| event.state.is_some()),
+            events_of(&self.evidence.source, key)
+                .filter(|event| event.state.is_some())
+                .last(),
+        ];
+        let is_lease_used = |call: &ClientCall| {
+            matches!(call.request, ClientRequest::Renew(id) | ClientRequest::Revoke(id)
+                if versions.iter().flatten().any(|event| lease_of(&event.state) == id))
+                && call
+                    .acknowledged
+                    .is_none_or(|(_, revision)| revision <= until)
+        };
+        is_written || self.calls(true).any(is_lease_used)
+    }
+
+    /// Whether `key`, which a client has taken over, ends in the source with a put that the destination never got.
+    fn is_conflict(&self, key: &str, allowed: &[KeyState]) -> bool {
+        let mut in_destination = events_of(&self.evidence.destination, key);
+        matches!(allowed, [Some((_, 0))]) && !in_destination.any(|event| event.state == allowed[0])
+    }
+
+    /// Returns the highest revision that the source had acknowledged to a client at `time`.
+    fn acknowledged_at(&self, time: Duration) -> i64 {
+        let responses = self.calls(false).filter_map(|call| call.acknowledged);
+        let responses = responses.chain(self.evidence.source_reads.iter().copied());
+        let revisions = responses
+            .filter(|(at, _)| *at < time)
+            .map(|(_, revision)| revision);
+        revisions.max().unwrap_or(0)
+    }
+
+    fn calls(&self, in_destination: bool) -> impl Iterator<Item = &ClientCall> {
+        let calls = self.evidence.calls.iter();
+        calls.filter(move |call| call.in_destination == in_destination)
+    }
+}
+
+fn events_of<'e>(history: &'e ClusterHistory, key: &str) -> impl Iterator<Item = &'e KeyEvent> {
+    history.events.iter().filter(move |event| event.key == key)
+}
+
+/// Returns the states that `key` had from revision `first` to revision `last`.
+fn states(history: &ClusterHistory, key: &str, first: i64, last: i64) -> Vec<KeyState> {
+    let mut states = vec![None];
+    for event in events_of(history, key).filter(|event| event.revision <= last) {
+        if event.revision <= first {
+            states.clear();
+        }
+        states.push(event.state.clone());
+    }
+    states
+}
+
+fn writes(call: &ClientCall, key: &str, state: &KeyState) -> bool {
+    matches!(&call.request, ClientRequest::Write(changes)
+        if changes.iter().any(|change| change.0 == key && change.1 == *state))
+}
+
+fn lease_of(state: &KeyState) -> i64 {
+    state.as_ref().map_or(0, |(_, lease)| *lease)
+}
+
+/// Formats the state of a key for messages and logs.
+pub(super) fn describe(state: &KeyState) -> String {
+    match state {
+        None => "absent".to_owned(),
+        Some((value, 0)) => format!("\"{value}\""),
+        Some((value, lease)) => format!("\"{value}\" with lease {lease}"),
+    }
+}

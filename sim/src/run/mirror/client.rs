@@ -1,0 +1,252 @@
+//! A client that writes its own keys, first in the source and then in the destination.
+
+use super::check::describe;
+use super::context::{CALL_TIMEOUT, MirrorContext, now};
+use super::evidence::{ClientCall, ClientRequest, ClusterHistory, KeyState, POSITION_KEY, PREFIX};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::{Channel, with_deadline};
+use gatehouse_clients::plan::{MirrorSide, MovingClient};
+use gatehouse_clients::rng::{Rng, RngPurpose};
+use pb::kv_client::KvClient;
+use pb::lease_client::LeaseClient;
+use pb::request_op::Request;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use tonic::Status;
+use tonic::codegen::tokio_stream;
+
+/// Number of a client's keys without a lease, and of those with one.
+const KEYS: u64 = 3;
+
+pub(super) struct Client {
+    context: Arc<MirrorContext>,
+    number: u64,
+    pub(super) side: MirrorSide,
+    rng: Rng,
+    ttl: Duration,
+    /// Id of the current lease, and the time of its next renewal.
+    lease: Option<(i64, Duration)>,
+    /// Number of values and leases that the client has created.
+    created: u64,
+    /// The latest put of each key.
+    written: BTreeMap<String, KeyState>,
+}
+
+impl Client {
+    pub(super) fn new(context: &Arc<MirrorContext>, number: u64, seed: u64) -> Client {
+        Client {
+            context: Arc::clone(context),
+            number,
+            side: MirrorSide::Source,
+            rng: Rng::new(seed, RngPurpose::Client(number)),
+            ttl: Duration::ZERO,
+            lease: None,
+            created: 0,
+            written: BTreeMap::new(),
+        }
+    }
+
+    /// Makes random calls. The times in `spec` count from `start`.
+    pub(super) async fn run(mut self, spec: MovingClient, start: Duration) {
+        let at = |ms| start + Duration::from_millis(ms);
+        let end = at(self.context.spec.duration_ms);
+        self.ttl = Duration::from_secs(spec.lease_s.unwrap_or(0));
+        self.work(&spec, spec.move_ms.map_or(end, at).min(end))
+            .await;
+        if spec.move_ms.is_none() {
+            return;
+        }
+        // Until its first comparison has begun, the mirror rejects or replaces the keys of the destination.
+        let has_begun = |history: &mut ClusterHistory| {
+            history.events.iter().any(|event| event.key == POSITION_KEY)
+        };
+        if !spec.hasty
+            || !self
+                .context
+                .with_history(MirrorSide::Destination, has_begun)
+        {
+            let wait = timeout(end.saturating_sub(now()), self.context.wait_for_zero_lag());
+            if wait.await.is_err() {
+                return;
+            }
+        }
+        self.side = MirrorSide::Destination;
+        self.work(&spec, end.max(now() + self.ttl * 3 / 2)).await;
+    }
+
+    async fn work(&mut self, spec: &MovingClient, until: Duration) {
+        let writes = !spec.only_renews || self.side == MirrorSide::Source;
+        let mut next_call = now();
+        while now() < until {
+            if let Some((id, _)) = self.lease.filter(|(_, due)| *due <= now()) {
+                self.lease = Some((id, now() + self.ttl / 3));
+                self.call(ClientRequest::Renew(id)).await;
+            } else if next_call <= now() {
+                if writes {
+                    self.random_call().await;
+                }
+                let pause = self.rng.between(spec.pause_ms.low, spec.pause_ms.high);
+                next_call = now() + Duration::from_millis(pause);
+            }
+            let due = self.lease.map_or(until, |(_, due)| due);
+            sleep(next_call.min(due).min(until).saturating_sub(now())).await;
+        }
+    }
+
+    async fn random_call(&mut self) {
+        match self.lease {
+            None if !self.ttl.is_zero() => {
+                self.created += 1;
+                let id = (self.number * 1_000_000 + self.created).cast_signed();
+                let due = now() + self.ttl / 3;
+                self.lease = self
+                    .call(ClientRequest::Grant(id))
+                    .await
+                    .then_some((id, due));
+            }
+            // The client revokes its lease, or lets it expire.
+            Some((id, _)) if self.rng.chance(0.08) => {
+                self.lease = None;
+                if self.rng.chance(0.6) {
+                    self.call(ClientRequest::Revoke(id)).await;
+                }
+            }
+            _ => {
+                let count = self.rng.one_of(&[1, 1, 1, 4]);
+                let changes: BTreeMap<_, _> = (0..count).map(|_| self.random_change()).collect();
+                self.call(ClientRequest::Write(changes.into_iter().collect()))
+                    .await;
+            }
+        }
+    }
+
+    fn random_change(&mut self) -> (String, KeyState) {
+        let lease = self
+            .lease
+            .filter(|_| self.rng.chance(0.5))
+            .map_or(0, |(id, _)| id);
+        let is_outside = self.context.spec.prefix && self.rng.chance(0.2);
+        let prefix = if is_outside { "other/" } else { PREFIX };
+        let kind = if lease == 0 { "plain" } else { "leased" };
+        let key = format!(
+            "{prefix}{}/{kind}{}",
+            self.number,
+            self.rng.between(1, KEYS)
+        );
+        if self.rng.chance(0.3) {
+            return (key, None);
+        }
+        self.created += 1;
+        let mut value = format!("{}-{}", self.side.name(), self.created);
+        // A repeated value leaves no trace in the key but its revision.
+        if let Some(Some((latest, _))) = self.written.get(&key)
+            && self.side == MirrorSide::Destination
+            && self.rng.chance(0.3)
+        {
+            value.clone_from(latest);
+        }
+        self.written
+            .insert(key.clone(), Some((value.clone(), lease)));
+        (key, Some((value, lease)))
+    }
+
+    /// Sends `request` once to a random member, and records the call. Returns whether it was acknowledged.
+    pub(super) async fn call(&mut self, request: ClientRequest) -> bool {
+        let channels = &self.context.cluster(self.side).channels;
+        let channel = self.rng.pick(channels).expect("a cluster has a member");
+        let sent = now();
+        let ttl = self.ttl.as_secs().cast_signed();
+        let sending = send(channel.clone(), &request, ttl);
+        let result = with_deadline(CALL_TIMEOUT, (), |_| sending).await;
+        let text = match &request {
+            ClientRequest::Write(changes) => {
+                let changes = changes.iter();
+                let changes = changes.map(|(key, state)| format!("{key} to {}", describe(state)));
+                format!("set {}", changes.collect::<Vec<_>>().join(", "))
+            }
+            ClientRequest::Grant(id) => format!("grant lease {id}"),
+            ClientRequest::Renew(id) => format!("renew lease {id}"),
+            ClientRequest::Revoke(id) => format!("revoke lease {id}"),
+        };
+        let outcome = result.as_ref().map_or_else(Status::message, |_| "ok");
+        tracing::debug!(
+            "client {} in the {}: {text}: {outcome}",
+            self.number,
+            self.side.name()
+        );
+        if outcome.contains("lease not found") {
+            self.lease = None;
+        }
+        let acknowledged = result
+            .ok()
+            .map(|header| (now(), header.unwrap_or_default().revision));
+        let revision = acknowledged.map_or(0, |(_, revision)| revision.cast_unsigned());
+        self.context.recorder.count_call();
+        self.context.recorder.add_to_trace(&[self.number, revision]);
+        self.context.evidence().calls.push(ClientCall {
+            in_destination: self.side == MirrorSide::Destination,
+            request,
+            sent,
+            acknowledged,
+            ttl: self.ttl,
+        });
+        acknowledged.is_some()
+    }
+}
+
+async fn send(
+    channel: Channel,
+    request: &ClientRequest,
+    ttl: i64,
+) -> Result<Option<pb::ResponseHeader>, Status> {
+    let mut leases = LeaseClient::new(channel.clone());
+    Ok(match *request {
+        ClientRequest::Write(ref changes) => {
+            let txn = pb::TxnRequest {
+                success: changes.iter().cloned().map(operation).collect(),
+                ..Default::default()
+            };
+            KvClient::new(channel).txn(txn).await?.into_inner().header
+        }
+        ClientRequest::Grant(id) => {
+            let response = leases
+                .lease_grant(pb::LeaseGrantRequest { id, ttl })
+                .await?;
+            response.into_inner().header
+        }
+        ClientRequest::Revoke(id) => {
+            let response = leases.lease_revoke(pb::LeaseRevokeRequest { id }).await?;
+            response.into_inner().header
+        }
+        ClientRequest::Renew(id) => {
+            let renewal = tokio_stream::once(pb::LeaseKeepAliveRequest { id });
+            let mut responses = leases.lease_keep_alive(renewal).await?.into_inner();
+            match responses.message().await? {
+                Some(response) if response.ttl > 0 => response.header,
+                Some(_) => return Err(Status::not_found("lease not found")),
+                None => return Err(Status::unavailable("the stream was closed")),
+            }
+        }
+    })
+}
+
+fn operation((key, state): (String, KeyState)) -> pb::RequestOp {
+    let key = key.into();
+    let request = match state {
+        Some((value, lease)) => Request::RequestPut(pb::PutRequest {
+            key,
+            value: value.into(),
+            lease,
+            ..Default::default()
+        }),
+        None => Request::RequestDeleteRange(pb::DeleteRangeRequest {
+            key,
+            ..Default::default()
+        }),
+    };
+    pb::RequestOp {
+        request: Some(request),
+    }
+}

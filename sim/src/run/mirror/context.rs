@@ -1,0 +1,96 @@
+//! State shared by the tasks of a mirror's run: the two clusters and the evidence.
+
+use super::evidence::{ClusterHistory, MirrorEvidence};
+use crate::run::recorder::HistoryRecorder;
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::{Channel, with_deadline};
+use gatehouse_clients::plan::{MirrorSide, MirrorSpec};
+use gatehouse_madsim::Members;
+use madsim::time::TimeHandle;
+use pb::kv_client::KvClient;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Timeout of the simulator's calls.
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Pause before the simulator repeats a call or checks a condition again.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// A simulated cluster, with a channel to each member for the machine of the clients.
+pub(super) struct MirroredCluster {
+    pub(super) members: Members,
+    pub(super) channels: Vec<Channel>,
+}
+
+pub(super) struct MirrorContext {
+    pub(super) spec: MirrorSpec,
+    pub(super) clusters: [MirroredCluster; 2],
+    pub(super) recorder: HistoryRecorder,
+    pub(super) evidence: Mutex<MirrorEvidence>,
+}
+
+impl MirrorContext {
+    pub(super) fn cluster(&self, side: MirrorSide) -> &MirroredCluster {
+        &self.clusters[usize::from(side == MirrorSide::Destination)]
+    }
+
+    pub(super) fn evidence(&self) -> MutexGuard<'_, MirrorEvidence> {
+        // A panic ends the whole simulation, so nobody reads a poisoned value.
+        self.evidence.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn with_history<T>(
+        &self,
+        side: MirrorSide,
+        access: impl FnOnce(&mut ClusterHistory) -> T,
+    ) -> T {
+        let mut evidence = self.evidence();
+        access(match side {
+            MirrorSide::Source => &mut evidence.source,
+            MirrorSide::Destination => &mut evidence.destination,
+        })
+    }
+
+    /// Returns a cluster's revision from a linearizable read, which is repeated until it succeeds.
+    pub(super) async fn revision(&self, side: MirrorSide) -> i64 {
+        let channels = &self.cluster(side).channels;
+        let mut turn = 0;
+        loop {
+            let read = pb::RangeRequest {
+                key: "revision".into(),
+                ..Default::default()
+            };
+            let mut client = KvClient::new(channels[turn % channels.len()].clone());
+            if let Ok(response) = with_deadline(CALL_TIMEOUT, read, |read| client.range(read)).await
+            {
+                return response.into_inner().header.unwrap_or_default().revision;
+            }
+            turn += 1;
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Waits until the mirror reports `0 revisions behind` from a measurement that begins after this call. Returns
+    /// early if the mirror has exited.
+    pub(super) async fn wait_for_zero_lag(&self) {
+        let start = now();
+        let is_reported = || {
+            let evidence = self.evidence();
+            evidence.exit.is_some()
+                || evidence
+                    .zeros
+                    .last()
+                    .is_some_and(|zero| zero.measured > start)
+        };
+        while !is_reported() {
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+}
+
+/// Returns the virtual time since the start of the simulation.
+pub(super) fn now() -> Duration {
+    TimeHandle::current().elapsed()
+}

@@ -1,0 +1,211 @@
+//! Runs a plan with the section `[mirror]`: the real mirror copies keys between two simulated clusters, while clients
+//! move from one to the other.
+//!
+//! The history file describes one cluster, so it gets only one call, the faults, the mirror's output and the verdict.
+//! The checks (P30, P31) read the separate [`evidence`], which `replay --verbose` prints.
+
+mod check;
+mod client;
+mod context;
+mod evidence;
+mod faults;
+mod process;
+mod watcher;
+
+use super::recorder::HistoryRecorder;
+use client::Client;
+use context::{MirrorContext, MirroredCluster, RETRY_PAUSE, now};
+use evidence::{ClientRequest, PREFIX};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse_clients::plan::{MirrorSide, MirrorSpec, Plan};
+use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::record::{HistoryEventKind, Op, Outcome, Reply};
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_madsim::{Cluster, Machine};
+use madsim::runtime::{Handle, NodeHandle};
+use madsim::task::NodeId;
+use pb::kv_client::KvClient;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// Time after the last fault and the last call within which the mirror must report `0 revisions behind`. It covers a
+/// call's timeout, the longest backoff, and the expiry of the longest lease in both clusters.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(100);
+
+const SIDES: [MirrorSide; 2] = [MirrorSide::Source, MirrorSide::Destination];
+
+/// Runs the mirror of `plan`, which is `spec`, and checks the run.
+///
+/// # Errors
+/// Returns the first violation, or the verdict `stuck` if the mirror exits or does not catch up.
+pub(super) async fn run(
+    plan: &Plan,
+    spec: &MirrorSpec,
+    seed: u64,
+    recorder: HistoryRecorder,
+) -> Result<(), Verdict> {
+    let handle = Handle::current();
+    let context = Arc::new(MirrorContext {
+        spec: spec.clone(),
+        clusters: [start_cluster(plan, 2).await, start_cluster(plan, 3).await],
+        recorder,
+        evidence: Mutex::default(),
+    });
+    let clients = handle.create_node().name("clients");
+    let clients = clients.ip([10, 0, 1, 1].into()).build();
+    // The tasks are never aborted, and a panic would end the whole simulation.
+    let _ = clients.spawn(prepare(Arc::clone(&context), seed)).await;
+    let mirror = process::boot(&context, &clients);
+    run_clients_and_faults(&context, &clients, mirror, seed).await;
+    let caught_up = timeout(
+        CATCH_UP_LIMIT,
+        clients.spawn(catch_up(Arc::clone(&context))),
+    )
+    .await;
+    handle.kill(mirror);
+    let _ = clients
+        .spawn(complete_histories(Arc::clone(&context)))
+        .await;
+    context.recorder.add_to_trace(&[madsim::rand::random()]);
+    handle.kill(clients.id());
+    shut_down(&context).await;
+    let evidence = context.evidence();
+    check::check(&evidence)?;
+    let sentence = match (&evidence.exit, caught_up) {
+        (Some(reason), _) => format!("the mirror exited: {reason}"),
+        (None, Err(_)) => {
+            "the mirror did not report `0 revisions behind` after the faults".to_owned()
+        }
+        (None, Ok(_)) => return Ok(()),
+    };
+    Err(Verdict {
+        kind: VerdictKind::Stuck,
+        ..Verdict::violation("P17", sentence, Vec::new())
+    })
+}
+
+async fn start_cluster(plan: &Plan, network: u8) -> MirroredCluster {
+    let size = u8::try_from(plan.cluster.members).expect("a validated plan has at most 7 members");
+    let [heartbeat, election] =
+        [plan.cluster.heartbeat_ms, plan.cluster.election_ms].map(Duration::from_millis);
+    let cluster = Cluster::new(size).network([10, 0, network]);
+    let members = cluster
+        .pace(heartbeat, election)
+        .start(&Handle::current())
+        .await;
+    let channels = (1..=plan.cluster.members).map(|member| members.tonic_channel_to(member));
+    MirroredCluster {
+        channels: channels.collect(),
+        members,
+    }
+}
+
+/// Starts recording, and writes the keys that the first comparison has to copy, replace and delete.
+async fn prepare(context: Arc<MirrorContext>, seed: u64) {
+    for side in SIDES {
+        tokio::spawn(watcher::record(Arc::clone(&context), side));
+    }
+    record_first_put(&context).await;
+    let mut client = Client::new(&context, 0, seed);
+    let sides = if context.spec.overwrite { 2 } else { 1 };
+    for side in SIDES.into_iter().take(sides) {
+        let put = |name| (format!("{PREFIX}{name}"), Some((side.name().to_owned(), 0)));
+        client.side = side;
+        // The call is not repeated, because an earlier attempt could then take effect after the mirror has started.
+        let write = ClientRequest::Write(vec![put("both"), put(side.name())]);
+        client.call(write).await;
+    }
+}
+
+/// Puts a key in the source, and records the call in the history file. A history without calls would be undecided.
+async fn record_first_put(context: &MirrorContext) {
+    let op = Op::Put {
+        key: "first".into(),
+        value: "1".into(),
+        prev_kv: false,
+        lease: 0,
+    };
+    let put = pb::PutRequest {
+        key: "first".into(),
+        value: "1".into(),
+        ..Default::default()
+    };
+    let call = context.recorder.invoke("setup", 1, None, &op);
+    let mut client = KvClient::new(context.cluster(MirrorSide::Source).channels[0].clone());
+    let outcome = match client.put(put).await {
+        Ok(response) => Outcome::Ok(Box::new(Reply {
+            revision: response.into_inner().header.unwrap_or_default().revision,
+            ..Reply::default()
+        })),
+        Err(status) => Outcome::Unknown {
+            code: "Unknown".into(),
+            message: status.message().into(),
+        },
+    };
+    context
+        .recorder
+        .event(HistoryEventKind::Return { call, outcome });
+}
+
+async fn run_clients_and_faults(
+    context: &Arc<MirrorContext>,
+    clients: &NodeHandle,
+    mirror: NodeId,
+    seed: u64,
+) {
+    let mut rng = Rng::new(seed, RngPurpose::Faults);
+    let mut tasks = Vec::new();
+    for fault in &context.spec.faults {
+        let member = rng.between(1, context.cluster(fault.cluster).channels.len() as u64);
+        tasks.push(clients.spawn(faults::run(
+            Arc::clone(context),
+            fault.clone(),
+            member,
+            mirror,
+        )));
+    }
+    for (number, spec) in (1..).zip(&context.spec.clients) {
+        tasks.push(clients.spawn(Client::new(context, number, seed).run(spec.clone(), now())));
+    }
+    for task in tasks {
+        let _ = task.await;
+    }
+}
+
+/// Waits until the leases that the clients have left in the source have expired, and the mirror has caught up.
+async fn catch_up(context: Arc<MirrorContext>) {
+    let ttls = context
+        .spec
+        .clients
+        .iter()
+        .filter_map(|client| client.lease_s);
+    sleep(Duration::from_secs(ttls.max().unwrap_or(0))).await;
+    let revision = context.revision(MirrorSide::Source).await;
+    context.evidence().source_reads.push((now(), revision));
+    context.wait_for_zero_lag().await;
+}
+
+/// Waits until the recorded histories reach the clusters' current revisions.
+async fn complete_histories(context: Arc<MirrorContext>) {
+    for side in SIDES {
+        let revision = context.revision(side).await;
+        while context.with_history(side, |history| history.revision()) < revision {
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+}
+
+/// Frees the members' memory, which madsim would leak.
+async fn shut_down(context: &MirrorContext) {
+    let machines = || {
+        context.clusters.iter().flat_map(|cluster| {
+            let members = (1..).zip(&cluster.channels);
+            members.map(|(member, _)| cluster.members.machine_of(member))
+        })
+    };
+    machines().for_each(Machine::cut_power);
+    // The executor drops killed tasks only when it next runs.
+    sleep(Duration::from_millis(1)).await;
+    machines().for_each(|machine| machine.disk().wipe());
+}

@@ -1,0 +1,102 @@
+//! The machine that runs the mirror, and the recording of the mirror's output.
+
+use super::context::{MirrorContext, now};
+use super::evidence::{POSITION_KEY, PREFIX, ZeroLagReport};
+use gatehouse::mirror::{
+    Mirror, MirrorConnectionSettings, MirrorPhase, MirrorReport, MirrorSettings,
+};
+use gatehouse_clients::plan::MirrorSide;
+use gatehouse_madsim::CLIENT_PORT;
+use madsim::runtime::{Handle, NodeHandle};
+use madsim::task::NodeId;
+use std::sync::Arc;
+
+/// Creates a machine that starts the mirror at every boot. The simulator's own calls run on `clients`.
+pub(super) fn boot(context: &Arc<MirrorContext>, clients: &NodeHandle) -> NodeId {
+    // The runtime never drops this closure, so it must not keep the clusters alive.
+    let (context, clients) = (Arc::downgrade(context), clients.id());
+    let run = move || {
+        let context = context.upgrade();
+        async move {
+            let Some(context) = context else { return };
+            let mirror = Mirror::new(settings(&context)).expect("there are no TLS files to load");
+            note_report(&context);
+            let reason = mirror
+                .run(&|report| record(&context, clients, report))
+                .await;
+            context.evidence().exit = Some(reason);
+        }
+    };
+    let handle = Handle::current();
+    let node = handle.create_node().name("mirror").ip([10, 0, 1, 2].into());
+    node.init(run).build().id()
+}
+
+fn settings(context: &MirrorContext) -> MirrorSettings {
+    let connection = |side| {
+        let cluster = context.cluster(side);
+        let members = (1..).zip(&cluster.channels).map(|(member, _)| {
+            let address = format!("{}:{CLIENT_PORT}", cluster.members.address(member));
+            (format!("http://{address}"), address)
+        });
+        MirrorConnectionSettings {
+            members: members.collect(),
+            login: None,
+            tls: None,
+        }
+    };
+    MirrorSettings {
+        from: connection(MirrorSide::Source),
+        to: connection(MirrorSide::Destination),
+        prefix: if context.spec.prefix { PREFIX } else { "" }.to_owned(),
+        position_key: POSITION_KEY.to_owned(),
+        overwrite: context.spec.overwrite,
+        max_txn_ops: context.spec.max_txn_ops,
+    }
+}
+
+fn note_report(context: &MirrorContext) {
+    let mut evidence = context.evidence();
+    let seen = evidence.destination.revision();
+    evidence.reports.push((now(), seen));
+}
+
+fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
+    let text = match &report {
+        MirrorReport::Progress(progress) => progress.to_string(),
+        MirrorReport::Conflict(key) => format!("conflict at {}", key.escape_ascii()),
+        MirrorReport::Retry(error) => format!("{error}; trying again"),
+        _ => return,
+    };
+    context.recorder.fault(format!("mirror: {text}"));
+    let MirrorReport::Progress(progress) = report else {
+        return;
+    };
+    if let MirrorPhase::Following {
+        behind: 0,
+        measured,
+    } = progress.phase
+    {
+        let mut evidence = context.evidence();
+        // The mirror cannot claim a measurement from before its previous report.
+        let previous = evidence.reports.last().map(|(time, _)| *time);
+        let zero = ZeroLagReport {
+            measured: now()
+                .saturating_sub(measured.elapsed())
+                .max(previous.unwrap_or_default()),
+            conflicts: progress.conflicts,
+            earliest: evidence.destination.revision(),
+            latest: None,
+        };
+        let (at, context) = (evidence.zeros.len(), Arc::clone(context));
+        evidence.zeros.push(zero);
+        let clients = Handle::current().get_node(clients);
+        clients
+            .expect("the clients' machine exists")
+            .spawn(async move {
+                let latest = context.revision(MirrorSide::Destination).await;
+                context.evidence().zeros[at].latest = Some(latest);
+            });
+    }
+    note_report(context);
+}

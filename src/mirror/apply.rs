@@ -1,0 +1,256 @@
+//! Applies changes of the source to the destination, unless they would undo what another client has done there.
+//!
+//! The mirror reads the keys, decides about each change, and writes on condition that the keys are still the same.
+
+use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
+use super::error::{MirrorError, unless_compacted};
+use super::position::{MirrorPosition, PositionRecord};
+use super::session::{MirrorSession, range_request};
+use super::writers::Writer;
+use crate::pb::mvccpb::KeyValue;
+use futures_util::future::try_join_all;
+use std::collections::BTreeSet;
+
+/// What the mirror does with one change.
+#[derive(Clone, Copy, PartialEq)]
+enum Decision {
+    Copy,
+    /// The destination already has the result of the change.
+    Redundant,
+    /// The destination keeps what another client has written or deleted.
+    Conflict,
+    /// The key is not deleted, but ends with this lease of the destination.
+    LeaveToExpire(i64),
+    /// The key is copied once a client renews this lease in the source.
+    AwaitRenewal(i64),
+}
+
+impl MirrorSession<'_, '_> {
+    /// Applies `changes`, which lead from the source revision `self.copied` towards `position`, and stores `position`.
+    pub(super) async fn apply_changes(
+        &mut self,
+        changes: Vec<KeyChange>,
+        position: MirrorPosition,
+    ) -> Result<(), MirrorError> {
+        self.apply(changes, position, false).await?;
+        if !position.unfinished {
+            self.copied = position.revision;
+        }
+        Ok(())
+    }
+
+    /// Renews the leases that are due, and copies missing keys again whose owner still uses the source.
+    pub(super) async fn maintain_leases(&mut self) -> Result<(), MirrorError> {
+        let missing = self.state.leases.renew([self.from, self.to]).await?;
+        let position = self.target.record.position;
+        if !missing.is_empty() && !self.target.record.restoring {
+            // Once a lease exists again, only the stored flag tells the next process that no client deleted its keys.
+            self.apply(Vec::new(), position, false).await?;
+        }
+        let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
+        let deleted = self.state.leases.take_deleted_by_clients();
+        for key in missing.into_iter().chain(deleted).collect::<BTreeSet<_>>() {
+            let found = self.from.get(&key, self.copied).await?;
+            let change = vec![found.map_or(KeyChange::Delete(key), KeyChange::Put)];
+            if !batch.has_room(&change) {
+                self.apply(batch.take(), position, true).await?;
+            }
+            batch.add(change);
+        }
+        if !batch.is_empty() {
+            self.apply(batch.take(), position, true).await?;
+        }
+        if self.target.record.restoring && !self.state.leases.has_missing_keys() {
+            self.apply(Vec::new(), position, false).await?;
+        }
+        for key in self.state.leases.poll_ended(self.to).await? {
+            self.state.lease_conflicts += 1;
+            self.state.report_conflict(key);
+        }
+        Ok(())
+    }
+
+    /// `is_restore` says that the changes concern keys whose lease a client has renewed in the source.
+    async fn apply(
+        &mut self,
+        changes: Vec<KeyChange>,
+        position: MirrorPosition,
+        is_restore: bool,
+    ) -> Result<(), MirrorError> {
+        // Each repetition follows a write of another client, whose key is then left out of the transaction.
+        loop {
+            let found = self.target.read(&changes).await?;
+            self.read_deletions(&changes, &found).await?;
+            let decisions = changes.iter().zip(&found);
+            let decisions =
+                decisions.map(|(change, found)| self.decide(change, found.as_ref(), is_restore));
+            let decisions = try_join_all(decisions).await?;
+            let mut record = PositionRecord {
+                position,
+                ..self.target.record.clone()
+            };
+            let (mut writes, mut leases, mut awaits) = (Vec::new(), BTreeSet::new(), false);
+            for ((change, found), decision) in changes.iter().zip(&found).zip(&decisions) {
+                awaits |= matches!(decision, Decision::AwaitRenewal(_));
+                if *decision == Decision::Conflict {
+                    record.conflicts = record.conflicts.saturating_add(1);
+                } else if *decision == Decision::Copy {
+                    leases.extend(change.written().map(|kv| kv.lease).filter(|id| *id != 0));
+                    let revision = found.as_ref().map_or(0, |kv| kv.mod_revision);
+                    writes.push((change.clone(), revision));
+                }
+            }
+            for id in leases {
+                self.state.leases.grant([self.from, self.to], id).await?;
+            }
+            // The flag stays set until a comparison has found all missing keys.
+            let was_complete = std::mem::take(&mut self.state.leases.complete);
+            record.restoring &= !was_complete;
+            record.restoring |= awaits || self.state.leases.has_missing_keys();
+            let is_written = self.target.write(writes, record).await?;
+            self.state.leases.complete = was_complete;
+            if is_written {
+                for (change, decision) in changes.iter().zip(decisions) {
+                    self.record_decision(change, decision);
+                }
+                return Ok(());
+            }
+        }
+    }
+
+    fn record_decision(&mut self, change: &KeyChange, decision: Decision) {
+        let (key, leases) = (change.key(), &mut self.state.leases);
+        match decision {
+            Decision::Copy | Decision::Redundant => {
+                leases.attach(key, change.written().map_or(0, |kv| kv.lease));
+                self.state.progress.changes += u64::from(decision == Decision::Copy);
+            }
+            Decision::Conflict => {
+                leases.attach(key, 0);
+                self.state.report_conflict(key.clone());
+            }
+            Decision::LeaveToExpire(id) => leases.leave_to_expire(key, id),
+            Decision::AwaitRenewal(id) => leases.attach_missing(key, id),
+        }
+    }
+
+    /// Reads the recent deletions of the destination, if another client may have deleted a key that `changes` puts.
+    async fn read_deletions(
+        &mut self,
+        changes: &[KeyChange],
+        found: &[Option<KeyValue>],
+    ) -> Result<(), MirrorError> {
+        let (writers, newest) = (&self.target.record.writers, self.target.newest);
+        let mut pairs = changes.iter().zip(found);
+        if !writers.has_others_after(self.deletions.read_until, newest) {
+            self.deletions.read_until = newest;
+        } else if pairs.any(|(change, found)| change.written().is_some() && found.is_none()) {
+            let keys = range_request(self.settings, 0);
+            self.deletions.read(self.to, &keys, newest).await?;
+        }
+        Ok(())
+    }
+
+    /// Decides about `change`, whose key is `found` in the destination.
+    async fn decide(
+        &self,
+        change: &KeyChange,
+        found: Option<&KeyValue>,
+        is_restore: bool,
+    ) -> Result<Decision, MirrorError> {
+        let (leases, written) = (&self.state.leases, change.written());
+        let decision = match (written, found) {
+            (None, None) => Decision::Redundant,
+            (Some(kv), None) => self.decide_absent(kv, is_restore).await?,
+            (_, Some(found)) if self.last_writer(found).await? != Writer::Mirror => {
+                match written.is_some_and(|kv| has_same_contents(kv, found)) {
+                    true => Decision::Redundant,
+                    false => Decision::Conflict,
+                }
+            }
+            // The first comparison deletes the keys that existed before it, whatever their lease.
+            (None, Some(found))
+                if self.copied == 0 && found.mod_revision <= self.target.record.settled =>
+            {
+                Decision::Copy
+            }
+            (None, Some(KeyValue { lease, .. }))
+                if *lease != 0 && leases.may_have_expired(self.from, *lease).await? =>
+            {
+                Decision::LeaveToExpire(*lease)
+            }
+            (_, Some(_)) => Decision::Copy,
+        };
+        Ok(match written {
+            Some(kv) if decision == Decision::Copy && !is_restore && leases.is_lost(kv.lease) => {
+                Decision::AwaitRenewal(kv.lease)
+            }
+            _ => decision,
+        })
+    }
+
+    /// Returns who wrote the destination's key `found`. If the destination no longer tells that, the key counts as the
+    /// mirror's if it equals the source's key at the last copied revision.
+    pub(super) async fn last_writer(&self, found: &KeyValue) -> Result<Writer, MirrorError> {
+        let writer = self.target.writer_of(found.mod_revision).await?;
+        if writer != Writer::Unrecorded {
+            return Ok(writer);
+        }
+        // An unfinished first comparison has copied no revision completely.
+        let revision = match self.copied {
+            0 => self.target.record.position.revision,
+            copied => copied,
+        };
+        Ok(
+            match unless_compacted(self.from.get(&found.key, revision).await)? {
+                None => Writer::Unrecorded,
+                Some(Some(copied)) if has_same_contents(&copied, found) => Writer::Mirror,
+                Some(_) => Writer::OtherClient,
+            },
+        )
+    }
+
+    /// Decides about the put of `kv`, which the destination lacks. The key is new, has expired in the destination, or
+    /// was deleted there by another client.
+    async fn decide_absent(
+        &self,
+        kv: &KeyValue,
+        is_restore: bool,
+    ) -> Result<Decision, MirrorError> {
+        let mut ended_lease = None;
+        if let Some(deletion) = self.deletions.of(&kv.key)
+            && self.target.writer_of(deletion.revision).await? == Writer::OtherClient
+        {
+            let may_have_expired = deletion.lease != 0
+                && self.target.writer_of(deletion.written).await? != Writer::OtherClient
+                && (self.state.leases.is_missing(&kv.key)
+                    || self.to.lease(deletion.lease).await?.is_none());
+            if !may_have_expired {
+                return Ok(Decision::Conflict);
+            }
+            ended_lease = Some(deletion.lease);
+        }
+        let is_new = kv.create_revision > self.copied;
+        Ok(match ended_lease {
+            _ if is_restore => Decision::Copy,
+            // A client may have revoked the lease.
+            Some(id) if id == kv.lease => Decision::AwaitRenewal(id),
+            Some(_) => Decision::Copy,
+            None if is_new || self.state.leases.is_missing(&kv.key) => Decision::Copy,
+            None if kv.lease != 0 && !self.had_lease_that_exists(kv).await? => {
+                Decision::AwaitRenewal(kv.lease)
+            }
+            None => Decision::Conflict,
+        })
+    }
+
+    /// Whether the lease of `kv` exists in the destination and was the key's lease at the last copied revision. The key
+    /// cannot have expired then.
+    async fn had_lease_that_exists(&self, kv: &KeyValue) -> Result<bool, MirrorError> {
+        let before = unless_compacted(self.from.get(&kv.key, self.copied).await)?;
+        Ok(before
+            .flatten()
+            .is_some_and(|before| before.lease == kv.lease)
+            && self.to.lease(kv.lease).await?.is_some())
+    }
+}

@@ -1,0 +1,153 @@
+//! Compares all keys of both clusters, to find the source's changes without a watch, and to learn the keys' leases.
+
+use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
+use super::error::MirrorError;
+use super::pages::RangePager;
+use super::position::MirrorPosition;
+use super::report::MirrorPhase;
+use super::session::{MirrorSession, range_request, source_fingerprint, source_header};
+use super::writers::{RevisionWriters, Writer};
+use crate::pb::mvccpb::KeyValue;
+use crate::planted::{Bug, planted};
+use bytes::Bytes;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Number of compared keys after which the mirror reports its progress and renews leases.
+const KEYS_PER_REPORT: u64 = 1000;
+
+/// Leases that a comparison has met.
+struct ComparedLeases {
+    /// The source's keys that have a lease.
+    keys: BTreeSet<Bytes>,
+    /// Whether the destination had each lease when the comparison first needed to know.
+    existed: BTreeMap<i64, bool>,
+    /// Whether an earlier process may have granted a lease again without copying all its keys.
+    was_restoring: bool,
+}
+
+impl MirrorSession<'_, '_> {
+    /// Prepares to follow the source from the stored position.
+    pub(super) async fn resume(&mut self) -> Result<(), MirrorError> {
+        let position = self.target.record.position;
+        if position.unfinished {
+            self.compare_with_newest().await
+        } else if !self.state.leases.complete {
+            self.compare(position).await
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Applies the differences between the last copied revision of the source and its current revision.
+    pub(super) async fn compare_with_newest(&mut self) -> Result<(), MirrorError> {
+        if planted(Bug::MirrorRevertsMovedClients) && self.copied != 0 {
+            self.target.read(&[]).await?;
+            self.target.record.writers = RevisionWriters::starting_at(self.target.newest);
+            self.copied = 0;
+        }
+        let revision = source_header(self.from, self.settings).await?.revision;
+        let position = MirrorPosition {
+            revision,
+            unfinished: true,
+            base: self.copied,
+            fingerprint: source_fingerprint(self.from, self.settings, revision).await?,
+            ..self.target.record.position
+        };
+        self.compare(position).await
+    }
+
+    /// Compares the destination with the source at `position.revision`.
+    async fn compare(&mut self, position: MirrorPosition) -> Result<(), MirrorError> {
+        self.state.leases.complete = false;
+        let (settings, record) = (self.settings, &self.target.record);
+        let mut leases = ComparedLeases {
+            keys: BTreeSet::new(),
+            existed: BTreeMap::new(),
+            was_restoring: record.restoring || record.position.unfinished,
+        };
+        let pager = |cluster, revision| {
+            RangePager::new(
+                cluster,
+                range_request(settings, revision),
+                &settings.position_key,
+            )
+        };
+        let (mut source, mut destination) =
+            (pager(self.from, position.revision), pager(self.to, 0));
+        let mut batch = KeyChangeBatch::new(settings.max_txn_ops);
+        let mut compared = 0;
+        loop {
+            let order = match (source.peek().await?, destination.peek().await?) {
+                (None, None) => break,
+                (Some(one), Some(other)) => one.key.cmp(&other.key),
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+            };
+            let kv = order.is_le().then(|| source.advance()).flatten();
+            let found = order.is_ge().then(|| destination.advance()).flatten();
+            if let Some(change) = self.difference(kv, found, &mut leases).await? {
+                let change = vec![change];
+                if !batch.has_room(&change) {
+                    self.apply_changes(batch.take(), position).await?;
+                }
+                batch.add(change);
+            }
+            compared += 1;
+            if compared % KEYS_PER_REPORT == 0 {
+                self.report_phase(MirrorPhase::Copying(compared));
+                self.state.leases.renew([self.from, self.to]).await?;
+            }
+        }
+        if position.unfinished || !batch.is_empty() {
+            let finished = MirrorPosition {
+                unfinished: false,
+                ..position
+            };
+            self.apply_changes(batch.take(), finished).await?;
+            self.report_phase(MirrorPhase::Copying(compared));
+        }
+        self.state.leases.retain_keys(&leases.keys);
+        self.state.leases.complete = true;
+        Ok(())
+    }
+
+    /// Returns the change that the source has made to a key since the last copied revision. The key is `kv` in the
+    /// source, and `found` in the destination.
+    async fn difference(
+        &mut self,
+        kv: Option<KeyValue>,
+        found: Option<KeyValue>,
+        leases: &mut ComparedLeases,
+    ) -> Result<Option<KeyChange>, MirrorError> {
+        let Some(kv) = kv else {
+            let Some(found) = found else { return Ok(None) };
+            let is_foreign = self.last_writer(&found).await? == Writer::OtherClient;
+            return Ok((!is_foreign).then_some(KeyChange::Delete(found.key)));
+        };
+        if kv.lease != 0 {
+            leases.keys.insert(Bytes::copy_from_slice(&kv.key));
+        }
+        if found.is_none() && kv.lease != 0 && !leases.existed.contains_key(&kv.lease) {
+            let exists = self.to.lease(kv.lease).await?.is_some();
+            leases.existed.insert(kv.lease, exists);
+        }
+        let is_changed = kv.mod_revision > self.copied;
+        match found {
+            Some(found) if has_same_contents(&kv, &found) => {
+                self.state.leases.attach(&kv.key, kv.lease);
+            }
+            _ if is_changed => return Ok(Some(KeyChange::Put(kv))),
+            // The mirror's own key differs if its new lease was lost before the key could be written.
+            Some(found) if self.target.writer_of(found.mod_revision).await? == Writer::Mirror => {
+                return Ok(Some(KeyChange::Put(kv)));
+            }
+            None if kv.lease != 0 && (leases.was_restoring || !leases.existed[&kv.lease]) => {
+                self.state.leases.attach_missing(&kv.key, kv.lease);
+            }
+            // Another client has written or deleted the key.
+            _ => {}
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,110 @@
+//! Recent deletions in the destination. A deleted key has no mod revision, so only the destination's history shows that
+//! another client has deleted a key which the mirror is about to create.
+
+use super::error::MirrorError;
+use super::remote::{CALL_TIMEOUT, ClusterClient};
+use crate::pb::etcdserverpb as pb;
+use bytes::Bytes;
+use pb::watch_create_request::FilterType;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Interval between progress requests. etcd ignores such a request while a watch is still reading history.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The latest deletion of one key.
+#[derive(Clone, Copy)]
+pub(super) struct Deletion {
+    pub(super) revision: i64,
+    /// Mod revision of the deleted key, or 0 if it is unknown.
+    pub(super) written: i64,
+    /// Lease of the deleted key, or 0 if it had none or the lease is unknown.
+    pub(super) lease: i64,
+}
+
+/// Deletions that may be newer than a source change which is still to be copied.
+pub(super) struct RecentDeletions {
+    by_key: BTreeMap<Bytes, Deletion>,
+    /// Destination revision up to which the history has been read.
+    pub(super) read_until: i64,
+}
+
+impl RecentDeletions {
+    pub(super) fn after(revision: i64) -> RecentDeletions {
+        RecentDeletions {
+            by_key: BTreeMap::new(),
+            read_until: revision,
+        }
+    }
+
+    pub(super) fn of(&self, key: &Bytes) -> Option<Deletion> {
+        self.by_key.get(key).copied()
+    }
+
+    pub(super) fn forget_until(&mut self, revision: i64) {
+        self.by_key.retain(|_, deleted| deleted.revision > revision);
+        self.read_until = self.read_until.max(revision);
+    }
+
+    /// Reads the deletions in the range of `keys` up to revision `newest`, as far as they have not been compacted.
+    pub(super) async fn read(
+        &mut self,
+        to: &ClusterClient,
+        keys: &pb::RangeRequest,
+        newest: i64,
+    ) -> Result<(), MirrorError> {
+        while self.read_until < newest {
+            let read = timeout(CALL_TIMEOUT, self.watch(to, keys, newest)).await;
+            let text = "timed out reading the recent deletions";
+            read.map_err(|_| MirrorError::Transient(to.with_endpoint(text)))??;
+        }
+        Ok(())
+    }
+
+    async fn watch(
+        &mut self,
+        to: &ClusterClient,
+        keys: &pb::RangeRequest,
+        newest: i64,
+    ) -> Result<(), MirrorError> {
+        let create = pb::WatchCreateRequest {
+            key: keys.key.clone(),
+            range_end: keys.range_end.clone(),
+            start_revision: self.read_until + 1,
+            filters: vec![FilterType::Noput.into()],
+            prev_kv: true,
+            ..Default::default()
+        };
+        let mut watch = to.watch(create).await?;
+        while self.read_until < newest {
+            let Ok(response) = timeout(PROGRESS_INTERVAL, watch.next()).await else {
+                watch.request_progress();
+                continue;
+            };
+            let response = response?;
+            if response.canceled {
+                self.read_until = self.read_until.max(response.compact_revision - 1);
+                break;
+            } else if response.created {
+                watch.request_progress();
+            } else if response.events.is_empty() {
+                self.read_until = response.header.unwrap_or_default().revision;
+            }
+            for event in response.events {
+                let (kv, before) = (event.kv.unwrap_or_default(), event.prev_kv);
+                let (written, lease) = before.map_or((0, 0), |kv| (kv.mod_revision, kv.lease));
+                self.read_until = kv.mod_revision;
+                let deletion = Deletion {
+                    revision: kv.mod_revision,
+                    written,
+                    lease,
+                };
+                // The copy frees the response, which contains the deleted values.
+                self.by_key
+                    .insert(Bytes::copy_from_slice(&kv.key), deletion);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,280 @@
+//! Follows a watch on the source, applies each change to the destination in order, and measures the lag.
+
+use super::change::{KeyChange, KeyChangeBatch};
+use super::error::MirrorError;
+use super::pages::RangePager;
+use super::position::{MirrorPosition, is_position_key, revision_fingerprint};
+use super::remote::OpenWatch;
+use super::report::MirrorPhase;
+use super::session::{MirrorSession, range_request, source_header};
+use super::writers::INTERVALS_MAX;
+use crate::pb::{etcdserverpb as pb, mvccpb};
+use crate::planted::{Bug, planted};
+use futures_util::FutureExt as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// Interval between two polls. In each poll, the mirror renews the leases that are due and measures its lag.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pause after a read of the whole mirrored range, as a multiple of its duration. It limits the load on a cluster.
+const PAUSE_PER_SCAN_TIME: u32 = 4;
+
+/// Number of new intervals in the record of writers after which the mirror shrinks that record.
+const INTERVALS_PER_SHRINK: usize = 16;
+
+/// State of the watch on the source and of the polls.
+struct Follower<'a> {
+    watch: OpenWatch<'a>,
+    /// The changes of the latest response that are not in `batch` yet, by revision.
+    received: BTreeMap<i64, Vec<KeyChange>>,
+    batch: KeyChangeBatch,
+    /// The position after the changes in `batch`.
+    position: MirrorPosition,
+    /// Whether the mirror has applied all events that have arrived.
+    is_idle: bool,
+    /// A source revision at which the mirrored keys are the same as at the last copied one, or 0.
+    unchanged_until: i64,
+    /// A destination revision, and a source revision that was current afterwards but has not been copied yet.
+    unsettled: Option<(i64, i64)>,
+    /// Earliest time for the next read of the whole mirrored range.
+    next_scan: Instant,
+    /// Number of intervals that the record of writers had after it was last shrunk.
+    intervals: usize,
+    planted_confirmed: i64,
+}
+
+impl MirrorSession<'_, '_> {
+    /// Watches the source and copies each change after `self.copied` to the destination, until an error occurs.
+    pub(super) async fn follow(&mut self) -> Result<(), MirrorError> {
+        let keys = range_request(self.settings, 0);
+        let create = pb::WatchCreateRequest {
+            key: keys.key,
+            range_end: keys.range_end,
+            // The watch begins one revision early. Older releases of etcd accept a watch from the compacted revision,
+            // but omit the deletions of that revision.
+            start_revision: self.copied,
+            ..Default::default()
+        };
+        let mut follower = Follower {
+            watch: self.from.watch(create).await?,
+            received: BTreeMap::new(),
+            batch: KeyChangeBatch::new(self.settings.max_txn_ops),
+            position: self.target.record.position,
+            is_idle: true,
+            unchanged_until: 0,
+            unsettled: None,
+            next_scan: Instant::now(),
+            intervals: 0,
+            planted_confirmed: 0,
+        };
+        if planted(Bug::MirrorFalseZero) {
+            follower.planted_confirmed = follower
+                .watch
+                .next()
+                .await?
+                .header
+                .unwrap_or_default()
+                .revision;
+        }
+        let mut next_poll = Instant::now();
+        loop {
+            if Instant::now() >= next_poll {
+                self.flush(&mut follower).await?;
+                self.poll(&mut follower).await?;
+                next_poll = Instant::now() + POLL_INTERVAL;
+            }
+            if let Some((revision, changes)) = follower.received.pop_first() {
+                self.add_revision(&mut follower, revision, changes).await?;
+                continue;
+            }
+            // Responses that have already arrived share a transaction.
+            let response = match follower.watch.next().now_or_never() {
+                Some(response) => response?,
+                None => {
+                    self.flush(&mut follower).await?;
+                    follower.is_idle = true;
+                    tokio::select! {
+                        biased;
+                        response = follower.watch.next() => response?,
+                        () = sleep_until(next_poll) => continue,
+                    }
+                }
+            };
+            if response.canceled {
+                return Err(MirrorError::Compacted);
+            } else if response.events.is_empty() && !response.created {
+                // Older releases of etcd send a progress notification ahead of earlier events, so it proves nothing
+                // by itself.
+                let notified = response.header.unwrap_or_default().revision;
+                self.copied = self.copied.max(follower.unchanged_until.min(notified));
+            }
+            follower.received = by_revision(response.events, &self.settings.position_key);
+        }
+    }
+
+    /// Adds the changes of one source revision to the batch, which is applied first if it has no room for them.
+    async fn add_revision(
+        &mut self,
+        follower: &mut Follower<'_>,
+        revision: i64,
+        changes: Vec<KeyChange>,
+    ) -> Result<(), MirrorError> {
+        if revision <= self.copied {
+            return Ok(());
+        }
+        (follower.is_idle, follower.unchanged_until) = (false, 0);
+        if !follower.batch.has_room(&changes) {
+            self.flush(follower).await?;
+        }
+        let written = changes.iter().filter_map(KeyChange::written);
+        follower.position.revision = revision;
+        follower.position.fingerprint = revision_fingerprint(written);
+        if !follower.batch.has_room(&changes) {
+            return self.apply_in_parts(changes, follower.position).await;
+        }
+        follower.batch.add(changes);
+        Ok(())
+    }
+
+    async fn flush(&mut self, follower: &mut Follower<'_>) -> Result<(), MirrorError> {
+        if follower.batch.is_empty() {
+            return Ok(());
+        }
+        self.apply_changes(follower.batch.take(), follower.position)
+            .await
+    }
+
+    /// Copies an oversized transaction of the source cluster by splitting it into several smaller transactions for the
+    /// destination cluster.
+    ///
+    /// Every part except the last sets an "unfinished" flag in the mirror's stored progress. If the mirror is
+    /// interrupted between two parts, its next run sees that flag.
+    async fn apply_in_parts(
+        &mut self,
+        changes: Vec<KeyChange>,
+        after: MirrorPosition,
+    ) -> Result<(), MirrorError> {
+        let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
+        let between = MirrorPosition {
+            unfinished: true,
+            base: self.copied,
+            ..after
+        };
+        for change in changes {
+            let change = vec![change];
+            if !batch.has_room(&change) {
+                self.apply_changes(batch.take(), between).await?;
+                self.state.leases.renew([self.from, self.to]).await?;
+            }
+            batch.add(change);
+        }
+        self.apply_changes(batch.take(), after).await
+    }
+
+    /// Renews leases, and measures and reports the lag. The batch must be empty.
+    async fn poll(&mut self, follower: &mut Follower<'_>) -> Result<(), MirrorError> {
+        self.maintain_leases().await?;
+        self.shrink_writers(follower).await?;
+        let measured = Instant::now();
+        self.target.read(&[]).await?;
+        let newest = source_header(self.from, self.settings).await?.revision;
+        // Writes outside the mirrored range raise the revision without an event.
+        if follower.is_idle
+            && newest > self.copied.max(follower.unchanged_until)
+            && measured >= follower.next_scan
+        {
+            if self.is_unchanged_until(newest).await? {
+                follower.unchanged_until = newest;
+            }
+            follower.next_scan = Instant::now() + measured.elapsed() * PAUSE_PER_SCAN_TIME;
+        }
+        if follower.unchanged_until > self.copied {
+            follower.watch.request_progress();
+        }
+        let copied = self.copied.max(follower.unchanged_until);
+        for (destination, source) in [
+            follower.unsettled.take(),
+            Some((self.target.newest, newest)),
+        ]
+        .into_iter()
+        .flatten()
+        {
+            if source <= self.copied {
+                self.target.record.settled = destination;
+                self.deletions.forget_until(destination);
+            } else {
+                follower.unsettled.get_or_insert((destination, source));
+            }
+        }
+        let leases = i64::try_from(self.state.leases.behind()).unwrap_or(i64::MAX);
+        let behind = (newest - copied.max(follower.planted_confirmed)).max(0) + leases;
+        self.report_phase(MirrorPhase::Following { behind, measured });
+        Ok(())
+    }
+
+    /// Whether the source has the same mirrored keys at revision `newest` as at the last copied revision.
+    async fn is_unchanged_until(&self, newest: i64) -> Result<bool, MirrorError> {
+        let count = |revision| pb::RangeRequest {
+            count_only: true,
+            ..range_request(self.settings, revision)
+        };
+        let written = pb::RangeRequest {
+            min_mod_revision: self.copied + 1,
+            keys_only: true,
+            limit: 1,
+            ..range_request(self.settings, newest)
+        };
+        Ok(self.from.range(count(self.copied)).await?.count
+            == self.from.range(count(newest)).await?.count
+            && self.from.range(written).await?.kvs.is_empty())
+    }
+
+    /// Removes the revisions that no key has any more from the record of writers, once that record has grown.
+    async fn shrink_writers(&mut self, follower: &mut Follower<'_>) -> Result<(), MirrorError> {
+        let (record, start) = (&mut self.target.record, Instant::now());
+        if record.writers.intervals() < follower.intervals + INTERVALS_PER_SHRINK
+            || start < follower.next_scan
+        {
+            return Ok(());
+        }
+        let recent = pb::RangeRequest {
+            min_mod_revision: record.writers.first_recorded(),
+            keys_only: true,
+            ..range_request(self.settings, 0)
+        };
+        let mut keys = RangePager::new(self.to, recent, &self.settings.position_key);
+        let mut in_use = BTreeSet::new();
+        while let Some(kv) = keys.peek().await? {
+            in_use.insert(kv.mod_revision);
+            keys.advance();
+        }
+        // The writers of later revisions are still needed for deletions.
+        record.writers.shrink(&in_use, record.settled);
+        follower.intervals = record.writers.intervals().min(INTERVALS_MAX / 2);
+        follower.next_scan = Instant::now() + start.elapsed() * PAUSE_PER_SCAN_TIME;
+        Ok(())
+    }
+}
+
+/// Groups watch events by revision. Events for the bookkeeping keys in which mirrors store their progress are left out.
+/// This applies to this mirror's own key, `position_key`, and to the keys of other mirrors.
+fn by_revision(events: Vec<mvccpb::Event>, position_key: &str) -> BTreeMap<i64, Vec<KeyChange>> {
+    let mut changes = BTreeMap::new();
+    for event in events {
+        let deleted = event.r#type() == mvccpb::event::EventType::Delete;
+        let Some(kv) = event
+            .kv
+            .filter(|kv| !is_position_key(&kv.key, position_key))
+        else {
+            continue;
+        };
+        let of_revision: &mut Vec<KeyChange> = changes.entry(kv.mod_revision).or_default();
+        of_revision.push(match deleted {
+            true => KeyChange::Delete(kv.key),
+            false => KeyChange::Put(kv),
+        });
+    }
+    changes
+}

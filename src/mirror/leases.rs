@@ -1,0 +1,404 @@
+//! Leases of mirrored keys. Each key is attached to a lease with the same id in the destination. The mirror renews that
+//! lease for as long as the key is attached to it in the source.
+//!
+//! A client that moves renews its lease in the destination, and the lease in the source expires. So the end of a lease
+//! in one cluster says nothing about the other one:
+//!
+//! - If a lease may have expired in the source, the mirror does not delete its keys. It stops renewing the lease, and
+//!   the keys expire in the destination unless a client renews it there.
+//! - If a lease has ended in the destination, the mirror copies its keys again only after a client has renewed it in
+//!   the source.
+
+use super::error::MirrorError;
+use super::lease_observation::{LeaseObservation, seconds};
+use super::remote::ClusterClient;
+use crate::planted::{Bug, planted};
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// TTL, in seconds, with which the mirror grants a lease in the destination cluster if the lease has already ended in
+/// the source cluster. The exact value matters little, because the mirror will soon copy the deletions of the lease's
+/// keys.
+const FALLBACK_TTL: i64 = 10;
+
+/// Number of times that the mirror renews a lease during one TTL period of that lease.
+const RENEWALS_PER_TTL: u32 = 3;
+
+/// Longest interval at which the mirror looks at a lease that has ended in one of the clusters.
+const ENDED_POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
+
+/// Longest TTL, in seconds, for which the mirror counts a lease that expired on time in the source as lag until it has
+/// expired in the destination too. Counting longer leases could keep the lag above zero for hours.
+const AWAITED_TTL_MAX: i64 = 60;
+
+/// Time after a lease's deadline within which its end counts as an expiry on time.
+const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(5);
+
+/// Number of concurrent LeaseTimeToLive calls.
+const CONCURRENT_CALLS: usize = 64;
+
+/// The leases that the mirror looks after in the destination, with the keys that are attached to them.
+#[derive(Default)]
+pub(super) struct MirroredLeases {
+    /// Lease id of each key that has a lease in the source.
+    keys: BTreeMap<Bytes, i64>,
+    by_id: BTreeMap<i64, MirroredLease>,
+    ended: BTreeMap<i64, EndedLease>,
+    /// Whether `keys` matches the source at the stored position. It does not before the first comparison of a process,
+    /// and after a write with an unknown outcome.
+    pub(super) complete: bool,
+}
+
+/// A lease to which keys of the source are attached.
+#[derive(Default)]
+struct MirroredLease {
+    keys: BTreeSet<Bytes>,
+    /// The keys that the destination lacks until a client renews the lease in the source.
+    missing: BTreeSet<Bytes>,
+    in_destination: DestinationLease,
+    /// Time of the next renewal, or `None` for as soon as possible.
+    due: Option<Instant>,
+    /// Observation in the source with which the next one is compared.
+    reference: Option<LeaseObservation>,
+    /// Latest observation in the source.
+    latest: Option<LeaseObservation>,
+    /// Time before which the lease cannot expire in the source.
+    valid_until: Option<Instant>,
+    /// Whether the lease had already ended in the source when the mirror granted it, so that it has no owner.
+    is_placeholder: bool,
+}
+
+/// State of a mirrored lease in the destination.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum DestinationLease {
+    #[default]
+    Unknown,
+    /// The lease existed at the last renewal, and cannot expire before this time.
+    ValidUntil(Instant),
+    /// The lease has ended, possibly by expiry.
+    Lost,
+    /// A client has revoked the lease.
+    Revoked,
+}
+
+/// A lease that may have expired in the source, and whose keys the destination still has.
+#[derive(Default)]
+struct EndedLease {
+    /// The keys that have not been reported as conflicts.
+    keys: BTreeSet<Bytes>,
+    /// Whether a client may have deleted the keys in the source, so that the destination is behind while it has them.
+    is_awaited: bool,
+    is_renewed: bool,
+    due: Option<Instant>,
+    /// Observation in the destination with which the next one is compared.
+    reference: Option<LeaseObservation>,
+}
+
+impl MirroredLeases {
+    /// Records that `key` is attached to lease `id` in the source, or to no lease if `id` is 0.
+    pub(super) fn attach(&mut self, key: &Bytes, id: i64) {
+        let before = self.keys.remove(key);
+        if let Some(lease) = before.and_then(|before| self.by_id.get_mut(&before)) {
+            lease.keys.remove(key);
+            lease.missing.remove(key);
+        }
+        if id != 0 {
+            // The copy frees the response, which also contains values.
+            let key = Bytes::copy_from_slice(key);
+            self.by_id.entry(id).or_default().keys.insert(key.clone());
+            self.keys.insert(key, id);
+        }
+    }
+
+    /// Like [`MirroredLeases::attach`], for a key that the destination lacks.
+    pub(super) fn attach_missing(&mut self, key: &Bytes, id: i64) {
+        self.attach(key, id);
+        let lease = self.by_id.entry(id).or_default();
+        if lease.missing.is_empty() {
+            (lease.reference, lease.due) = (None, None);
+        }
+        lease.missing.extend(lease.keys.get(key).cloned());
+    }
+
+    /// Detaches all keys that are not in `leased`.
+    pub(super) fn retain_keys(&mut self, leased: &BTreeSet<Bytes>) {
+        let stale = self.keys.keys().filter(|key| !leased.contains(*key));
+        for key in stale.cloned().collect::<Vec<_>>() {
+            self.attach(&key, 0);
+        }
+    }
+
+    pub(super) fn is_missing(&self, key: &Bytes) -> bool {
+        let lease = self.keys.get(key).and_then(|id| self.by_id.get(id));
+        lease.is_some_and(|lease| lease.missing.contains(key))
+    }
+
+    pub(super) fn has_missing_keys(&self) -> bool {
+        self.by_id.values().any(|lease| !lease.missing.is_empty())
+    }
+
+    /// Whether lease `id` is known to have ended in the destination.
+    pub(super) fn is_lost(&self, id: i64) -> bool {
+        self.by_id.get(&id).is_some_and(MirroredLease::is_lost)
+    }
+
+    /// Returns the number of leases whose keys differ, or may differ, between the clusters.
+    pub(super) fn behind(&self) -> usize {
+        let now = Instant::now();
+        let is_behind = |lease: &&MirroredLease| match lease.in_destination {
+            _ if lease.keys.is_empty() => false,
+            DestinationLease::ValidUntil(time) => time <= now || !lease.missing.is_empty(),
+            DestinationLease::Unknown | DestinationLease::Lost => true,
+            DestinationLease::Revoked => false,
+        };
+        let awaited = self
+            .ended
+            .values()
+            .filter(|lease| lease.is_awaited && !lease.is_renewed);
+        self.by_id.values().filter(is_behind).count() + awaited.count()
+    }
+
+    /// Forgets the observations that later ones would be compared with. Each member measures a TTL by itself, and
+    /// starts again when it restarts.
+    pub(super) fn forget_observations(&mut self) {
+        for lease in self.by_id.values_mut() {
+            (lease.reference, lease.due) = (None, None);
+        }
+        for lease in self.ended.values_mut() {
+            lease.reference = None;
+        }
+    }
+
+    /// Grants lease `id` in the destination with the TTL that it has in the source, unless it exists there.
+    pub(super) async fn grant(
+        &mut self,
+        [from, to]: [&ClusterClient; 2],
+        id: i64,
+    ) -> Result<(), MirrorError> {
+        self.note_own_renewal(id);
+        let lease = self.by_id.entry(id).or_default();
+        let now = Instant::now();
+        if matches!(lease.in_destination, DestinationLease::ValidUntil(time) if now < time) {
+            return Ok(());
+        }
+        let seen = from.lease(id).await?;
+        let ttl = seen.map_or(FALLBACK_TTL, |seen| seen.granted);
+        if !to.grant(id, ttl).await? {
+            // The remaining TTL of an existing lease is unknown, so it is renewed at the next opportunity.
+            lease.due = None;
+            return Ok(());
+        }
+        lease.missing = lease.keys.clone();
+        lease.in_destination = DestinationLease::ValidUntil(now + seconds(ttl));
+        (lease.reference, lease.due, lease.is_placeholder) = (None, None, seen.is_none());
+        // No client can have moved with this lease yet, so its owner has renewed it recently. The margin allows for a
+        // follower that overestimates the remaining TTL.
+        lease.valid_until = seen.map(|seen| seen.sent + seen.remaining / 2);
+        Ok(())
+    }
+
+    /// Keeps the mirror's next grant or renewal of lease `id` from being mistaken for a client's.
+    fn note_own_renewal(&mut self, id: i64) {
+        if let Some(lease) = self.ended.get_mut(&id) {
+            lease.reference = None;
+        }
+    }
+
+    /// Whether the source may have deleted a key because its lease `id` expired.
+    pub(super) async fn may_have_expired(
+        &self,
+        from: &ClusterClient,
+        id: i64,
+    ) -> Result<bool, MirrorError> {
+        let is_valid = |lease: &MirroredLease| lease.is_placeholder || lease.is_valid_in_source();
+        if self.by_id.get(&id).is_some_and(is_valid) || planted(Bug::MirrorCopiesLeaseExpiry) {
+            return Ok(false);
+        }
+        Ok(from
+            .lease(id)
+            .await?
+            .is_none_or(|seen| seen.remaining.is_zero()))
+    }
+
+    /// Records that the source has deleted `key`, which stays in the destination for as long as its lease `id` does.
+    pub(super) fn leave_to_expire(&mut self, key: &Bytes, id: i64) {
+        let is_on_time = |seen: LeaseObservation| {
+            let expected = seen.deadline()..seen.deadline() + EXPIRY_DELAY_MAX;
+            seen.granted > AWAITED_TTL_MAX && expected.contains(&Instant::now())
+        };
+        let latest = self.by_id.get(&id).and_then(|lease| lease.latest);
+        let lease = self.ended.entry(id).or_insert_with(|| EndedLease {
+            is_awaited: !latest.is_some_and(is_on_time),
+            ..EndedLease::default()
+        });
+        if !lease.is_renewed {
+            lease.keys.insert(Bytes::copy_from_slice(key));
+        }
+        self.attach(key, 0);
+    }
+
+    /// Renews the leases that are due in the destination. Returns the missing keys that should be copied again.
+    pub(super) async fn renew(
+        &mut self,
+        [from, to]: [&ClusterClient; 2],
+    ) -> Result<Vec<Bytes>, MirrorError> {
+        self.by_id.retain(|_, lease| !lease.keys.is_empty());
+        let now = Instant::now();
+        let due = self.by_id.iter().filter(|(_, lease)| is_due(lease.due));
+        let due: Vec<i64> = due.map(|(id, _)| *id).collect();
+        if due.is_empty() {
+            return Ok(Vec::new());
+        }
+        for id in &due {
+            self.note_own_renewal(*id);
+        }
+        for (id, ttl) in to.renew(due.clone()).await? {
+            if let Some(lease) = self.by_id.get_mut(&id) {
+                lease.record_renewal(now, ttl);
+            }
+        }
+        let term_as_leader = from.term_as_leader().await;
+        let mut restored = Vec::new();
+        for (id, seen) in observe(from, &due).await? {
+            let (Some(lease), Some(seen)) = (self.by_id.get_mut(&id), seen) else {
+                continue;
+            };
+            let renewed = seen.renewed_since(&mut lease.reference);
+            // Only the leader expires leases. A follower of Gatehouse reports too much time after a restart.
+            let exact = (term_as_leader == Some(seen.term)).then(|| seen.deadline());
+            let witnessed = renewed.map(|before| before + seconds(seen.granted));
+            lease.valid_until = lease.valid_until.max(exact).max(witnessed);
+            (lease.latest, lease.is_placeholder) = (Some(seen), false);
+            if renewed.is_some() {
+                restored.extend(lease.missing.iter().cloned());
+            }
+            lease.due = Some(match lease.missing.is_empty() {
+                true => now + seconds(seen.granted) / RENEWALS_PER_TTL,
+                false => next_poll(seen),
+            });
+        }
+        Ok(restored)
+    }
+
+    /// Returns the keys that were left to expire with a lease which has turned out to be valid in the source. A client
+    /// has deleted them, and they would stay for as long as the mirror renews the lease.
+    pub(super) fn take_deleted_by_clients(&mut self) -> Vec<Bytes> {
+        let is_valid = |id: &i64| {
+            self.by_id
+                .get(id)
+                .is_some_and(MirroredLease::is_valid_in_source)
+        };
+        let valid = self.ended.extract_if(.., |id, _| is_valid(id));
+        valid.flat_map(|(_, lease)| lease.keys).collect()
+    }
+
+    /// Looks at the leases that have ended in the source. Returns the keys that stay in the destination, because a
+    /// client has turned out to renew their lease there.
+    pub(super) async fn poll_ended(
+        &mut self,
+        to: &ClusterClient,
+    ) -> Result<Vec<Bytes>, MirrorError> {
+        // The mirror itself still renews a lease while it has deletions left to copy.
+        let due = self.ended.iter();
+        let due = due.filter(|(id, lease)| is_due(lease.due) && !self.by_id.contains_key(id));
+        let due: Vec<i64> = due.map(|(id, _)| *id).collect();
+        let mut kept = Vec::new();
+        for (id, seen) in observe(to, &due).await? {
+            let (Some(lease), Some(seen)) = (self.ended.get_mut(&id), seen) else {
+                self.ended.remove(&id);
+                continue;
+            };
+            lease.due = Some(next_poll(seen));
+            if lease.is_renewed || seen.renewed_since(&mut lease.reference).is_some() {
+                (lease.is_renewed, lease.due) = (true, Some(seen.deadline()));
+                kept.extend(std::mem::take(&mut lease.keys));
+            }
+        }
+        Ok(kept)
+    }
+}
+
+impl MirroredLease {
+    fn is_valid_in_source(&self) -> bool {
+        self.valid_until.is_some_and(|time| Instant::now() < time)
+    }
+
+    fn is_lost(&self) -> bool {
+        matches!(
+            self.in_destination,
+            DestinationLease::Lost | DestinationLease::Revoked
+        )
+    }
+
+    /// Records the response to a renewal that was sent at `sent`. A `ttl` of 0 means that the lease does not exist.
+    fn record_renewal(&mut self, sent: Instant, ttl: i64) {
+        if ttl > 0 {
+            self.in_destination = DestinationLease::ValidUntil(sent + seconds(ttl));
+        } else if !self.is_lost() {
+            self.in_destination = match self.in_destination {
+                DestinationLease::ValidUntil(time) if Instant::now() < time => {
+                    DestinationLease::Revoked
+                }
+                _ => DestinationLease::Lost,
+            };
+            (self.missing, self.reference) = (self.keys.clone(), None);
+        }
+    }
+}
+
+fn is_due(due: Option<Instant>) -> bool {
+    due.is_none_or(|due| due <= Instant::now())
+}
+
+fn next_poll(seen: LeaseObservation) -> Instant {
+    seen.sent + (seconds(seen.granted) / (2 * RENEWALS_PER_TTL)).min(ENDED_POLL_INTERVAL_MAX)
+}
+
+async fn observe(
+    cluster: &ClusterClient,
+    ids: &[i64],
+) -> Result<Vec<(i64, Option<LeaseObservation>)>, MirrorError> {
+    let mut seen = Vec::new();
+    for ids in ids.chunks(CONCURRENT_CALLS) {
+        seen.extend(try_join_all(ids.iter().map(|id| cluster.lease(*id))).await?);
+    }
+    Ok(ids.iter().copied().zip(seen).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mirror_tracks_the_keys_of_each_lease() {
+        let mut leases = MirroredLeases::default();
+        let (a, b) = (Bytes::from("a"), Bytes::from("b"));
+        leases.attach(&a, 7);
+        leases.attach_missing(&b, 7);
+        leases.attach(&a, 8);
+        assert!(leases.is_missing(&b) && !leases.is_missing(&a));
+        leases.retain_keys(&BTreeSet::from([a.clone()]));
+        assert!(leases.by_id[&7].keys.is_empty() && !leases.has_missing_keys());
+        assert_eq!(leases.by_id[&8].keys, BTreeSet::from([a]));
+    }
+
+    #[cfg(not(simulated))]
+    #[test]
+    fn mirror_is_behind_an_ended_lease_unless_a_long_one_expired_on_time() {
+        for (granted_ttl, ttl, behind) in [(3600, 0, 0), (3600, 100, 1), (60, 0, 1)] {
+            let response = crate::pb::etcdserverpb::LeaseTimeToLiveResponse {
+                ttl,
+                granted_ttl,
+                ..Default::default()
+            };
+            let (mut leases, key) = (MirroredLeases::default(), Bytes::from("a"));
+            leases.by_id.entry(7).or_default().latest =
+                LeaseObservation::new(Instant::now(), &response);
+            leases.leave_to_expire(&key, 7);
+            assert_eq!(leases.behind(), behind, "{ttl} of {granted_ttl} s left");
+        }
+    }
+}

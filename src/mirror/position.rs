@@ -1,0 +1,198 @@
+//! The position of a mirror: the source revision up to which changes have been copied.
+//!
+//! The position is stored in the destination. Every transaction that applies changes also updates it, on condition that
+//! no other writer has updated it since. Each change is therefore applied exactly once, despite broken connections and
+//! killed processes.
+
+use super::settings::POSITION_KEY_PREFIX;
+use super::writers::RevisionWriters;
+use crate::pb::mvccpb;
+use serde_json::{Value, json};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+/// Replication progress of a mirror, as stored in the destination cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct MirrorPosition {
+    /// Id of the source cluster, from which the mirror copies.
+    pub(super) cluster: u64,
+    /// The revision of the source cluster up to which the mirror has copied changes. If `unfinished` is set, some of
+    /// those changes are still missing from the destination.
+    pub(super) revision: i64,
+    /// Whether the mirror is in the middle of an update that takes several transactions in the destination cluster.
+    /// There are two such updates: the copy of all keys, and the copy of a very large source revision.
+    pub(super) unfinished: bool,
+    /// The source revision that the destination had copied completely before the unfinished update began. It is 0
+    /// during the first comparison, and meaningless unless `unfinished` is set.
+    pub(super) base: i64,
+    /// Hash of the keys that the source cluster wrote at `revision`, or 0 if the hash is unknown.
+    /// `revision_fingerprint` computes it.
+    ///
+    /// The mirror uses the hash to detect that the source was restored from a backup. Such a source can reach the same
+    /// revision number again, but with different writes.
+    pub(super) fingerprint: u64,
+}
+
+/// Computes a hash of the keys that were written in one revision. The hash does not depend on the order of the keys.
+pub(super) fn revision_fingerprint<'k>(
+    written: impl IntoIterator<Item = &'k mvccpb::KeyValue>,
+) -> u64 {
+    written.into_iter().fold(0, |hash, kv| {
+        let numbers = [kv.create_revision, kv.version, kv.lease].map(i64::to_be_bytes);
+        hash ^ xxh3_64_with_seed(numbers.as_flattened(), xxh3_64(&kv.key))
+    })
+}
+
+impl MirrorPosition {
+    /// Returns the last source revision whose changes have all been copied.
+    pub(super) fn finished_revision(self) -> i64 {
+        if self.unfinished {
+            self.base
+        } else {
+            self.revision
+        }
+    }
+}
+
+/// Contents of the position key: the position, and what the mirror has to remember about the destination.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PositionRecord {
+    pub(super) position: MirrorPosition,
+    pub(super) writers: RevisionWriters,
+    /// A destination revision that is older than every source change after the position.
+    pub(super) settled: i64,
+    /// Whether the destination may lack keys that wait to be copied again, because their lease expired there.
+    pub(super) restoring: bool,
+    /// Number of source changes that were not copied because of a conflict.
+    pub(super) conflicts: u64,
+}
+
+impl PositionRecord {
+    /// Encodes the record as human-readable JSON.
+    pub(super) fn to_json(&self, prefix: &str) -> String {
+        json!({
+            "from": format!("{:x}", self.position.cluster),
+            "prefix": prefix,
+            "revision": self.position.revision,
+            "unfinished": self.position.unfinished,
+            "base": self.position.base,
+            "marks": format!("{:x}", self.position.fingerprint),
+            "writers": self.writers.to_numbers(),
+            "settled": self.settled,
+            "restoring": self.restoring,
+            "conflicts": self.conflicts,
+        })
+        .to_string()
+    }
+
+    /// Decodes the position key `stored`. Returns `None` if its value is invalid, or if it was written by a mirror of a
+    /// key prefix other than `prefix`. Positions of earlier releases have only the first four fields of the JSON.
+    pub(super) fn from_stored(stored: &mvccpb::KeyValue, prefix: &str) -> Option<PositionRecord> {
+        let value: Value = serde_json::from_slice(&stored.value).ok()?;
+        if value["prefix"] != prefix {
+            return None;
+        }
+        let revision = |name: &str| value[name].as_i64().filter(|number| *number >= 0);
+        let position = MirrorPosition {
+            cluster: u64::from_str_radix(value["from"].as_str()?, 16).ok()?,
+            revision: revision("revision")?,
+            unfinished: value["unfinished"].as_bool()?,
+            base: revision("base").unwrap_or(0),
+            fingerprint: match &value["marks"] {
+                Value::String(marks) => u64::from_str_radix(marks, 16).ok()?,
+                _ => 0,
+            },
+        };
+        let writers = match &value["writers"] {
+            Value::Null => RevisionWriters::unrecorded(stored.create_revision, stored.mod_revision),
+            numbers => {
+                let numbers = numbers.as_array()?.iter().map(Value::as_i64);
+                let numbers: Vec<i64> = numbers.collect::<Option<_>>()?;
+                RevisionWriters::from_numbers(&numbers, stored.mod_revision)?
+            }
+        };
+        Some(PositionRecord {
+            position,
+            writers,
+            settled: revision("settled")
+                .unwrap_or(i64::MAX)
+                .min(stored.mod_revision),
+            restoring: value["restoring"].as_bool().unwrap_or(false),
+            conflicts: value["conflicts"].as_u64().unwrap_or(0),
+        })
+    }
+}
+
+/// Whether `key` is a progress key, that is, a key in which a mirror saves how far it has copied. `own` is this
+/// mirror's progress key. The progress keys of other mirrors are recognised too.
+///
+/// Progress keys are never copied, because they are meaningful only in the cluster that holds them.
+pub(super) fn is_position_key(key: &[u8], own: &str) -> bool {
+    key == own.as_bytes() || key.starts_with(POSITION_KEY_PREFIX.as_bytes())
+}
+
+/// Returns the start and exclusive end of the range of all keys that begin with `prefix`. An empty prefix selects all
+/// keys.
+pub(super) fn prefix_range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
+    let everything = (vec![0], vec![0]);
+    let mut end = prefix.as_bytes().to_vec();
+    // UTF-8 never contains the byte 0xff, so the increment cannot overflow.
+    match end.last_mut() {
+        None => everything,
+        Some(last) => {
+            *last += 1;
+            (prefix.as_bytes().to_vec(), end)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(value: &str, prefix: &str) -> Option<PositionRecord> {
+        let stored = mvccpb::KeyValue {
+            value: value.to_owned().into(),
+            create_revision: 5,
+            mod_revision: 21,
+            ..Default::default()
+        };
+        PositionRecord::from_stored(&stored, prefix)
+    }
+
+    #[test]
+    fn mirror_position_round_trips_through_json() {
+        let mut record = PositionRecord {
+            position: MirrorPosition {
+                cluster: u64::MAX,
+                revision: 7,
+                unfinished: true,
+                base: 3,
+                fingerprint: u64::MAX,
+            },
+            writers: RevisionWriters::starting_at(10),
+            settled: 9,
+            restoring: true,
+            conflicts: 2,
+        };
+        let written = record.to_json("/a\"/");
+        record.writers.add_own(21);
+        assert_eq!(read(&written, "/a\"/"), Some(record));
+        assert_eq!(read(&written, "/b/"), None);
+        assert_eq!(read("1", ""), None);
+    }
+
+    #[test]
+    fn mirror_position_of_an_earlier_release_is_read() {
+        let earlier = r#"{"from":"7","prefix":"","revision":9,"unfinished":false}"#;
+        let record = read(earlier, "").unwrap();
+        assert_eq!(record.position.finished_revision(), 9);
+        assert_eq!(record.position.fingerprint, 0);
+        assert_eq!(record.writers, RevisionWriters::unrecorded(5, 21));
+    }
+
+    #[test]
+    fn key_prefix_is_converted_to_a_key_range() {
+        assert_eq!(prefix_range(""), (vec![0], vec![0]));
+        assert_eq!(prefix_range("/a/"), (b"/a/".to_vec(), b"/a0".to_vec()));
+    }
+}

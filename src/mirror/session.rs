@@ -1,0 +1,102 @@
+//! State of one attempt to mirror keys, which runs until the first error, and the state that outlives an attempt.
+
+use super::deletions::RecentDeletions;
+use super::destination::MirrorDestination;
+use super::error::MirrorError;
+use super::leases::MirroredLeases;
+use super::position::{is_position_key, prefix_range, revision_fingerprint};
+use super::remote::ClusterClient;
+use super::report::{MirrorPhase, MirrorProgress, MirrorReport};
+use super::settings::MirrorSettings;
+use crate::pb::etcdserverpb as pb;
+use bytes::Bytes;
+
+/// State that a mirror keeps from one attempt to the next.
+pub(super) struct ProcessState<'r> {
+    /// Whether `--overwrite` was given and no comparison has begun or been resumed yet.
+    pub(super) may_overwrite: bool,
+    pub(super) leases: MirroredLeases,
+    pub(super) progress: MirrorProgress,
+    /// Number of keys that stay in the destination because a client renews their lease there. Every process finds them
+    /// again, so they are not part of the stored number of conflicts.
+    pub(super) lease_conflicts: u64,
+    report: &'r dyn Fn(MirrorReport),
+}
+
+impl<'r> ProcessState<'r> {
+    pub(super) fn new(may_overwrite: bool, report: &'r dyn Fn(MirrorReport)) -> ProcessState<'r> {
+        ProcessState {
+            may_overwrite,
+            leases: MirroredLeases::default(),
+            progress: MirrorProgress::default(),
+            lease_conflicts: 0,
+            report,
+        }
+    }
+
+    pub(super) fn report_phase(&mut self, phase: MirrorPhase) {
+        self.progress.phase = phase;
+        (self.report)(MirrorReport::Progress(self.progress));
+    }
+
+    pub(super) fn report_conflict(&self, key: Bytes) {
+        (self.report)(MirrorReport::Conflict(key));
+    }
+}
+
+/// State of one attempt. Its steps are in the modules `start`, `compare`, `follow` and `apply`.
+pub(super) struct MirrorSession<'a, 'r> {
+    pub(super) from: &'a ClusterClient,
+    pub(super) to: &'a ClusterClient,
+    pub(super) settings: &'a MirrorSettings,
+    pub(super) target: MirrorDestination<'a>,
+    /// Source revision up to which all changes are applied. It is ahead of the stored position if the latest revisions
+    /// changed no mirrored key.
+    pub(super) copied: i64,
+    pub(super) deletions: RecentDeletions,
+    pub(super) state: &'a mut ProcessState<'r>,
+}
+
+impl MirrorSession<'_, '_> {
+    pub(super) fn report_phase(&mut self, phase: MirrorPhase) {
+        let stored = self.target.record.conflicts;
+        self.state.progress.conflicts = stored.saturating_add(self.state.lease_conflicts);
+        self.state.report_phase(phase);
+    }
+}
+
+/// Builds a request for the whole mirrored range at `revision`, where 0 means the latest revision.
+pub(super) fn range_request(settings: &MirrorSettings, revision: i64) -> pb::RangeRequest {
+    let (key, range_end) = prefix_range(&settings.prefix);
+    pb::RangeRequest {
+        key: key.into(),
+        range_end: range_end.into(),
+        revision,
+        ..Default::default()
+    }
+}
+
+/// Returns the source's cluster id and current revision.
+pub(super) async fn source_header(
+    from: &ClusterClient,
+    settings: &MirrorSettings,
+) -> Result<pb::ResponseHeader, MirrorError> {
+    from.header(&range_request(settings, 0).key).await
+}
+
+/// Computes a hash of the keys that the source cluster wrote at `revision`, using `revision_fingerprint`.
+pub(super) async fn source_fingerprint(
+    from: &ClusterClient,
+    settings: &MirrorSettings,
+    revision: i64,
+) -> Result<u64, MirrorError> {
+    let written = pb::RangeRequest {
+        min_mod_revision: revision,
+        max_mod_revision: revision,
+        keys_only: true,
+        ..range_request(settings, revision)
+    };
+    let mut written = from.range(written).await?.kvs;
+    written.retain(|kv| !is_position_key(&kv.key, &settings.position_key));
+    Ok(revision_fingerprint(&written))
+}

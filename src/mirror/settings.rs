@@ -1,0 +1,82 @@
+//! Validated settings of a mirror.
+
+use std::convert::Infallible;
+use std::fmt;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+/// Prefix of the default key under which `gatehouse mirror` records its progress. The user can choose a different key
+/// with `--position`.
+pub const POSITION_KEY_PREFIX: &str = "gatehouse-mirror/";
+
+/// User name and password with which the mirror logs in to a cluster.
+#[derive(Clone)]
+pub struct MirrorCredentials {
+    /// Name of the user that the mirror logs in as.
+    pub name: String,
+    /// The password. It is omitted from `Debug` output.
+    pub password: Option<String>,
+}
+
+impl fmt::Debug for MirrorCredentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Login")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
+    }
+}
+
+impl FromStr for MirrorCredentials {
+    /// Parsing `NAME:PASSWORD` must never fail. If it did, clap would print the value, including the password, in its
+    /// error message.
+    type Err = Infallible;
+
+    fn from_str(text: &str) -> Result<MirrorCredentials, Infallible> {
+        let (name, password) = match text.split_once(':') {
+            Some((name, password)) => (name, Some(password.to_owned())),
+            None => (text, None),
+        };
+        Ok(MirrorCredentials {
+            name: name.to_owned(),
+            password,
+        })
+    }
+}
+
+/// Connection settings for the source or the destination cluster of a mirror.
+#[derive(Debug)]
+pub struct MirrorConnectionSettings {
+    /// The members to connect to. Each item holds a member's URL (`http://host:port`) and the same member's address
+    /// (`host:port`).
+    pub members: Vec<(String, String)>,
+    /// Credentials to log in with, if any.
+    pub login: Option<MirrorCredentials>,
+    /// Certificate files for connecting to the cluster. They are present only if the cluster's URLs use `https://`.
+    pub tls: Option<ClientTlsFiles>,
+}
+
+/// Certificate files for a TLS client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientTlsFiles {
+    /// Path of the file with the CA certificates against which the servers' certificates are verified.
+    pub authority: PathBuf,
+    /// Client certificate and its private key, if any.
+    pub client_certificate: Option<(PathBuf, PathBuf)>,
+}
+
+/// Validated settings of `gatehouse mirror`.
+#[derive(Debug)]
+pub struct MirrorSettings {
+    /// Settings for connecting to the source cluster.
+    pub from: MirrorConnectionSettings,
+    /// Settings for connecting to the destination cluster.
+    pub to: MirrorConnectionSettings,
+    /// Prefix of the keys to copy.
+    pub prefix: String,
+    /// Key under which the mirror records its progress. The key is stored in the destination cluster.
+    pub position_key: String,
+    /// Whether the first comparison may overwrite or delete keys that already exist in the destination cluster.
+    pub overwrite: bool,
+    /// Maximum number of operations in one transaction.
+    pub max_txn_ops: usize,
+}
