@@ -325,7 +325,10 @@ impl AuditedCallDetails {
     }
 
     fn record(&self, decision: &str, reason: Option<&str>, missing: Option<MissingPermission>) {
-        if decision != DENIED && self.level() > self.log_level {
+        // Every v2 call with a password is also a login, which its client must not be able to hide by giving up.
+        let may_be_denied_login =
+            decision == "unknown" && self.credential == Some(CredentialKind::Password);
+        if decision != DENIED && !may_be_denied_login && self.level() > self.log_level {
             return;
         }
         let mut line = self.queue.begin("call");

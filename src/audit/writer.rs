@@ -23,6 +23,12 @@ const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 /// Delay before the next attempt after writing or syncing the audit log has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// Interval at which a sync checks whether the reader of a pipe has read everything.
+const PIPE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Time after which the sync of a pipe that has not been read counts as failed.
+const PIPE_WAIT_MAX: Duration = Duration::from_secs(1);
+
 pub(super) struct AuditWriter {
     file: AppendFile,
     path: PathBuf,
@@ -157,18 +163,35 @@ impl AuditWriter {
     }
 
     async fn sync(&mut self) -> io::Result<()> {
+        let result = self.sync_or_wait_for_reader().await;
+        if result.as_ref().is_err_and(is_unread) {
+            return result;
+        }
         let written = std::mem::take(&mut self.written);
         // A failed sync may lose written pages, and a second sync would not bring them back. After a failure, the lines
         // are therefore written again.
-        self.is_rewriting = true;
-        self.file.sync().await?;
-        self.is_rewriting = false;
+        self.is_rewriting = result.is_err();
+        result?;
         self.unsynced.drain(..written);
         self.queue.release(written);
         if self.unsynced.is_empty() {
             self.queue.synced(self.taken);
         }
         Ok(())
+    }
+
+    async fn sync_or_wait_for_reader(&self) -> io::Result<()> {
+        let start = Instant::now();
+        loop {
+            let result = self.file.sync().await;
+            if !result.as_ref().is_err_and(is_unread)
+                || self.is_failing
+                || start.elapsed() >= PIPE_WAIT_MAX
+            {
+                return result;
+            }
+            sleep(PIPE_POLL_INTERVAL).await;
+        }
     }
 
     async fn reopen(&mut self) {
@@ -178,6 +201,8 @@ impl AuditWriter {
         match self.file.reopen().await {
             Ok(()) => {
                 self.may_be_torn = true;
+                // Lines that are unread in the old pipe are written again, because the path may name another one now.
+                self.is_rewriting |= std::mem::take(&mut self.written) > 0;
                 tracing::info!(path = %self.path.display(), "reopened the audit log");
             }
             Err(error) => {
@@ -204,4 +229,9 @@ impl AuditWriter {
             self.queue.count_error();
         }
     }
+}
+
+/// Whether a sync failed only because a pipe has not been read yet.
+fn is_unread(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::WouldBlock
 }

@@ -85,7 +85,9 @@ impl JwtClaimRequirements {
         Ok(JwtClaims {
             user,
             revision,
-            provider_expiry: expiry.filter(|_| revision.is_none()).map(truncate_to_u64),
+            provider_expiry: expiry
+                .filter(|_| self.revision_optional)
+                .map(truncate_to_u64),
         })
     }
 

@@ -174,7 +174,12 @@ fn open_source(
         )
     } else {
         let backup = open_backup(source, !restore.skip_hash_check)?;
-        match (backup.has_checksum(), flag) {
+        // Only a command for etcdutl needs --skip-hash-check here. Its --wal-dir names the new member's log.
+        let is_new = |wal_dir: &&Path| restore.skip_hash_check && exists_empty(wal_dir).is_ok();
+        match (
+            backup.has_checksum(),
+            flag.filter(|wal_dir| !is_new(wal_dir)),
+        ) {
             (true, _) => return Ok((backup, None)),
             (false, Some(wal_dir)) => (source.clone(), wal_dir.to_owned()),
             (false, None) => {

@@ -167,12 +167,36 @@ fn records_that_nobody_reads_from_a_pipe_are_reported_as_lost() {
     eventually("the warning", || {
         member
             .log()
-            .contains("a pipe that is not being read")
+            .contains("the pipe is not being read")
             .then_some(())
     });
     assert!(member.terminate().success());
     let log = member.log();
     assert!(log.contains("are lost if the member stops now"), "{log}");
+}
+
+#[test]
+fn unread_records_of_a_pipe_go_to_the_file_that_replaces_it() {
+    let mut cluster = start_with_stalled_log();
+    let member = &mut cluster.members[0];
+    assert_eq!(
+        EtcdctlRunner::anonymous(&member.address())
+            .run("role add r")
+            .code,
+        0
+    );
+    eventually("the error", || {
+        (metric(member, "gatehouse_audit_errors_total") > 0).then_some(())
+    });
+    fs::remove_file(log_path(member)).unwrap();
+    hang_up(member);
+    eventually("the queue to be written", || {
+        (metric(member, "gatehouse_audit_records_pending") == 0).then_some(())
+    });
+    only(
+        &parse(&stop_and_read(member)),
+        &json!({"event": "change", "target_role": "r"}),
+    );
 }
 
 #[test]

@@ -196,6 +196,34 @@ fn trusted_certificate_that_cannot_sign_causes_a_warning_at_startup() {
 }
 
 #[test]
+fn no_block_of_a_concatenated_file_is_skipped_silently() {
+    let pki = pki();
+    let read = |name| std::fs::read_to_string(pki.path(name)).unwrap();
+    pki.ca("-gencrl -out empty");
+    pki.ca("-revoke b.crt");
+    pki.ca("-gencrl -out full");
+    let (empty, full, ca) = (read("empty"), read("full"), read("ca.crt"));
+    std::fs::write(pki.path("crl"), &empty).unwrap();
+    std::fs::write(pki.path("ca.crt"), format!("{ca}\u{feff}{ca}")).unwrap();
+    let cluster = pki.start("a", &[&format!("--client-crl-file={}", pki.path("crl"))]);
+    let (member, url) = (&cluster.members[0], cluster.client_urls());
+    wait_for_log(member, &["WARN", "1 of the 2 certificates are ignored"]);
+    for second in [
+        format!("\n\u{feff}{full}"),
+        full.clone(),
+        format!("\n  {}", full.replace('\n', "\r\n  ")),
+    ] {
+        for (rest, is_served) in [("", true), (&second[..], false)] {
+            std::fs::write(pki.path("crl"), format!("{}{rest}", empty.trim_end())).unwrap();
+            assert_eq!(pki.is_served(&url, "b", &[]), is_served, "{rest:?}");
+        }
+    }
+    std::fs::write(pki.path("crl"), format!("{empty}0\0")).unwrap();
+    pki.is_served(&url, "a", &[]);
+    wait_for_log(member, &["cannot reload", "binary data"]);
+}
+
+#[test]
 fn peers_without_a_ca_file_admit_anyone_and_dial_only_servers_that_the_system_trusts() {
     let (pki, other) = (pki(), pki());
     let mut flags = pki.flags("a", &[]);

@@ -14,6 +14,10 @@ pub(crate) const WRITE_DELAY_US: u64 = 1_000_000;
 /// that the client has left.
 const REQUEST_TIMEOUT_US: u64 = 10_000_000;
 
+/// Time after the end of a call by which its record is durable, in microseconds. `docs/audit.md` says "about a second",
+/// and the rest allows for slow syncs.
+const SYNC_DELAY_US: u64 = 3_000_000;
+
 /// Maximum length of a name or key in an audit record, in bytes. A longer one is cut.
 const TEXT_BYTES_MAX: usize = 1_024;
 
@@ -116,7 +120,7 @@ fn has_list(record: &Value, name: &str, items: &[Value]) -> bool {
     })
 }
 
-/// Facts about a call that a member received since its last start.
+/// Facts about a call that a member received.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Reception {
     /// Number of times that the member began to handle the call. A stream counts once, and once more for each request.
@@ -126,7 +130,6 @@ pub(crate) struct Reception {
     at_us: u64,
 }
 
-/// A call to a member since its last start.
 #[derive(Default)]
 struct SentCall<'h> {
     invoked_us: u64,
@@ -134,7 +137,7 @@ struct SentCall<'h> {
     returned: Option<(u64, &'h Outcome)>,
 }
 
-/// The `call` records that one member wrote since its last start, and the calls that were sent to it in that time.
+/// The `call` records of one member, and the calls to it whose records no crash can have lost.
 #[derive(Default)]
 pub(crate) struct CallRecords<'h> {
     lines: Vec<&'h str>,
@@ -143,21 +146,24 @@ pub(crate) struct CallRecords<'h> {
     calls: BTreeMap<u64, SentCall<'h>>,
     has_served: bool,
     has_had_disk_fault: bool,
+    /// Time at which the member last received a call or applied an entry.
+    active_us: u64,
     /// Whether the run had any fault.
     has_faults: bool,
 }
 
 impl<'h> CallRecords<'h> {
-    /// Returns the records of each member whose audit log is in `history`. Members that had a disk fault are left out.
+    /// Returns the records of each member whose audit log is in `history`.
     pub(crate) fn by_member(history: &'h History) -> BTreeMap<u64, CallRecords<'h>> {
         let mut members: BTreeMap<u64, CallRecords<'h>> = BTreeMap::new();
-        let mut has_faults = false;
+        let mut faults_us = Vec::new();
         for (number, event) in history.events.iter().enumerate() {
             match &event.what {
                 HistoryEventKind::Started { member, .. } => {
-                    let member = members.entry(*member).or_default();
-                    member.calls.clear();
-                    member.has_served = false;
+                    members.entry(*member).or_default().restart(&faults_us);
+                }
+                HistoryEventKind::Applied(applied) => {
+                    members.entry(applied.member).or_default().active_us = event.at_us;
                 }
                 HistoryEventKind::Invoke { call, member, .. } => {
                     let calls = &mut members.entry(*member).or_default().calls;
@@ -179,7 +185,7 @@ impl<'h> CallRecords<'h> {
                     }
                 }
                 HistoryEventKind::Fault { what } => {
-                    has_faults = true;
+                    faults_us.push(event.at_us);
                     if let Some(member) = member_with_disk_fault(what) {
                         members.entry(member).or_default().has_had_disk_fault = true;
                     }
@@ -187,16 +193,35 @@ impl<'h> CallRecords<'h> {
                 HistoryEventKind::AuditLog { member, lines } => {
                     let member = members.entry(*member).or_default();
                     member.lines.extend(lines.iter().map(String::as_str));
-                    (member.read, member.has_faults) = (Some((number, event.at_us)), has_faults);
+                    (member.read, member.has_faults) =
+                        (Some((number, event.at_us)), !faults_us.is_empty());
                 }
                 _ => {}
             }
         }
-        members.retain(|_, member| member.read.is_some() && !member.has_had_disk_fault);
+        members.retain(|_, member| member.read.is_some());
         members
     }
 
+    /// Forgets the calls whose records a crash may have lost. `faults_us` has the times of all faults so far.
+    fn restart(&mut self, faults_us: &[u64]) {
+        let is_durable = |call: &SentCall<'_>| {
+            let answered = call
+                .returned
+                .filter(|(_, outcome)| !matches!(outcome, Outcome::Unknown { .. }));
+            answered.is_some_and(|(end_us, _)| {
+                let syncing = call.invoked_us..=end_us.saturating_add(SYNC_DELAY_US);
+                *syncing.end() <= self.active_us
+                    && !faults_us.iter().any(|at_us| syncing.contains(at_us))
+            })
+        };
+        self.calls
+            .retain(|_, call| !self.has_had_disk_fault && is_durable(call));
+        self.has_served = false;
+    }
+
     fn receive(&mut self, call: u64, at_us: u64) {
+        self.active_us = at_us;
         if let Some(call) = self.calls.get_mut(&call) {
             call.reception = Reception {
                 count: call.reception.count + 1,
@@ -230,11 +255,15 @@ impl<'h> CallRecords<'h> {
             .iter()
             .map(|line| serde_json::from_str::<Value>(line));
         let mut records: Vec<Value> = records.flatten().collect();
-        records.drain(..records.iter().rposition(|it| it["event"] == "start")?);
-        let level = match records[0]["level"].as_str()? {
-            "reads" => AuditLevel::Reads,
+        // Without a valid `start` record, nothing excuses a missing record.
+        let start = records.iter().rfind(|it| it["event"] == "start");
+        let level = match start
+            .and_then(|start| start["level"].as_str())
+            .unwrap_or_default()
+        {
+            "auth" => AuditLevel::Auth,
             "writes" => AuditLevel::Writes,
-            _ => AuditLevel::Auth,
+            _ => AuditLevel::Reads,
         };
         records.retain(|record| record["event"] == "call");
         let mut matching = RecordMatching {

@@ -4,7 +4,7 @@ use crate::catalogue::{CodeArea, Mutant};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The profiles of `gatehouse-sim fuzz`, in the order in which the plans use them.
+/// The profiles of `gatehouse-sim fuzz` that test the server, in the order in which the plans use them.
 pub(crate) const PROFILES: &[&str] = &["default", "auth", "disk", "jwt", "v2"];
 
 /// Profile and seed of a generated plan.

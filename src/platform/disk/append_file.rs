@@ -16,13 +16,6 @@ use std::os::fd::AsFd as _;
 use std::os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
-
-/// Interval at which a sync checks whether the reader of a pipe has read everything.
-const PIPE_POLL_INTERVAL: Duration = Duration::from_millis(10);
-
-/// Number of those checks after which the member warns that the pipe is not being read.
-const PIPE_POLLS_BEFORE_WARNING: u64 = 200;
 
 /// An open file to which one task appends lines.
 pub(crate) struct AppendFile(RealOrSimulatedAppendFile);
@@ -103,7 +96,7 @@ impl AppendFile {
     }
 
     /// Makes all appended bytes durable. If this fails, the bytes that were appended since the previous sync may be
-    /// lost.
+    /// lost, unless the error's kind is `WouldBlock`: the file is then a pipe that has not been read to its end yet.
     pub(crate) async fn sync(&self) -> io::Result<()> {
         match &self.0 {
             RealOrSimulatedAppendFile::Real(real) => real.run(sync).await,
@@ -221,8 +214,12 @@ fn ends_inside_line(file: &File) -> io::Result<bool> {
 }
 
 fn sync(file: &File) -> io::Result<()> {
-    if file.metadata()?.file_type().is_fifo() {
-        return wait_until_read(file);
+    // The kernel discards the contents of a pipe that no process has open, so unread bytes would not survive the member.
+    if file.metadata()?.file_type().is_fifo() && rustix::io::ioctl_fionread(file)? > 0 {
+        return Err(io::Error::new(
+            ErrorKind::WouldBlock,
+            "the pipe is not being read",
+        ));
     }
     match file.sync_data() {
         // Sockets, terminals and some file systems cannot be synced.
@@ -236,20 +233,4 @@ fn sync(file: &File) -> io::Result<()> {
         }
         synced => synced,
     }
-}
-
-/// Waits until `pipe` is empty. The kernel discards the contents of a pipe that no process has open, so unread bytes
-/// would not survive the member.
-fn wait_until_read(pipe: &File) -> io::Result<()> {
-    let mut polls = 0;
-    while rustix::io::ioctl_fionread(pipe)? > 0 {
-        std::thread::sleep(PIPE_POLL_INTERVAL);
-        polls += 1;
-        if polls == PIPE_POLLS_BEFORE_WARNING {
-            tracing::warn!(
-                "the audit log is a pipe that is not being read; further records are queued in memory"
-            );
-        }
-    }
-    Ok(())
 }

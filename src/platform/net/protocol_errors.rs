@@ -88,7 +88,8 @@ impl<S: Subscriber> Layer<S> for H2ErrorRecorder {
         let mut fields = Vec::new();
         event.record(&mut |_: &Field, value: &dyn fmt::Debug| fields.push(format!("{value:?}")));
         let text = fields.join(": ");
-        if H2_ERRORS.iter().any(|start| text.starts_with(start)) {
+        // h2 reports the end of a graceful shutdown in the same way as an error.
+        if H2_ERRORS.iter().any(|start| text.starts_with(start)) && !text.contains("NO_ERROR") {
             record(without_client_values(&text));
         }
     }

@@ -89,10 +89,23 @@ impl CertificatePolicy {
     /// all of `roles`.
     #[doc(hidden)]
     pub fn unusable_authorities(&self, authority: &Path, roles: &[TlsSide]) -> Vec<String> {
-        match read_verifier(authority, self) {
-            Ok(verifier) => verifier.unusable_authorities(roles, UnixTime::now()),
-            Err(error) => vec![error.to_string()],
-        }
+        let findings = || -> Result<Vec<String>, TlsError> {
+            let verifier = read_verifier(authority, self)?;
+            let mut findings = verifier.unusable_authorities(roles, UnixTime::now());
+            let text = read(authority)?;
+            let begun = String::from_utf8_lossy(&text)
+                .matches("-----BEGIN CERTIFICATE-----")
+                .count();
+            let skipped = begun.saturating_sub(certificates(authority, &text)?.len());
+            findings.extend((skipped > 0).then(|| {
+                format!(
+                    "{skipped} of the {begun} certificates are ignored, as in etcd, because BEGIN CERTIFICATE does not \
+                     start a line; look for a byte order mark or a missing line break"
+                )
+            }));
+            Ok(findings)
+        };
+        findings().unwrap_or_else(|error| vec![error.to_string()])
     }
 }
 
@@ -265,7 +278,12 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
 
 fn pem_blocks<T: PemObject>(path: &Path, text: &[u8]) -> Result<Vec<T>, TlsError> {
     let blocks: Result<Vec<T>, pem::Error> = T::pem_slice_iter(text).collect();
-    blocks.map_err(|cause| file_error(path, cause))
+    blocks.map_err(|cause| match cause {
+        pem::Error::MissingSectionEnd { .. } => {
+            file_error(path, "the file ends in the middle of a PEM block")
+        }
+        cause => file_error(path, cause),
+    })
 }
 
 fn certificates(path: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
@@ -301,15 +319,26 @@ fn read_verifier(
 pub(super) fn system_verifier() -> CertificateVerifier {
     let mut authorities = rustls_native_certs::load_native_certs().certs;
     authorities.retain(|it| Certificate::parse(it).is_ok());
+    if authorities.is_empty() {
+        tracing::warn!(
+            "found no CA certificate of the system, so no peer is trusted; check SSL_CERT_FILE and SSL_CERT_DIR"
+        );
+    }
     CertificateVerifier::new(authorities).expect("every remaining certificate can be parsed")
 }
 
 /// Reads the CRLs in a file, which holds either PEM blocks or a single DER-encoded list.
 fn read_crls(path: &Path) -> Result<Vec<RevocationList>, TlsError> {
     let bytes = read(path)?;
-    let mut lists: Vec<CertificateRevocationListDer<'_>> = pem_blocks(path, &bytes)?;
+    // The PEM parser skips a block whose first line is not exactly its marker, which would ignore revocations.
+    let text = String::from_utf8_lossy(&bytes).replace("-----BEGIN ", "\n-----BEGIN ");
+    let text = text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+    let mut lists: Vec<CertificateRevocationListDer<'_>> = pem_blocks(path, text.as_bytes())?;
     if lists.is_empty() {
         lists.push(bytes.into());
+    } else if bytes.contains(&0) {
+        let cause = "the file has binary data beside its PEM blocks, such as a list in DER or UTF-16; convert it to PEM";
+        return Err(file_error(path, cause));
     }
     let parsed: Option<_> = lists.iter().map(|der| RevocationList::parse(der)).collect();
     parsed.ok_or_else(|| {

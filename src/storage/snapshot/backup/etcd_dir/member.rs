@@ -6,7 +6,7 @@ use super::super::etcd::{EtcdBuckets, EtcdRelease, EtcdSnapshotFile};
 use super::super::file::BackupFile;
 use super::error::EtcdDirError;
 use super::membership::{EtcdDataDirOrigin, EtcdMembership, MembershipReplay, is_of_other_cluster};
-use super::messages::{ConfState, Entry, PartlyDecodedRequest, Request};
+use super::messages::{ConfState, Entry, PartlyDecodedRequest, Request, WalSnapshotRecord};
 use super::replay::replay;
 use super::snap_file::SnapFile;
 use super::wal::Wal;
@@ -151,11 +151,14 @@ impl<F: Read + Seek> EtcdMemberData<F> {
         let database = EtcdDatabaseFile::open(paths.snap_dir.join("db"), &open)?;
         let wal = Wal::read(&paths.wal_files, &open, database.applied)?;
         let database = database.newest(&wal, &paths.snap_dir, &open)?;
-        let applied = database.applied;
+        let (applied, may_have_v2) = (database.applied, database.buckets.may_have_v2);
         let pending = pending_entries(&wal, applied)?;
         let (base_index, base) = newest_snapshot(&wal, &paths.snap_dir, &open)?;
         // A restored database keeps the members of the old cluster until etcd has run on it.
-        if applied > base_index && is_of_other_cluster(&wal, &base, &database.buckets) {
+        let is_restore_snapshot = |it: &WalSnapshotRecord| it.index == base_index && it.term == 1;
+        let is_just_restored =
+            applied <= base_index && wal.snapshots.iter().any(is_restore_snapshot);
+        if !is_just_restored && is_of_other_cluster(&wal, &base, &database.buckets) {
             return Err(EtcdDirError::OtherCluster(database.path));
         }
         let commit = wal.hard_state.commit.max(applied);
@@ -208,6 +211,8 @@ impl<F: Read + Seek> EtcdMemberData<F> {
                 "keys and users of etcd's v2 API are not restored; copy them with a v2 client"
                     .to_owned(),
             );
+        } else if base.is_missing && may_have_v2 {
+            warnings.push("etcd's .snap file is missing, so it is unknown whether etcd had keys or users of its v2 API, which are not restored".to_owned());
         }
         Ok(EtcdMemberData {
             backup,
@@ -250,6 +255,7 @@ fn newest_snapshot<F: Read>(
                 .or((marker.index == 0).then(ConfState::default))?;
             Some(SnapFile {
                 conf_state,
+                is_missing: marker.index > 0,
                 ..SnapFile::default()
             })
         };
@@ -259,8 +265,11 @@ fn newest_snapshot<F: Read>(
         ))
     });
     found.ok_or_else(|| {
-        let directory = snap_dir.display();
-        EtcdDirError::Incomplete(format!("it refers to no intact .snap file in {directory}"))
+        let files = snap_dir.join("*.snap");
+        EtcdDirError::Incomplete(format!(
+            "it refers to no intact .snap file ({}), which must be beside the database",
+            files.display()
+        ))
     })
 }
 

@@ -20,6 +20,8 @@ pub(super) struct SnapFile {
     pub(super) removed: BTreeSet<u64>,
     /// Whether the v2 store has keys or users.
     pub(super) has_v2_data: bool,
+    /// Whether the file could not be read, so that only `conf_state` is known.
+    pub(super) is_missing: bool,
 }
 
 impl SnapFile {
@@ -60,6 +62,7 @@ impl SnapFile {
             members: members.collect(),
             removed: children("removed_members").map(|(id, _)| id).collect(),
             // If the JSON is nested too deeply for the parser, the v2 store must contain keys.
+            is_missing: false,
             has_v2_data: store
                 .as_ref()
                 .map_or(!snapshot.v2_store.is_empty(), has_data),

@@ -1,8 +1,11 @@
 //! Tests of the replay of membership changes, with handmade logs.
 
-use super::super::EtcdDataDirOrigin;
-use super::super::messages::{ConfChange, Entry, PartlyDecodedRequest, SetClusterVersionRequest};
-use super::EtcdTestDirectory;
+use super::super::messages::{
+    ConfChange, ConfState, Entry, PartlyDecodedRequest, SetClusterVersionRequest, WalRecord,
+    WalSnapshotRecord,
+};
+use super::super::{EtcdDataDirOrigin, EtcdDirError};
+use super::{EtcdTestDirectory, database_of_member};
 
 #[test]
 fn single_member_cluster_is_recognised_from_membership_changes_in_the_wal() {
@@ -103,4 +106,38 @@ fn learner_above_the_default_limit_counts_only_if_a_later_change_names_it() {
     directory.commit();
     directory.put("never committed");
     assert_eq!(directory.keys(), "");
+}
+
+#[test]
+fn log_of_another_cluster_is_rejected_wherever_its_snapshot_is() {
+    for (applied, id) in [1, 2, 3]
+        .into_iter()
+        .flat_map(|applied| [(applied, "1"), (applied, "f")])
+    {
+        let mut directory = EtcdTestDirectory::new(1);
+        directory.put("a");
+        directory.put("b");
+        directory.commit();
+        let conf_state = Some(ConfState {
+            voters: vec![1],
+            ..ConfState::default()
+        });
+        directory.record(
+            WalRecord::SNAPSHOT,
+            &WalSnapshotRecord {
+                index: 2,
+                term: 2,
+                conf_state,
+            },
+        );
+        directory
+            .files
+            .insert("snap/db".into(), database_of_member(applied, Some(id)));
+        let is_rejected = matches!(directory.read(false), Err(EtcdDirError::OtherCluster(_)));
+        assert_eq!(
+            is_rejected,
+            id == "f",
+            "database of member {id} at index {applied}"
+        );
+    }
 }

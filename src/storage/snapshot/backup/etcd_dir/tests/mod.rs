@@ -39,6 +39,11 @@ struct EtcdTestDirectory {
 
 /// Builds an etcd database file that has no keys and whose consistent index (applied index) is `applied`.
 fn database(applied: u64) -> Vec<u8> {
+    database_of_member(applied, None)
+}
+
+/// Like [`database`], and lists the member with the hexadecimal `id` if there is one.
+fn database_of_member(applied: u64, id: Option<&str>) -> Vec<u8> {
     let mut pages = PageWriter::new(4096);
     let keys = TreeBuilder::default().finish(&mut pages);
     let mut meta = TreeBuilder::default();
@@ -46,6 +51,12 @@ fn database(applied: u64) -> Vec<u8> {
     let meta = meta.finish(&mut pages);
     let mut names = TreeBuilder::default();
     names.bucket(b"key", keys, &mut pages);
+    if let Some(id) = id {
+        let mut members = TreeBuilder::default();
+        members.row(id.as_bytes(), b"{}", &mut pages);
+        let members = members.finish(&mut pages);
+        names.bucket(b"members", members, &mut pages);
+    }
     names.bucket(b"meta", meta, &mut pages);
     let root = names.finish(&mut pages);
     [
