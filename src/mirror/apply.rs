@@ -4,7 +4,7 @@
 
 use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
 use super::error::{MirrorError, unless_compacted};
-use super::position::{MirrorPosition, PositionRecord};
+use super::position::{MirrorPosition, PositionRecord, RestoringLeases};
 use super::session::{MirrorSession, range_request};
 use super::writers::Writer;
 use crate::pb::mvccpb::KeyValue;
@@ -43,10 +43,8 @@ impl MirrorSession<'_, '_> {
     pub(super) async fn maintain_leases(&mut self) -> Result<(), MirrorError> {
         let missing = self.state.leases.renew([self.from, self.to]).await?;
         let position = self.target.record.position;
-        if !missing.is_empty() && !self.target.record.restoring {
-            // Once a lease exists again, only the stored flag tells the next process that no client deleted its keys.
-            self.apply(Vec::new(), position, false).await?;
-        }
+        // Once a lease exists again, only the stored list tells the next process that no client deleted its keys.
+        self.store_restoring_leases().await?;
         let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
         let deleted = self.state.leases.take_deleted_by_clients();
         for key in missing.into_iter().chain(deleted).collect::<BTreeSet<_>>() {
@@ -60,14 +58,21 @@ impl MirrorSession<'_, '_> {
         if !batch.is_empty() {
             self.apply(batch.take(), position, true).await?;
         }
-        if self.target.record.restoring && !self.state.leases.has_missing_keys() {
-            self.apply(Vec::new(), position, false).await?;
-        }
+        self.store_restoring_leases().await?;
         for key in self.state.leases.poll_ended(self.to).await? {
             self.state.lease_conflicts += 1;
             self.state.report_conflict(key);
         }
         Ok(())
+    }
+
+    async fn store_restoring_leases(&mut self) -> Result<(), MirrorError> {
+        let restoring = RestoringLeases::default().with(self.state.leases.with_missing_keys());
+        if restoring == self.target.record.restoring {
+            return Ok(());
+        }
+        self.apply(Vec::new(), self.target.record.position, false)
+            .await
     }
 
     /// `is_restore` says that the changes concern keys whose lease a client has renewed in the source.
@@ -89,10 +94,11 @@ impl MirrorSession<'_, '_> {
                 position,
                 ..self.target.record.clone()
             };
-            let (mut writes, mut leases, mut awaits) = (Vec::new(), BTreeSet::new(), false);
+            let (mut writes, mut leases, mut awaited) = (Vec::new(), BTreeSet::new(), Vec::new());
             for ((change, found), decision) in changes.iter().zip(&found).zip(&decisions) {
-                awaits |= matches!(decision, Decision::AwaitRenewal(_));
-                if *decision == Decision::Conflict {
+                if let Decision::AwaitRenewal(id) = decision {
+                    awaited.push(*id);
+                } else if *decision == Decision::Conflict {
                     record.conflicts = record.conflicts.saturating_add(1);
                 } else if *decision == Decision::Copy {
                     leases.extend(change.written().map(|kv| kv.lease).filter(|id| *id != 0));
@@ -103,10 +109,13 @@ impl MirrorSession<'_, '_> {
             for id in leases {
                 self.state.leases.grant([self.from, self.to], id).await?;
             }
-            // The flag stays set until a comparison has found all missing keys.
+            // Leases stay in the list until a comparison has found all missing keys.
             let was_complete = std::mem::take(&mut self.state.leases.complete);
-            record.restoring &= !was_complete;
-            record.restoring |= awaits || self.state.leases.has_missing_keys();
+            if was_complete {
+                record.restoring = RestoringLeases::default();
+            }
+            awaited.extend(self.state.leases.with_missing_keys());
+            record.restoring = record.restoring.with(awaited);
             let is_written = self.target.write(writes, record).await?;
             self.state.leases.complete = was_complete;
             if is_written {

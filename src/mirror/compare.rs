@@ -3,9 +3,9 @@
 use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
 use super::error::MirrorError;
 use super::pages::RangePager;
-use super::position::MirrorPosition;
+use super::position::{MirrorPosition, RestoringLeases, revision_fingerprint};
 use super::report::MirrorPhase;
-use super::session::{MirrorSession, range_request, source_fingerprint, source_header};
+use super::session::{MirrorSession, keys_written_at, range_request, source_header};
 use super::writers::{RevisionWriters, Writer};
 use crate::pb::mvccpb::KeyValue;
 use crate::planted::{Bug, planted};
@@ -22,8 +22,8 @@ struct ComparedLeases {
     keys: BTreeSet<Bytes>,
     /// Whether the destination had each lease when the comparison first needed to know.
     existed: BTreeMap<i64, bool>,
-    /// Whether an earlier process may have granted a lease again without copying all its keys.
-    was_restoring: bool,
+    /// The leases that an earlier process may have granted again without copying all their keys.
+    restoring: RestoringLeases,
 }
 
 impl MirrorSession<'_, '_> {
@@ -47,11 +47,12 @@ impl MirrorSession<'_, '_> {
             self.copied = 0;
         }
         let revision = source_header(self.from, self.settings).await?.revision;
+        let written = keys_written_at(self.from, self.settings, revision).await?;
         let position = MirrorPosition {
             revision,
             unfinished: true,
             base: self.copied,
-            fingerprint: source_fingerprint(self.from, self.settings, revision).await?,
+            fingerprint: revision_fingerprint(&written),
             ..self.target.record.position
         };
         self.compare(position).await
@@ -64,7 +65,10 @@ impl MirrorSession<'_, '_> {
         let mut leases = ComparedLeases {
             keys: BTreeSet::new(),
             existed: BTreeMap::new(),
-            was_restoring: record.restoring || record.position.unfinished,
+            restoring: match record.position.unfinished {
+                true => RestoringLeases::Any,
+                false => record.restoring.clone(),
+            },
         };
         let pager = |cluster, revision| {
             RangePager::new(
@@ -142,7 +146,9 @@ impl MirrorSession<'_, '_> {
             Some(found) if self.target.writer_of(found.mod_revision).await? == Writer::Mirror => {
                 return Ok(Some(KeyChange::Put(kv)));
             }
-            None if kv.lease != 0 && (leases.was_restoring || !leases.existed[&kv.lease]) => {
+            None if kv.lease != 0
+                && (leases.restoring.contains(kv.lease) || !leases.existed[&kv.lease]) =>
+            {
                 self.state.leases.attach_missing(&kv.key, kv.lease);
             }
             // Another client has written or deleted the key.

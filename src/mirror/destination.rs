@@ -3,7 +3,7 @@
 
 use super::change::KeyChange;
 use super::error::{MirrorError, unless_compacted};
-use super::position::{MirrorPosition, PositionRecord};
+use super::position::{MirrorPosition, PositionRecord, RestoringLeases};
 use super::remote::ClusterClient;
 use super::settings::MirrorSettings;
 use super::writers::{RevisionWriters, Writer};
@@ -196,7 +196,7 @@ fn first_record(source: &pb::ResponseHeader, newest: i64) -> PositionRecord {
         },
         writers: RevisionWriters::starting_at(newest),
         settled: newest,
-        restoring: false,
+        restoring: RestoringLeases::default(),
         conflicts: 0,
     }
 }

@@ -18,6 +18,10 @@ use tokio::time::{Instant, sleep_until};
 /// Interval between two polls. In each poll, the mirror renews the leases that are due and measures its lag.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Time that the mirror has to copy a measured revision before it reports a lag. Without it, steady writes of clients
+/// that have not moved yet would keep the lag above zero.
+const CATCH_UP_TIME: Duration = Duration::from_millis(250);
+
 /// Pause after a read of the whole mirrored range, as a multiple of its duration. It limits the load on a cluster.
 const PAUSE_PER_SCAN_TIME: u32 = 4;
 
@@ -38,8 +42,12 @@ struct Follower<'a> {
     unchanged_until: i64,
     /// A destination revision, and a source revision that was current afterwards but has not been copied yet.
     unsettled: Option<(i64, i64)>,
-    /// Earliest time for the next read of the whole mirrored range.
+    /// The time of a measurement that has not been reported yet, and the source's revision after that time.
+    unreported: Option<(Instant, i64)>,
+    /// Earliest time for the next read of the whole mirrored range in the source.
     next_scan: Instant,
+    /// Earliest time for the next such read in the destination.
+    next_shrink: Instant,
     /// Number of intervals that the record of writers had after it was last shrunk.
     intervals: usize,
     planted_confirmed: i64,
@@ -65,7 +73,9 @@ impl MirrorSession<'_, '_> {
             is_idle: true,
             unchanged_until: 0,
             unsettled: None,
+            unreported: None,
             next_scan: Instant::now(),
+            next_shrink: Instant::now(),
             intervals: 0,
             planted_confirmed: 0,
         };
@@ -82,9 +92,11 @@ impl MirrorSession<'_, '_> {
         loop {
             if Instant::now() >= next_poll {
                 self.flush(&mut follower).await?;
+                self.report_lag(&mut follower);
                 self.poll(&mut follower).await?;
                 next_poll = Instant::now() + POLL_INTERVAL;
             }
+            self.report_lag(&mut follower);
             if let Some((revision, changes)) = follower.received.pop_first() {
                 self.add_revision(&mut follower, revision, changes).await?;
                 continue;
@@ -95,10 +107,11 @@ impl MirrorSession<'_, '_> {
                 None => {
                     self.flush(&mut follower).await?;
                     follower.is_idle = true;
+                    let wake_up = self.report_lag(&mut follower).unwrap_or(next_poll);
                     tokio::select! {
                         biased;
                         response = follower.watch.next() => response?,
-                        () = sleep_until(next_poll) => continue,
+                        () = sleep_until(wake_up) => continue,
                     }
                 }
             };
@@ -173,7 +186,7 @@ impl MirrorSession<'_, '_> {
         self.apply_changes(batch.take(), after).await
     }
 
-    /// Renews leases, and measures and reports the lag. The batch must be empty.
+    /// Renews leases, and measures the lag. The batch must be empty.
     async fn poll(&mut self, follower: &mut Follower<'_>) -> Result<(), MirrorError> {
         self.maintain_leases().await?;
         self.shrink_writers(follower).await?;
@@ -193,7 +206,6 @@ impl MirrorSession<'_, '_> {
         if follower.unchanged_until > self.copied {
             follower.watch.request_progress();
         }
-        let copied = self.copied.max(follower.unchanged_until);
         for (destination, source) in [
             follower.unsettled.take(),
             Some((self.target.newest, newest)),
@@ -208,10 +220,23 @@ impl MirrorSession<'_, '_> {
                 follower.unsettled.get_or_insert((destination, source));
             }
         }
-        let leases = i64::try_from(self.state.leases.behind()).unwrap_or(i64::MAX);
-        let behind = (newest - copied.max(follower.planted_confirmed)).max(0) + leases;
-        self.report_phase(MirrorPhase::Following { behind, measured });
+        follower.unreported = Some((measured, newest));
         Ok(())
+    }
+
+    /// Reports the latest measurement once its revision has been copied or [`CATCH_UP_TIME`] has passed. Until then,
+    /// returns the end of that time.
+    fn report_lag(&mut self, follower: &mut Follower<'_>) -> Option<Instant> {
+        let (measured, newest) = follower.unreported?;
+        let copied = self.copied.max(follower.unchanged_until);
+        let revisions = (newest - copied.max(follower.planted_confirmed)).max(0);
+        if revisions > 0 && Instant::now() < measured + CATCH_UP_TIME {
+            return Some(measured + CATCH_UP_TIME);
+        }
+        follower.unreported = None;
+        let behind = revisions + i64::try_from(self.state.leases.behind()).unwrap_or(i64::MAX);
+        self.report_phase(MirrorPhase::Following { behind, measured });
+        None
     }
 
     /// Whether the source has the same mirrored keys at revision `newest` as at the last copied revision.
@@ -235,7 +260,7 @@ impl MirrorSession<'_, '_> {
     async fn shrink_writers(&mut self, follower: &mut Follower<'_>) -> Result<(), MirrorError> {
         let (record, start) = (&mut self.target.record, Instant::now());
         if record.writers.intervals() < follower.intervals + INTERVALS_PER_SHRINK
-            || start < follower.next_scan
+            || start < follower.next_shrink
         {
             return Ok(());
         }
@@ -253,7 +278,7 @@ impl MirrorSession<'_, '_> {
         // The writers of later revisions are still needed for deletions.
         record.writers.shrink(&in_use, record.settled);
         follower.intervals = record.writers.intervals().min(INTERVALS_MAX / 2);
-        follower.next_scan = Instant::now() + start.elapsed() * PAUSE_PER_SCAN_TIME;
+        follower.next_shrink = Instant::now() + start.elapsed() * PAUSE_PER_SCAN_TIME;
         Ok(())
     }
 }

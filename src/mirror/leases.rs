@@ -136,8 +136,10 @@ impl MirroredLeases {
         lease.is_some_and(|lease| lease.missing.contains(key))
     }
 
-    pub(super) fn has_missing_keys(&self) -> bool {
-        self.by_id.values().any(|lease| !lease.missing.is_empty())
+    /// Returns the ids of the leases that have missing keys.
+    pub(super) fn with_missing_keys(&self) -> impl Iterator<Item = i64> {
+        let leases = self.by_id.iter();
+        leases.filter_map(|(id, lease)| (!lease.missing.is_empty()).then_some(*id))
     }
 
     /// Whether lease `id` is known to have ended in the destination.
@@ -381,7 +383,7 @@ mod tests {
         leases.attach(&a, 8);
         assert!(leases.is_missing(&b) && !leases.is_missing(&a));
         leases.retain_keys(&BTreeSet::from([a.clone()]));
-        assert!(leases.by_id[&7].keys.is_empty() && !leases.has_missing_keys());
+        assert!(leases.by_id[&7].keys.is_empty() && leases.with_missing_keys().count() == 0);
         assert_eq!(leases.by_id[&8].keys, BTreeSet::from([a]));
     }
 

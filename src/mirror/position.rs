@@ -8,7 +8,11 @@ use super::settings::POSITION_KEY_PREFIX;
 use super::writers::RevisionWriters;
 use crate::pb::mvccpb;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+/// Largest number of lease ids in the position key, which every transaction of the mirror writes.
+const RESTORING_LEASES_MAX: usize = 256;
 
 /// Replication progress of a mirror, as stored in the destination cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +57,54 @@ impl MirrorPosition {
     }
 }
 
+/// The leases whose keys the destination may lack, because the lease ended there. Such keys wait to be copied again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum RestoringLeases {
+    Listed(BTreeSet<i64>),
+    /// There are too many to list.
+    Any,
+}
+
+impl Default for RestoringLeases {
+    fn default() -> RestoringLeases {
+        RestoringLeases::Listed(BTreeSet::new())
+    }
+}
+
+impl RestoringLeases {
+    pub(super) fn contains(&self, id: i64) -> bool {
+        match self {
+            RestoringLeases::Listed(ids) => ids.contains(&id),
+            RestoringLeases::Any => true,
+        }
+    }
+
+    pub(super) fn with(mut self, more: impl IntoIterator<Item = i64>) -> RestoringLeases {
+        if let RestoringLeases::Listed(ids) = &mut self {
+            ids.extend(more);
+            if ids.len() > RESTORING_LEASES_MAX {
+                return RestoringLeases::Any;
+            }
+        }
+        self
+    }
+
+    fn to_json(&self) -> Value {
+        match self {
+            RestoringLeases::Listed(ids) => json!(ids),
+            RestoringLeases::Any => json!(true),
+        }
+    }
+
+    fn from_json(value: &Value) -> RestoringLeases {
+        let ids = value.as_array().into_iter().flatten();
+        match value {
+            Value::Bool(true) => RestoringLeases::Any,
+            _ => RestoringLeases::Listed(ids.filter_map(Value::as_i64).collect()),
+        }
+    }
+}
+
 /// Contents of the position key: the position, and what the mirror has to remember about the destination.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PositionRecord {
@@ -60,8 +112,7 @@ pub(super) struct PositionRecord {
     pub(super) writers: RevisionWriters,
     /// A destination revision that is older than every source change after the position.
     pub(super) settled: i64,
-    /// Whether the destination may lack keys that wait to be copied again, because their lease expired there.
-    pub(super) restoring: bool,
+    pub(super) restoring: RestoringLeases,
     /// Number of source changes that were not copied because of a conflict.
     pub(super) conflicts: u64,
 }
@@ -78,7 +129,7 @@ impl PositionRecord {
             "marks": format!("{:x}", self.position.fingerprint),
             "writers": self.writers.to_numbers(),
             "settled": self.settled,
-            "restoring": self.restoring,
+            "restoring": self.restoring.to_json(),
             "conflicts": self.conflicts,
         })
         .to_string()
@@ -116,7 +167,7 @@ impl PositionRecord {
             settled: revision("settled")
                 .unwrap_or(i64::MAX)
                 .min(stored.mod_revision),
-            restoring: value["restoring"].as_bool().unwrap_or(false),
+            restoring: RestoringLeases::from_json(&value["restoring"]),
             conflicts: value["conflicts"].as_u64().unwrap_or(0),
         })
     }
@@ -171,7 +222,7 @@ mod tests {
             },
             writers: RevisionWriters::starting_at(10),
             settled: 9,
-            restoring: true,
+            restoring: RestoringLeases::default().with([i64::MIN, 7]),
             conflicts: 2,
         };
         let written = record.to_json("/a\"/");
@@ -179,6 +230,13 @@ mod tests {
         assert_eq!(read(&written, "/a\"/"), Some(record));
         assert_eq!(read(&written, "/b/"), None);
         assert_eq!(read("1", ""), None);
+    }
+
+    #[test]
+    fn too_many_restoring_leases_are_stored_as_any_lease() {
+        let listed = RestoringLeases::default().with(1..=256);
+        assert!(listed.contains(256) && !listed.contains(300));
+        assert!(RestoringLeases::from_json(&listed.with([257]).to_json()).contains(300));
     }
 
     #[test]

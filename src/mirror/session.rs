@@ -4,11 +4,11 @@ use super::deletions::RecentDeletions;
 use super::destination::MirrorDestination;
 use super::error::MirrorError;
 use super::leases::MirroredLeases;
-use super::position::{is_position_key, prefix_range, revision_fingerprint};
+use super::position::{is_position_key, prefix_range};
 use super::remote::ClusterClient;
 use super::report::{MirrorPhase, MirrorProgress, MirrorReport};
 use super::settings::MirrorSettings;
-use crate::pb::etcdserverpb as pb;
+use crate::pb::{etcdserverpb as pb, mvccpb::KeyValue};
 use bytes::Bytes;
 
 /// State that a mirror keeps from one attempt to the next.
@@ -84,19 +84,19 @@ pub(super) async fn source_header(
     from.header(&range_request(settings, 0).key).await
 }
 
-/// Computes a hash of the keys that the source cluster wrote at `revision`, using `revision_fingerprint`.
-pub(super) async fn source_fingerprint(
+/// Returns the mirrored keys that the source wrote at `revision`.
+pub(super) async fn keys_written_at(
     from: &ClusterClient,
     settings: &MirrorSettings,
     revision: i64,
-) -> Result<u64, MirrorError> {
+) -> Result<Vec<KeyValue>, MirrorError> {
+    // With `keys_only`, etcd 3.7 would omit the leases.
     let written = pb::RangeRequest {
         min_mod_revision: revision,
         max_mod_revision: revision,
-        keys_only: true,
         ..range_request(settings, revision)
     };
     let mut written = from.range(written).await?.kvs;
     written.retain(|kv| !is_position_key(&kv.key, &settings.position_key));
-    Ok(revision_fingerprint(&written))
+    Ok(written)
 }

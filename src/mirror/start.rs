@@ -5,11 +5,9 @@ use super::destination::MirrorDestination;
 use super::error::{MirrorError, unless_compacted};
 use super::leases::MirroredLeases;
 use super::pages::RangePager;
-use super::position::{MirrorPosition, PositionRecord};
+use super::position::{MirrorPosition, PositionRecord, revision_fingerprint};
 use super::remote::ClusterClient;
-use super::session::{
-    MirrorSession, ProcessState, range_request, source_fingerprint, source_header,
-};
+use super::session::{MirrorSession, ProcessState, keys_written_at, range_request, source_header};
 use super::settings::MirrorSettings;
 use crate::pb::etcdserverpb as pb;
 use bytes::Bytes;
@@ -102,8 +100,14 @@ async fn matches_fingerprint(
         return Ok(true);
     }
     // A compacted revision cannot be compared, but later changes may still be available.
-    let marks = unless_compacted(source_fingerprint(from, settings, position.revision).await)?;
-    Ok(marks.is_none_or(|marks| marks == position.fingerprint))
+    let written = unless_compacted(keys_written_at(from, settings, position.revision).await)?;
+    let Some(mut written) = written else {
+        return Ok(true);
+    };
+    let with_leases = revision_fingerprint(&written);
+    // In a position of an earlier release, the hash of keys from etcd 3.7 may lack their leases.
+    written.iter_mut().for_each(|kv| kv.lease = 0);
+    Ok([with_leases, revision_fingerprint(&written)].contains(&position.fingerprint))
 }
 
 /// Whether another mirror has run in the opposite direction since this mirror saved its progress as `position`. Such a

@@ -591,3 +591,55 @@ fn mirror_copies_the_revocation_of_a_lease_but_not_its_expiry() {
     mirror.wait_for_zero_lag();
     assert_eq!((get("moved"), get("revoked")), (Some(String::new()), None));
 }
+
+/// A client revokes one lease in the destination, so that its key waits to be copied again. That must not bring back
+/// the deleted key of another lease.
+#[test]
+fn restarted_mirror_restores_only_the_keys_of_leases_that_ended_in_the_destination() {
+    let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &[]));
+    let [from, to] = clusters.each_ref().map(GatehouseCluster::addresses);
+    let [source, target] = [&from, &to].map(|address| GrpcTestClient::anonymous(address));
+    for id in [1, 2] {
+        block_on(source.lease_grant(pb::LeaseGrantRequest { id, ttl: 6 })).unwrap();
+    }
+    run_commands(&from, &["put --lease=1 deleted v", "put --lease=2 lost v"]);
+    let mirror = MirrorProcess::start(&from, &to, &[]);
+    mirror.wait_for_zero_lag();
+    run_commands(&to, &["del deleted", "lease revoke 2"]);
+    let renew = |id| assert_eq!(block_on(source.lease_keep_alive(id)).unwrap().ttl, 6);
+    let get = |key| block_on(target.get(key)).unwrap();
+    let is_waiting =
+        || get("gatehouse-mirror/").is_some_and(|json| json.contains(r#""restoring":[2]"#));
+    eventually("the mirror to notice the revocation", || {
+        (1..=2).for_each(renew);
+        is_waiting().then_some(())
+    });
+    mirror.kill();
+    let _mirror = MirrorProcess::start(&from, &to, &[]);
+    eventually("the lost key to be copied again", || {
+        (1..=2).for_each(renew);
+        get("lost").filter(|_| {
+            get("gatehouse-mirror/").is_some_and(|json| json.contains(r#""restoring":[]"#))
+        })
+    });
+    assert_eq!(get("deleted"), None);
+}
+
+#[test]
+fn mirror_reports_zero_lag_while_clients_keep_writing() {
+    let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &[]));
+    let [from, to] = clusters.each_ref().map(GatehouseCluster::addresses);
+    let is_done = Arc::new(AtomicBool::new(false));
+    let writers = ["a", "b", "c", "d"].map(|key| {
+        let (from, is_done) = (from.clone(), is_done.clone());
+        std::thread::spawn(move || {
+            block_on(async {
+                let client = GrpcTestClient::anonymous(&from);
+                while !is_done.load(Ordering::Relaxed) && client.set(key, "v").await.is_ok() {}
+            })
+        })
+    });
+    MirrorProcess::start(&from, &to, &[]).wait_for_zero_lag();
+    assert!(writers.iter().all(|writer| !writer.is_finished()));
+    is_done.store(true, Ordering::Relaxed);
+}

@@ -44,6 +44,7 @@ fn auth_token_is_accepted_under_either_grpc_metadata_key() {
             ("token", format!("Bearer {token}")),
             ("authorization", token.clone()),
             ("authorization", format!("Bearer {token}")),
+            ("authorization", format!("bearer {token}")),
         ] {
             assert_eq!(
                 client.with_token(key, &value).get("foo").await.unwrap(),
@@ -53,7 +54,7 @@ fn auth_token_is_accepted_under_either_grpc_metadata_key() {
         }
         assert_rejected(
             client
-                .with_token("token", &format!("bearer {token}"))
+                .with_token("token", &format!("Basic {token}"))
                 .get("foo")
                 .await,
             INVALID_TOKEN,
