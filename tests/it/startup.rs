@@ -33,10 +33,16 @@ fn local_read() -> pb::RangeRequest {
 
 /// Starts a three-member cluster, sets the key `k` to `secret`, and then enables auth. AuthEnable is therefore the last
 /// entry in the raft log. When this function returns, at least the first member has applied that entry.
+///
+/// The third member is stopped before. Otherwise the first member could receive and store that entry together with the
+/// commit index that covers it, and could replay its whole log after a crash.
 fn cluster_with_secret() -> GatehouseCluster {
-    let cluster = GatehouseCluster::start(3, &FLAGS);
+    let mut cluster = GatehouseCluster::start(3, &FLAGS);
+    assert!(cluster.members[2].terminate().success());
     let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
-    etcdctl.run("put k secret").assert_contains("OK");
+    eventually("a leader", || {
+        (etcdctl.run("put k secret").code == 0).then_some(())
+    });
     etcdctl
         .run("user add root:rootpw")
         .assert_contains("created");
@@ -133,7 +139,8 @@ async fn assert_denies_anonymous_read(address: &str) {
 #[test]
 fn member_restarted_after_crash_serves_no_calls_until_it_has_quorum() {
     let mut cluster = cluster_with_secret();
-    cluster.members.iter_mut().for_each(|member| member.kill());
+    cluster.members[0].kill();
+    cluster.members[1].kill();
     let address = cluster.members[0].address();
     cluster.members[0].start();
     assert_blocks_calls(&address);
@@ -155,7 +162,6 @@ fn member_restarted_after_crash_serves_no_calls_until_it_has_quorum() {
 fn member_restarted_after_clean_stop_serves_its_last_state_without_quorum() {
     let mut cluster = cluster_with_secret();
     cluster.members[1].kill();
-    cluster.members[2].kill();
     assert!(cluster.members[0].terminate().success());
     cluster.members[0].start();
     let address = cluster.members[0].address();
