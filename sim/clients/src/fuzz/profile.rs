@@ -85,6 +85,8 @@ impl FuzzProfile {
             | Bug::AuditChangesReordered
             | Bug::AuditRecordsRejectedChange
             | Bug::AuditSkipsForcedRecovery
+            | Bug::AuditSkipsCancelledCall
+            | Bug::AuditOmitsRequestOptions
             | Bug::RecoveryDropsLogTail
             | Bug::RecoveryKeepsTokensA
             | Bug::TokenKeeperLockCycle => FuzzProfile::Disk,
@@ -101,8 +103,11 @@ impl FuzzProfile {
             | Bug::KeyRotationE
             | Bug::ProviderTokenA
             | Bug::ProviderTokenB
-            | Bug::ProviderTokenC => FuzzProfile::Jwt,
-            Bug::V2DecidedByReceiver => FuzzProfile::V2,
+            | Bug::ProviderTokenC
+            | Bug::ProviderTokenD
+            | Bug::ProviderTokenE
+            | Bug::AuditSkipsStreamEnd => FuzzProfile::Jwt,
+            Bug::V2DecidedByReceiver | Bug::AuditSkipsV2WatchEnd => FuzzProfile::V2,
             Bug::MirrorFalseZero
             | Bug::MirrorRevertsMovedClients
             | Bug::MirrorCopiesLeaseExpiry => FuzzProfile::Mirror,
