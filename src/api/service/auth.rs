@@ -308,7 +308,7 @@ impl Api {
         call: &CallContext,
     ) -> Result<ResolvedCaller, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;
-        let resolved = self.resolve(call, view).await?;
+        let resolved = self.resolve_after_read_index(call, view).await?;
         self.report_served(call, &resolved.view);
         Ok(resolved)
     }

@@ -28,6 +28,13 @@ pub(in crate::api) struct ResolvedCaller {
     pub(in crate::api) view: Arc<ReadView>,
 }
 
+/// Whether a view has every entry that was committed before the call began, and thus the login of any real token.
+#[derive(Clone, Copy, PartialEq)]
+enum ViewAge {
+    Current,
+    MayLag,
+}
+
 impl Api {
     /// Identifies the caller from the credentials of `call`. The credentials are verified against the state `view`. If
     /// the member has to catch up first, they are verified against the newer state instead.
@@ -40,7 +47,26 @@ impl Api {
         call: &CallContext,
         view: Arc<ReadView>,
     ) -> Result<ResolvedCaller, ApiError> {
-        let resolved = self.resolve_credential(call, view).await;
+        self.resolve_in(call, view, ViewAge::MayLag).await
+    }
+
+    /// Like [`Api::resolve`], for the `view` of a ReadIndex that began after the call. The member needs no second
+    /// ReadIndex to reject a token that claims a later state.
+    pub(in crate::api) async fn resolve_after_read_index(
+        &self,
+        call: &CallContext,
+        view: Arc<ReadView>,
+    ) -> Result<ResolvedCaller, ApiError> {
+        self.resolve_in(call, view, ViewAge::Current).await
+    }
+
+    async fn resolve_in(
+        &self,
+        call: &CallContext,
+        view: Arc<ReadView>,
+        age: ViewAge,
+    ) -> Result<ResolvedCaller, ApiError> {
+        let resolved = self.resolve_credential(call, view, age).await;
         match &resolved {
             Ok(resolved) => call.audit().identify(CredentialKind::of(&resolved.caller)),
             // An Observe call is resolved twice, and keeps its user if its token becomes invalid in between.
@@ -56,6 +82,7 @@ impl Api {
         &self,
         call: &CallContext,
         view: Arc<ReadView>,
+        age: ViewAge,
     ) -> Result<ResolvedCaller, ApiError> {
         let Some(text) = call.token() else {
             return Ok(self.resolve_certificate(call, view));
@@ -65,7 +92,7 @@ impl Api {
                 Ok((claims, key_removal)) => {
                     let expiry = claims.provider_expiry;
                     call.set_token_validity(TokenValidity::new(key_removal, expiry, &self.clock));
-                    self.resolve_claims(call, view, claims).await
+                    self.resolve_claims(call, view, age, claims).await
                 }
                 Err(reason) => {
                     tracing::debug!(request_id = call.id(), reason, "invalid JWT");
@@ -84,7 +111,7 @@ impl Api {
         } else {
             key.index
         };
-        let view = if awaited <= view.state.meta().applied_index {
+        let view = if age == ViewAge::Current || awaited <= view.state.meta().applied_index {
             view
         } else {
             // Catch up even if auth is disabled locally, because this member may not have applied `AuthEnable` yet.
@@ -138,16 +165,17 @@ impl Api {
         &self,
         call: &CallContext,
         mut view: Arc<ReadView>,
+        age: ViewAge,
         claims: JwtClaims,
     ) -> Result<ResolvedCaller, ApiError> {
         let Some(revision) = claims.revision else {
             return self.resolve_provider_user(call, view, claims.user).await;
         };
-        if revision > view.state.auth_revision() {
+        if age == ViewAge::MayLag && revision > view.state.auth_revision() {
             view = self.node.barrier(call.deadline()).await?;
-            if revision > view.state.auth_revision() {
-                return self.resolve_invalid_token(call, view);
-            }
+        }
+        if revision > view.state.auth_revision() {
+            return self.resolve_invalid_token(call, view);
         }
         call.set_user(&claims.user);
         // Keep the user even if auth is disabled locally. Enabling auth does not change the auth revision, so the token

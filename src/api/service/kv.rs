@@ -159,7 +159,7 @@ impl Api {
             return Ok(prechecked);
         }
         let view = self.node.linearizable_view(call.deadline()).await?;
-        let resolved = self.resolve(call, view).await?;
+        let resolved = self.resolve_after_read_index(call, view).await?;
         window::pass(ServerDelayPoint::ReadIndexToCheck, self.node.member_id()).await;
         self.planted_retry_on_old_revision(call, resolved).await
     }

@@ -265,7 +265,7 @@ impl Api {
         message: pb::HashKvRequest,
     ) -> Result<pb::HashKvResponse, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;
-        let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
+        let ResolvedCaller { caller, view } = self.resolve_after_read_index(call, view).await?;
         self.report_served(call, &view);
         view.state
             .check_requirement(const { RpcAuthorisationRequirement::of("HashKV") }, &caller)?;
