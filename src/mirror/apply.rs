@@ -240,16 +240,22 @@ impl MirrorSession<'_, '_> {
             ended_lease = Some(deletion.lease);
         }
         let is_new = kv.create_revision > self.copied;
+        let has_expired = ended_lease.is_some() || self.state.leases.is_missing(&kv.key);
         Ok(match ended_lease {
             _ if is_restore => Decision::Copy,
             // A client may have revoked the lease.
             Some(id) if id == kv.lease => Decision::AwaitRenewal(id),
-            Some(_) => Decision::Copy,
-            None if is_new || self.state.leases.is_missing(&kv.key) => Decision::Copy,
-            None if kv.lease != 0 && !self.had_lease_that_exists(kv).await? => {
+            _ if is_new => Decision::Copy,
+            // After the expiry, a moved client may have written and deleted the key.
+            _ if has_expired && self.deletions.may_be_compacted(&kv.key) => match kv.lease {
+                0 => Decision::Conflict,
+                id => Decision::AwaitRenewal(id),
+            },
+            _ if has_expired => Decision::Copy,
+            _ if kv.lease != 0 && !self.had_lease_that_exists(kv).await? => {
                 Decision::AwaitRenewal(kv.lease)
             }
-            None => Decision::Conflict,
+            _ => Decision::Conflict,
         })
     }
 
