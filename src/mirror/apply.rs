@@ -246,13 +246,8 @@ impl MirrorSession<'_, '_> {
             // A client may have revoked the lease.
             Some(id) if id == kv.lease => Decision::AwaitRenewal(id),
             _ if is_new => Decision::Copy,
-            // After the expiry, a moved client may have written and deleted the key.
-            _ if has_expired && self.deletions.may_be_compacted(&kv.key) => match kv.lease {
-                0 => Decision::Conflict,
-                id => Decision::AwaitRenewal(id),
-            },
-            _ if has_expired => Decision::Copy,
-            _ if kv.lease != 0 && !self.had_lease_that_exists(kv).await? => {
+            // What looks like an expiry may be a moved client's deletion, or may hide one that has been compacted.
+            _ if kv.lease != 0 && (has_expired || !self.had_lease_that_exists(kv).await?) => {
                 Decision::AwaitRenewal(kv.lease)
             }
             _ => Decision::Conflict,

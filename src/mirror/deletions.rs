@@ -28,8 +28,6 @@ pub(super) struct RecentDeletions {
     by_key: BTreeMap<Bytes, Deletion>,
     /// Destination revision up to which the history has been read.
     pub(super) read_until: i64,
-    /// Revision up to which a compaction has removed history that was still needed, or 0.
-    compacted_until: i64,
 }
 
 impl RecentDeletions {
@@ -37,7 +35,6 @@ impl RecentDeletions {
         RecentDeletions {
             by_key: BTreeMap::new(),
             read_until: revision,
-            compacted_until: 0,
         }
     }
 
@@ -45,15 +42,7 @@ impl RecentDeletions {
         self.by_key.get(key).copied()
     }
 
-    /// Whether a compaction may have removed the latest deletion of `key`.
-    pub(super) fn may_be_compacted(&self, key: &Bytes) -> bool {
-        self.of(key).map_or(0, |deleted| deleted.revision) < self.compacted_until
-    }
-
     pub(super) fn forget_until(&mut self, revision: i64) {
-        if self.compacted_until <= revision {
-            self.compacted_until = 0;
-        }
         self.by_key.retain(|_, deleted| deleted.revision > revision);
         self.read_until = self.read_until.max(revision);
     }
@@ -95,7 +84,6 @@ impl RecentDeletions {
             };
             let response = response?;
             if response.canceled {
-                self.compacted_until = response.compact_revision;
                 self.read_until = self.read_until.max(response.compact_revision - 1);
                 break;
             } else if response.created {

@@ -128,7 +128,10 @@ impl Checker<'_> {
         let is_new = created.is_some_and(|created| created.revision > awaited.unwrap_or(0));
         // A transaction cannot require that an absent key has not been created and deleted since it was read.
         let mut reports = self.evidence.reports.iter();
-        let is_race = !reports.any(|(_, seen)| (deletion.revision..write.revision).contains(seen));
+        let is_race = !reports.any(|report| {
+            deletion.revision <= report.earliest
+                && report.latest.is_some_and(|latest| latest < write.revision)
+        });
         let is_compacted = self.evidence.destination.compacted >= deletion.revision;
         // Once the source has replaced a lease, it also ends in the destination, and the deletion looks like its expiry.
         let resembles_expiry = earlier.is_some_and(|copy| {

@@ -64,6 +64,15 @@ pub(super) struct ZeroLagReport {
     pub(super) latest: Option<i64>,
 }
 
+/// A start or a progress report of the mirror. It has no transaction in flight at that moment.
+pub(super) struct QuietMoment {
+    pub(super) time: Duration,
+    /// A revision that the destination had reached. The watch that tells it can lag.
+    pub(super) earliest: i64,
+    /// A revision that includes all the mirror's earlier writes, once it is known.
+    pub(super) latest: Option<i64>,
+}
+
 /// Everything that the checks read.
 #[derive(Default)]
 pub(super) struct MirrorEvidence {
@@ -73,8 +82,7 @@ pub(super) struct MirrorEvidence {
     /// Time and revision of the simulator's own reads in the source.
     pub(super) source_reads: Vec<(Duration, i64)>,
     pub(super) zeros: Vec<ZeroLagReport>,
-    /// For each start and each progress report of the mirror, its time and the destination's revision as seen then.
-    pub(super) reports: Vec<(Duration, i64)>,
+    pub(super) reports: Vec<QuietMoment>,
     /// The error with which the mirror exited.
     pub(super) exit: Option<String>,
 }

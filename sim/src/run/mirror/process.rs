@@ -1,7 +1,7 @@
 //! The machine that runs the mirror, and the recording of the mirror's output.
 
 use super::context::{MirrorContext, now};
-use super::evidence::{POSITION_KEY, PREFIX, ZeroLagReport};
+use super::evidence::{POSITION_KEY, PREFIX, QuietMoment, ZeroLagReport};
 use gatehouse::mirror::{
     Mirror, MirrorConnectionSettings, MirrorPhase, MirrorReport, MirrorSettings,
 };
@@ -20,7 +20,7 @@ pub(super) fn boot(context: &Arc<MirrorContext>, clients: &NodeHandle) -> NodeId
         async move {
             let Some(context) = context else { return };
             let mirror = Mirror::new(settings(&context)).expect("there are no TLS files to load");
-            note_report(&context);
+            note_start(&context);
             let reason = mirror
                 .run(&|report| record(&context, clients, report))
                 .await;
@@ -55,10 +55,14 @@ fn settings(context: &MirrorContext) -> MirrorSettings {
     }
 }
 
-fn note_report(context: &MirrorContext) {
+fn note_start(context: &MirrorContext) {
     let mut evidence = context.evidence();
     let seen = evidence.destination.revision();
-    evidence.reports.push((now(), seen));
+    evidence.reports.push(QuietMoment {
+        time: now(),
+        earliest: seen,
+        latest: Some(seen),
+    });
 }
 
 fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
@@ -72,31 +76,40 @@ fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
     let MirrorReport::Progress(progress) = report else {
         return;
     };
+    let mut evidence = context.evidence();
+    let earliest = evidence.destination.revision();
+    let (report_at, mut zero_at) = (evidence.reports.len(), None);
     if let MirrorPhase::Following {
         behind: 0,
         measured,
     } = progress.phase
     {
-        let mut evidence = context.evidence();
         // The mirror cannot claim a measurement from before its previous report.
-        let previous = evidence.reports.last().map(|(time, _)| *time);
-        let zero = ZeroLagReport {
+        let previous = evidence.reports.last().map(|report| report.time);
+        zero_at = Some(evidence.zeros.len());
+        evidence.zeros.push(ZeroLagReport {
             measured: now()
                 .saturating_sub(measured.elapsed())
                 .max(previous.unwrap_or_default()),
             conflicts: progress.conflicts,
-            earliest: evidence.destination.revision(),
+            earliest,
             latest: None,
-        };
-        let (at, context) = (evidence.zeros.len(), Arc::clone(context));
-        evidence.zeros.push(zero);
-        let clients = Handle::current().get_node(clients);
-        clients
-            .expect("the clients' machine exists")
-            .spawn(async move {
-                let latest = context.revision(MirrorSide::Destination).await;
-                context.evidence().zeros[at].latest = Some(latest);
-            });
+        });
     }
-    note_report(context);
+    evidence.reports.push(QuietMoment {
+        time: now(),
+        earliest,
+        latest: None,
+    });
+    let (clients, context) = (Handle::current().get_node(clients), Arc::clone(context));
+    clients
+        .expect("the clients' machine exists")
+        .spawn(async move {
+            let latest = Some(context.revision(MirrorSide::Destination).await);
+            let mut evidence = context.evidence();
+            evidence.reports[report_at].latest = latest;
+            if let Some(at) = zero_at {
+                evidence.zeros[at].latest = latest;
+            }
+        });
 }
