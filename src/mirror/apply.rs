@@ -11,7 +11,7 @@ use crate::pb::mvccpb::KeyValue;
 use futures_util::future::try_join_all;
 use std::collections::BTreeSet;
 
-/// What the mirror does with one change.
+/// Action for one change of the source.
 #[derive(Clone, Copy, PartialEq)]
 enum Decision {
     Copy,

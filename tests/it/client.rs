@@ -160,6 +160,15 @@ impl GrpcTestClient {
         .await
     }
 
+    /// Sets `key` to `1`, and physically compacts the history before that write.
+    pub(crate) async fn set_and_compact(&self, key: &str) {
+        let revision = self.set(key, "1").await.unwrap().header.unwrap().revision;
+        let physical = true;
+        self.compact(pb::CompactionRequest { revision, physical })
+            .await
+            .unwrap();
+    }
+
     /// Reads one key.
     pub(crate) async fn get(&self, key: &str) -> Result<Option<String>, Status> {
         let request = pb::RangeRequest {

@@ -479,19 +479,9 @@ fn run_commands(address: &str, commands: &[&str]) -> String {
 /// Compacts a cluster at the revision of a put outside the mirrored prefix.
 fn compact(address: &str) {
     block_on(async {
-        let client = GrpcTestClient::anonymous(address);
-        let revision = client
-            .set("other", "1")
+        GrpcTestClient::anonymous(address)
+            .set_and_compact("other")
             .await
-            .unwrap()
-            .header
-            .unwrap()
-            .revision;
-        let physical = true;
-        client
-            .compact(pb::CompactionRequest { revision, physical })
-            .await
-            .unwrap();
     });
 }
 

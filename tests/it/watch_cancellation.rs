@@ -113,19 +113,9 @@ fn creating_and_cancelling_open_and_compacted_watches_gets_the_responses_of_etcd
     let (etcd, cluster) = (EtcdCluster::start(), GatehouseCluster::start_in_memory(&[]));
     let sessions = |address: String| {
         block_on(async {
-            let client = GrpcTestClient::anonymous(&address);
-            let revision = client
-                .set("foo", "1")
-                .await
-                .unwrap()
-                .header
-                .unwrap()
-                .revision;
-            let physical = true;
-            client
-                .compact(pb::CompactionRequest { revision, physical })
-                .await
-                .unwrap();
+            GrpcTestClient::anonymous(&address)
+                .set_and_compact("foo")
+                .await;
             let sessions = (0..20).map(|seed| random_session(&address, seed));
             futures_util::future::join_all(sessions).await.concat()
         })

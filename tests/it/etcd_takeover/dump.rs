@@ -156,14 +156,16 @@ async fn log_in(client: &GrpcTestClient, name: &str, password: &str) -> Option<S
     }
 }
 
-async fn passwords(root: &GrpcTestClient) -> BTreeSet<String> {
-    let mut lines = BTreeSet::new();
-    for name in root
-        .user_list(pb::AuthUserListRequest {})
+async fn user_names(root: &GrpcTestClient) -> Vec<String> {
+    root.user_list(pb::AuthUserListRequest {})
         .await
         .unwrap()
         .users
-    {
+}
+
+async fn passwords(root: &GrpcTestClient) -> BTreeSet<String> {
+    let mut lines = BTreeSet::new();
+    for name in user_names(root).await {
         for password in PASSWORDS {
             if log_in(root, &name, password).await.is_some() {
                 lines.insert(format!("user {name} has password {password}"));
@@ -176,12 +178,7 @@ async fn passwords(root: &GrpcTestClient) -> BTreeSet<String> {
 
 async fn users_and_roles(root: &GrpcTestClient) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
-    for name in root
-        .user_list(pb::AuthUserListRequest {})
-        .await
-        .unwrap()
-        .users
-    {
+    for name in user_names(root).await {
         let user = root
             .user_get(pb::AuthUserGetRequest { name: name.clone() })
             .await

@@ -67,7 +67,7 @@ pub(super) struct EtcdWorkloadGenerator {
     pub(super) rng: Rng,
     /// A client that is logged in as `root`.
     pub(super) root: GrpcTestClient,
-    /// How often etcd gave each error, or `ok`.
+    /// Number of etcd's responses by error message, or `ok`.
     pub(super) answers: BTreeMap<String, usize>,
     pub(super) version: EtcdVersion,
     /// The active alarms, as member ids and kinds.

@@ -62,9 +62,9 @@ pub struct MovingClient {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MirrorFault {
-    /// What happens.
+    /// Type of the fault.
     pub kind: MirrorFaultKind,
-    /// The cluster that it happens to. Faults of the mirror's process ignore this field.
+    /// The affected cluster. Faults of the mirror's process ignore this field.
     #[serde(default)]
     pub cluster: MirrorSide,
     /// Start of the fault, in milliseconds.

@@ -1,4 +1,4 @@
-//! What a run of the mirror records for its checks: the history of both clusters, the clients' calls, and the mirror's
+//! Input of the mirror's checks: the history of both clusters, the clients' calls, and the mirror's
 //! output. Times count from the start of the simulation.
 
 use std::time::Duration;
