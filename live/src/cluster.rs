@@ -10,6 +10,7 @@ use crate::namespace::{PlanNamespace, RUN_PREFIX};
 use crate::runner::{PlanResult, PlanRunner};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::random_u64;
+use gatehouse_clients::findings::PlanFailure;
 use gatehouse_clients::fuzz::SharedOrDisposableCluster;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::live::RuleSet;
@@ -62,6 +63,16 @@ pub(crate) struct PlanRun {
     pub(crate) result: PlanResult,
     /// The verdict that reports a crash, if a member of a local cluster exited unexpectedly during the plan.
     pub(crate) crash: Option<Verdict>,
+}
+
+impl PlanRun {
+    pub(crate) fn failures(&self) -> Vec<PlanFailure> {
+        PlanFailure::all_of(
+            &self.result.findings,
+            &self.result.verdict,
+            self.crash.as_ref(),
+        )
+    }
 }
 
 /// The cluster under test, on which plans run one after another.

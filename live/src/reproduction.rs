@@ -4,9 +4,9 @@ use crate::args::Args;
 use crate::cluster::TestCluster;
 use crate::error::LiveError;
 use crate::etcdctl::{script, shell_quoted};
-use crate::findings::{PlanFailure, Reproduction, Severity, ShrunkPlanStats};
 use crate::results::{AccumulatedPlanResults, write_file};
 use crate::shrink::{FailedRun, ShrinkCandidateRunner, ShrunkPlan, make_loadable, shrink};
+use gatehouse_clients::findings::{PlanFailure, Reproduction, Severity, ShrunkPlanStats};
 use gatehouse_clients::plan::{self, Plan};
 use gatehouse_judge::history_file::save_history;
 use gatehouse_judge::record::History;
@@ -41,7 +41,7 @@ struct FindingReproducer<'t> {
 impl ShrinkCandidateRunner for FindingReproducer<'_> {
     async fn run(&mut self, plan: &Plan, seed: u64) -> Result<Option<FailedRun>, LiveError> {
         let run = self.cluster.run_plan(&Arc::new(plan.clone()), seed).await?;
-        let mut failures = PlanFailure::all_of(&run).into_iter();
+        let mut failures = run.failures().into_iter();
         let same = failures.find(|failure| {
             failure.signature == self.signature && failure.severity <= self.severity
         });

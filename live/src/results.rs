@@ -3,9 +3,9 @@
 use crate::args::{Args, OutputFormat};
 use crate::earlier_results::{self, FINDINGS_FILE};
 use crate::error::LiveError;
-use crate::findings::{FindingRow, FindingTable, PlanFailure, Reproduction};
-use crate::plural::counted;
 use crate::runner::PlanResult;
+use gatehouse_clients::findings::{FindingRow, FindingTable, PlanFailure, Reproduction};
+use gatehouse_clients::plural::counted;
 use gatehouse_judge::history_file::{HistoryError, save_history};
 use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour};
 use gatehouse_judge::record::{Header, History};

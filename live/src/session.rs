@@ -5,7 +5,6 @@ use crate::args::Args;
 use crate::cluster::TestCluster;
 use crate::error::LiveError;
 use crate::faults::FaultInjector;
-use crate::findings::PlanFailure;
 use crate::interrupt::InterruptFlag;
 use crate::namespace::{PlanNamespace, ROOT, RUN_PREFIX};
 use crate::reproduction::{self, FailedPlan};
@@ -79,7 +78,7 @@ async fn run_plans(
             // The plan was cut short, perhaps before its first call.
             break;
         }
-        let failures = PlanFailure::all_of(&run);
+        let failures = run.failures();
         for failure in results.add(&run.result, &failures)? {
             let failed = FailedPlan {
                 failure,

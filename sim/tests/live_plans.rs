@@ -5,9 +5,11 @@
 
 use gatehouse::planted::Bug;
 use gatehouse_judge::live::{Report, RuleSet, check};
-use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_judge::record::{History, HistoryEventKind, SimulatedEtcd};
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::fuzz::{SharedOrDisposableCluster, adapt_to_cluster, generate_live_plan};
+use gatehouse_sim::fuzz::{
+    FuzzProfile, SharedOrDisposableCluster, adapt_to_cluster, etcd_plan, generate_live_plan,
+};
 use gatehouse_sim::plan::{Plan, scenarios};
 use gatehouse_sim::run::{RunOptions, run};
 use std::collections::BTreeSet;
@@ -16,6 +18,10 @@ use std::sync::Arc;
 /// Runs `plan` in the simulator, with the planted bug `bug` enabled if one is given. Then checks only the clients'
 /// requests and responses, as for a real Gatehouse cluster.
 fn run_and_check(plan: Plan, seed: u64, bug: Option<&str>) -> Report {
+    check(&client_history(plan, seed, bug), RuleSet::Gatehouse)
+}
+
+fn client_history(plan: Plan, seed: u64, bug: Option<&str>) -> History {
     let options = RunOptions {
         bug: bug.map(|slug| *Bug::named(slug).first().unwrap()),
         general: true,
@@ -30,9 +36,25 @@ fn run_and_check(plan: Plan, seed: u64, bug: Option<&str>) -> Report {
             !client.contains(" by n") && client_calls.insert(*call)
         }
         HistoryEventKind::Return { call, .. } => client_calls.contains(call),
+        HistoryEventKind::Signed(_) | HistoryEventKind::Clock { .. } => true,
         _ => false,
     });
-    check(&history, RuleSet::Gatehouse)
+    history
+}
+
+#[test]
+fn etcds_rules_detect_that_a_server_accepts_expired_jwts() {
+    let check = |seed, bug| {
+        let mut history = client_history(etcd_plan(FuzzProfile::Jwt, seed), seed, bug);
+        history.header.etcd = Some(SimulatedEtcd::new("", "", Vec::new()));
+        check(&history, RuleSet::Etcd)
+    };
+    let is_detected = |seed: &u64| {
+        signatures(&check(*seed, Some(Bug::ClaimExpiryIgnored.slug())))
+            == ["token/invalid-accepted"]
+    };
+    let report = check((1..=50).find(is_detected).unwrap(), None);
+    assert_eq!(report.verdict.kind, VerdictKind::Ok, "{report:#?}");
 }
 
 fn signatures(report: &Report) -> Vec<&str> {

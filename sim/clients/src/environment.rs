@@ -58,6 +58,9 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// Returns the raft ID of the member with this number, or `None` if it has never been in the cluster.
     fn id_of(&self, member: u64) -> Option<u64>;
 
+    /// Reports that a MemberAdd call has given the raft ID `id` to `member`.
+    fn member_added(&self, _member: u64, _id: u64) {}
+
     /// Returns the peer URL of a member, as needed to add the member to the cluster.
     fn peer_url(&self, member: u64) -> String;
 

@@ -17,6 +17,7 @@
 //! - `plan`: the plan format;
 //! - `fuzz`: generates random plans;
 //! - `reduce`: derives smaller plans from a failing plan;
+//! - `findings`: groups the failures of many plans by their cause;
 //! - `client`: runs a client's steps in order;
 //! - `calls`: sends each step to a member through the real gRPC client and records the call;
 //! - `environment`: the clients' interface to the cluster and the history, which both programs implement.
@@ -28,7 +29,12 @@ extern crate simulated_tokio as tokio;
 #[doc(hidden)]
 pub mod plan;
 #[doc(hidden)]
+pub mod plural;
+#[doc(hidden)]
 pub mod rng;
+
+#[doc(hidden)]
+pub mod findings;
 
 #[doc(hidden)]
 pub mod fuzz;

@@ -1,8 +1,8 @@
 //! Clap definition of the command line. [`crate::cli::checked_args`] holds the validated settings.
 
 use crate::cli::options::{
-    CommonOptions, DeterminismCheckOptions, OutputOptions, ParallelismOptions, ReportOptions,
-    SimulationOptions,
+    CommonOptions, DeterminismCheckOptions, EtcdOptions, OutputOptions, ParallelismOptions,
+    ReportOptions, SimulationOptions,
 };
 use crate::cli::run_name::SimulationRunId;
 use clap::{Parser, Subcommand};
@@ -15,7 +15,8 @@ use std::time::Duration;
 
 /// Summary of the exit codes, shown at the end of the help text.
 const EXIT_CODES: &str = "Exit codes: 0 every run ok (with --bug: bug found); 1 safety violation (with --bug: bug not found); \
-                          2 wrong usage, bad input or failed output; 3 no progress; 4 nondeterminism; 5 undecided";
+                          2 wrong usage, bad input or failed output; 3 no progress; 4 nondeterminism; 5 undecided; \
+                          125 a checkout of etcd does not compile, or a run on it is undecided";
 
 /// Runs the complete Gatehouse server in a deterministic simulation and checks every auth decision.
 ///
@@ -54,10 +55,12 @@ pub(crate) enum SimulatorCommand {
         #[arg(long)]
         verbose: bool,
         /// Prints each member's role, log position, users and tokens at this virtual time, such as 2.5s or 2500ms
-        #[arg(long, value_name = "TIME", value_parser = parse_virtual_time)]
+        #[arg(long, value_name = "TIME", value_parser = parse_virtual_time, conflicts_with = "etcd")]
         until: Option<Duration>,
         #[command(flatten)]
         server: SimulationOptions,
+        #[command(flatten)]
+        etcd: EtcdOptions,
         #[command(flatten)]
         kept: ReportOptions,
         #[command(flatten)]
@@ -72,6 +75,8 @@ pub(crate) enum SimulatorCommand {
         minutes: Option<Duration>,
         #[command(flatten)]
         server: SimulationOptions,
+        #[command(flatten)]
+        etcd: EtcdOptions,
         #[command(flatten)]
         jobs: ParallelismOptions,
         #[command(flatten)]
@@ -101,6 +106,8 @@ pub(crate) enum SimulatorCommand {
         profile: Option<FuzzProfile>,
         #[command(flatten)]
         server: SimulationOptions,
+        #[command(flatten)]
+        etcd: EtcdOptions,
         #[command(flatten)]
         output: OutputOptions,
     },
@@ -268,7 +275,16 @@ impl SimulatorArgs {
                 | SimulatorCommand::Scenarios { output, .. },
             ) => (None, None, None, output),
         };
+        let etcd = match &self.command {
+            Some(
+                SimulatorCommand::Replay { etcd, .. }
+                | SimulatorCommand::Shrink { etcd, .. }
+                | SimulatorCommand::Twice { etcd, .. },
+            ) => etcd.clone(),
+            _ => EtcdOptions::default(),
+        };
         CommonOptions {
+            etcd,
             server: server.cloned().unwrap_or_default(),
             jobs: jobs.cloned().unwrap_or_default(),
             kept: kept.cloned().unwrap_or_default(),

@@ -1,13 +1,19 @@
 //! Validated settings from the command line and the environment. They contain no clap types, and no other module of the
 //! CLI reads environment variables.
 
+use crate::cli::commands::CommandError;
+use crate::cli::etcd;
 use crate::cli::options::{CommonOptions as Typed, OutputFormat};
 use gatehouse::planted::Bug;
-use gatehouse_sim::plan::no_such_bug;
+use gatehouse_judge::record::SimulatedEtcd;
+use gatehouse_sim::etcd::Etcd;
+use gatehouse_sim::fuzz::{self, ETCD_PROFILES, FuzzProfile};
+use gatehouse_sim::plan::{Plan, no_such_bug};
 use gatehouse_sim::run::RunOptions;
 use gatehouse_sim::run::log_lines;
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// Default report directory, where histories are stored.
 const DEFAULT_REPORT_DIRECTORY: &str = "reports/latest";
@@ -19,6 +25,8 @@ pub(crate) struct ValidatedArgs {
     pub(crate) bugs: Vec<Bug>,
     /// The value of `--bug` exactly as the user typed it. It is passed on to child processes.
     pub(crate) bug_name: Option<String>,
+    /// The etcd that the members run instead of Gatehouse.
+    pub(crate) etcd: Option<Arc<Etcd>>,
     /// Whether to check only the general correctness properties, which apply to every run. If true, the expected
     /// outcomes that a scenario states for its own steps are not checked.
     pub(crate) general: bool,
@@ -42,13 +50,14 @@ pub(crate) struct ValidatedArgs {
 }
 
 impl ValidatedArgs {
-    /// Validates the shared options and fills in defaults from the environment.
+    /// Validates the shared options and fills in defaults from the environment. With `--etcd`, also builds etcd.
     ///
     /// # Errors
-    /// Returns a message for the user if the planted bug is unknown or the log level is invalid.
-    pub(crate) fn new(given: &Typed) -> Result<ValidatedArgs, String> {
+    /// Returns an error if the planted bug is unknown, the log level is invalid, or etcd cannot be used.
+    pub(crate) fn new(given: &Typed) -> Result<ValidatedArgs, CommandError> {
         let Typed {
             server,
+            etcd,
             jobs,
             kept,
             compared,
@@ -56,15 +65,21 @@ impl ValidatedArgs {
         } = given;
         let bugs = match &server.bug {
             None => Vec::new(),
-            Some(slug) => bugs_by_slug(slug)?,
+            Some(slug) => bugs_by_slug(slug).map_err(CommandError::Usage)?,
         };
         let level = kept.log_level.clone();
         let level = level.or_else(|| std::env::var("RUST_LOG").ok());
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         let report = kept.report.clone();
+        let log = level
+            .as_deref()
+            .map_or(Ok(None), log_directives)
+            .map_err(CommandError::Usage)?;
+        let prepare = |source: &String| etcd::prepare(source, etcd, &etcd_cache()?);
         Ok(ValidatedArgs {
             bugs,
             bug_name: server.bug.clone(),
+            etcd: etcd.etcd.as_ref().map(prepare).transpose()?,
             general: server.general,
             jobs: jobs.jobs.map_or_else(cores, usize::from),
             format: output.format,
@@ -73,7 +88,7 @@ impl ValidatedArgs {
                 std::env::var_os("CARGO_MANIFEST_DIR"),
                 std::env::args_os().next(),
             ),
-            log: level.as_deref().map_or(Ok(None), log_directives)?,
+            log,
             keep_trace: compared.keep_trace,
             backwards: compared.backwards,
             details: false,
@@ -112,8 +127,71 @@ impl ValidatedArgs {
             log: self.log.as_deref().map(log_lines::to_stderr),
             inspect_at: None,
             loop_limit: None,
+            etcd: self.etcd.clone(),
         }
     }
+
+    pub(crate) fn simulated_etcd(&self) -> Option<SimulatedEtcd> {
+        self.etcd.as_deref().map(Etcd::description)
+    }
+
+    /// Returns the arguments that `replay` needs besides the plan and the seed, each preceded by a space.
+    pub(crate) fn replay_options(&self, bug: Option<&str>) -> String {
+        let bug = bug.map(|slug| format!(" --bug {slug}")).unwrap_or_default();
+        let general = if self.general { " --general" } else { "" };
+        format!(
+            "{bug}{general}{}",
+            etcd::arguments(self.simulated_etcd().as_ref())
+        )
+    }
+
+    /// Returns the function that generates the plan of a seed in `profile`, for the selected server.
+    ///
+    /// # Errors
+    /// Returns an error if the profile has no plans for that server.
+    pub(crate) fn generator(
+        &self,
+        profile: FuzzProfile,
+    ) -> Result<impl Fn(u64) -> Plan + Copy + use<>, CommandError> {
+        let generate = match self.etcd {
+            None => fuzz::plan,
+            Some(_) if ETCD_PROFILES.contains(&profile) => fuzz::etcd_plan,
+            Some(_) => {
+                let (name, names) = (
+                    profile.name(),
+                    ETCD_PROFILES.map(FuzzProfile::name).join(", "),
+                );
+                let problem =
+                    format!("the profile {name} cannot run on etcd; expected one of {names}");
+                return Err(CommandError::Usage(problem));
+            }
+        };
+        Ok(move |seed| generate(profile, seed))
+    }
+
+    /// Returns the plan of a scenario as it runs on the selected server.
+    ///
+    /// # Errors
+    /// Returns a message if the plan cannot run on that server.
+    pub(crate) fn adapted(&self, plan: &Arc<Plan>) -> Result<Arc<Plan>, String> {
+        match self.etcd {
+            None => Ok(Arc::clone(plan)),
+            Some(_) => etcd::adapted(plan).map(Arc::new),
+        }
+    }
+}
+
+/// Returns the directory for builds of etcd.
+fn etcd_cache() -> Result<PathBuf, CommandError> {
+    let below = |variable: &str, path: &str| {
+        let value = std::env::var_os(variable).filter(|value| !value.is_empty())?;
+        Some(PathBuf::from(value).join(path))
+    };
+    let cache = below("GATEHOUSE_CACHE", "etcd")
+        .or_else(|| below("XDG_CACHE_HOME", "gatehouse/etcd"))
+        .or_else(|| below("HOME", ".cache/gatehouse/etcd"));
+    let problem = "--etcd needs a directory for its builds: set GATEHOUSE_CACHE or HOME";
+    cache.ok_or_else(|| CommandError::Usage(problem.to_owned()))
 }
 
 /// Returns the command that the user can type to start this program. This is `cargo run --` if `manifest_dir` (the

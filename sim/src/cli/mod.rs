@@ -4,6 +4,7 @@ mod args;
 mod checked_args;
 mod closed_stdout;
 mod commands;
+mod etcd;
 mod explore_log;
 mod file_error;
 mod found_plans;
@@ -23,6 +24,7 @@ use commands::{
     CommandError, ExitStatus, bugs, check, explore, fuzz, mutant_worker, replay, report, run,
     scenarios, shrink, twice, why,
 };
+use gatehouse_sim::etcd::EtcdBuildError;
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
@@ -66,7 +68,10 @@ fn report_error(failure: &CommandError) -> u8 {
         // A failed write to stderr cannot be reported.
         let _ = writeln!(io::stderr(), "gatehouse-sim: {failure}");
     }
-    ExitStatus::Usage as u8
+    match failure {
+        CommandError::Etcd(EtcdBuildError::Checkout(_)) => ExitStatus::Untestable as u8,
+        _ => ExitStatus::Usage as u8,
+    }
 }
 
 fn stdout_closed_error() -> CommandError {
@@ -90,8 +95,20 @@ fn print_clap_output(clap_error: &clap::Error) -> u8 {
 }
 
 fn execute(args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, CommandError> {
-    let checked = ValidatedArgs::new(&args.options()).map_err(CommandError::Usage)?;
-    match args.command {
+    let checked = ValidatedArgs::new(&args.options())?;
+    let is_checkout = checked.etcd.as_ref().is_some_and(|etcd| etcd.is_checkout());
+    match dispatch(args.command, checked, out)? {
+        ExitStatus::Undecided if is_checkout => Ok(ExitStatus::Untestable),
+        exit => Ok(exit),
+    }
+}
+
+fn dispatch(
+    command: Option<SimulatorCommand>,
+    checked: ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<ExitStatus, CommandError> {
+    match command {
         None => run::execute(&[], &SeedArgs::default(), &checked, out),
         Some(SimulatorCommand::Run { files, seeds, .. }) => {
             run::execute(&files, &seeds, &checked, out)

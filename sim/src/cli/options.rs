@@ -10,6 +10,8 @@ pub(crate) struct CommonOptions {
     #[command(flatten)]
     pub(crate) server: SimulationOptions,
     #[command(flatten)]
+    pub(crate) etcd: EtcdOptions,
+    #[command(flatten)]
     pub(crate) jobs: ParallelismOptions,
     #[command(flatten)]
     pub(crate) kept: ReportOptions,
@@ -30,6 +32,25 @@ pub(crate) struct SimulationOptions {
     /// states for its own steps are not checked
     #[arg(long)]
     pub(crate) general: bool,
+}
+
+/// Command-line options that select etcd as the server.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(crate) struct EtcdOptions {
+    /// Simulates unmodified etcd instead of Gatehouse: a release such as 3.7.4, or a checkout. Needs Go
+    #[arg(long, value_name = "VERSION|PATH", conflicts_with = "bug")]
+    pub(crate) etcd: Option<String>,
+    /// Passes a flag to every etcd member, as in --etcd-flag=--max-txn-ops=64; can be repeated
+    #[arg(
+        long,
+        value_name = "FLAG",
+        requires = "etcd",
+        allow_hyphen_values = true
+    )]
+    pub(crate) etcd_flag: Vec<String>,
+    /// Does not count a known finding on etcd, such as token/valid-rejected, as a failure; can be repeated
+    #[arg(long, value_name = "FINDING", requires = "etcd")]
+    pub(crate) ignore: Vec<String>,
 }
 
 /// Command-line option that sets the number of simulation runs to execute in parallel.

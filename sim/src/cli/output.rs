@@ -2,6 +2,7 @@
 
 use crate::cli::member_states::{self, MemberSummary};
 use gatehouse_judge::marks::CoverageCounts;
+use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::run::{COMMIT, FinishedRun};
 use serde::Serialize;
@@ -35,6 +36,11 @@ struct RunJsonLine<'r> {
     /// State of each member at the virtual time given by `replay --until`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     members: Vec<MemberSummary>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    etcd: Option<&'r SimulatedEtcd>,
+    /// Signatures of all failures of a run on etcd.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    findings: Vec<&'r str>,
 }
 
 /// Formats the hash of a run's event trace as 16 hex digits.
@@ -77,6 +83,13 @@ pub(crate) fn json_run(
             commit: COMMIT,
             variation: &run.history.header.variation,
             members: member_states::summaries(run),
+            etcd: run.history.header.etcd.as_ref(),
+            findings: run
+                .notes
+                .failures
+                .iter()
+                .map(|failure| failure.signature.as_str())
+                .collect(),
         },
     )
 }
@@ -182,10 +195,13 @@ impl ResultsTable {
         let seeds = self.rows.iter().map(|row| row.seeds).sum();
         let wall = self.rows.iter().map(|row| row.wall).sum();
         let seen = self.marks.values().filter(|count| **count > 0).count();
+        let coverage = match self.marks.len() {
+            0 => String::new(),
+            all => format!(" {seen} of {all} coverage points reached,"),
+        };
         format!(
-            "; {:.0} seeds/min, {seen} of {} coverage points reached, {} runs failed",
+            "; {:.0} seeds/min,{coverage} {} runs failed",
             per_minute(seeds, wall),
-            self.marks.len(),
             self.failed
         )
     }

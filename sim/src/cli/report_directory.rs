@@ -61,7 +61,8 @@ impl ReportDirectory {
             .replace('/', "-b")
             .replace(':', "-")
             .replace('+', "-d");
-        let name = format!("{}-{seed}{bug}", run.scenario);
+        let server = super::etcd::file_suffix(run.history.header.etcd.as_ref());
+        let name = format!("{}-{seed}{bug}{server}", run.scenario);
         let path = self.reserve_path(&name);
         if load_history(&path).is_ok_and(|stored| is_from_different_plan(&stored, &run.history)) {
             self.back_up(&path, &name)?;

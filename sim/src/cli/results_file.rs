@@ -4,7 +4,7 @@
 use super::file_error::with_path;
 use super::output::{RunSummary, json_run};
 use gatehouse_judge::marks::{self, CoverageCounts};
-use gatehouse_judge::record::{Event, History, HistoryEventKind};
+use gatehouse_judge::record::{Event, History, HistoryEventKind, SimulatedEtcd};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::run::FinishedRun;
 use serde::Deserialize;
@@ -38,6 +38,11 @@ pub(crate) struct StoredRunResult {
     /// Commit of the build that executed the run.
     #[serde(default)]
     commit: Option<String>,
+    #[serde(default)]
+    pub(crate) etcd: Option<SimulatedEtcd>,
+    /// Signatures of all failures of a run on etcd.
+    #[serde(default)]
+    pub(crate) findings: Vec<String>,
 }
 
 impl StoredRunResult {
@@ -65,6 +70,8 @@ impl StoredRunResult {
             wall_ms: 0,
             marks: marks::count(history),
             commit: header.commit.clone(),
+            etcd: header.etcd.clone(),
+            findings: Vec::new(),
         }
     }
 
@@ -146,17 +153,15 @@ impl FuzzResultsFile {
     }
 }
 
-/// Sorts `runs` and keeps one run for each combination of scenario, seed and commit. If duplicates have different
+/// Sorts `runs` and keeps one run for each combination of scenario, seed, commit and etcd. If duplicates have different
 /// verdicts, a failing one is kept.
 pub(crate) fn deduplicate(runs: &mut Vec<StoredRunResult>) {
+    fn name(run: &StoredRunResult) -> impl Ord {
+        (&run.scenario, run.seed, &run.commit, &run.etcd)
+    }
     let is_ok = |run: &StoredRunResult| run.verdict == VerdictKind::Ok;
-    runs.sort_by(|one, other| {
-        let one = (&one.scenario, one.seed, &one.commit, is_ok(one));
-        one.cmp(&(&other.scenario, other.seed, &other.commit, is_ok(other)))
-    });
-    runs.dedup_by(|one, other| {
-        (&one.scenario, one.seed, &one.commit) == (&other.scenario, other.seed, &other.commit)
-    });
+    runs.sort_by(|one, other| (name(one), is_ok(one)).cmp(&(name(other), is_ok(other))));
+    runs.dedup_by(|one, other| name(one) == name(other));
 }
 
 /// Opens or creates the file and takes an exclusive lock on it.

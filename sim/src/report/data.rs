@@ -19,6 +19,8 @@ pub(super) struct HtmlReportData {
     seed: String,
     bug: Option<String>,
     commit: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    etcd: Option<String>,
     verdict: VerdictKind,
     property: Option<String>,
     pub(super) sentence: String,
@@ -118,6 +120,7 @@ impl HtmlReportData {
             seed: header.run_name(),
             bug: header.bug.clone(),
             commit: header.commit.clone(),
+            etcd: header.etcd.as_ref().map(ToString::to_string),
             verdict: verdict.kind,
             property: verdict.property.clone(),
             sentence: verdict.sentence.clone(),

@@ -13,6 +13,9 @@ use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt, Op};
 use std::sync::Arc;
 
+/// A raft ID that no etcd member has, because their IDs are hashes.
+const UNKNOWN_MEMBER_ID: u64 = 1;
+
 /// State shared by all clients and faults of one run.
 pub(crate) struct RunContext {
     /// Plan being run: a scenario or a generated plan.
@@ -141,7 +144,15 @@ impl ClientEnvironment for RunContext {
     }
 
     fn id_of(&self, member: u64) -> Option<u64> {
-        self.recorder.raft_id(member)
+        // etcd's rules can check the permission of a call that names an unknown member.
+        let unknown = self.cluster.etcd().map(|_| UNKNOWN_MEMBER_ID);
+        self.recorder.raft_id(member).or(unknown)
+    }
+
+    fn member_added(&self, member: u64, id: u64) {
+        if self.cluster.etcd().is_some() {
+            self.recorder.member_added(member, id);
+        }
     }
 
     fn peer_url(&self, member: u64) -> String {

@@ -31,6 +31,9 @@ use tonic::Status;
 /// fault, with keepalive pings from both ends of each connection.
 const RECOVERY_MS: u64 = 5_000;
 
+/// Additional time for etcd to recover. It promises no bound, and repeats some steps only after a timeout of 5 to 10 s.
+const ETCD_RECOVERY: Duration = Duration::from_secs(30);
+
 /// Time limit for all members to report the same applied index at the end of a run, in milliseconds. A shorter limit
 /// applies if a member stops responding.
 ///
@@ -157,6 +160,8 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailu
         .min_by_key(|failure| *failure == LivenessFailure::TokenLimitReached)
     {
         Some(failure) => Err(failure),
+        // etcd's hashes name no applied index. Each member's read of all keys is checked instead.
+        None if context.cluster.etcd().is_some() => Ok(()),
         None => {
             let context = Arc::clone(context);
             let clients = context.cluster.clients().clone();
@@ -184,13 +189,17 @@ struct LivenessCheckClient {
 
 impl LivenessCheckClient {
     fn new(context: &Arc<RunContext>, member: u64, healed_at: Instant) -> LivenessCheckClient {
+        let mut limits = LivenessCheckTimeouts::of(&context.plan);
+        if context.cluster.etcd().is_some() {
+            limits.service += ETCD_RECOVERY;
+        }
         LivenessCheckClient {
             context: Arc::clone(context),
             member,
             user: context.plan.liveness.clone(),
             caller: context.new_client(format!("liveness-{member}"), None),
             healed_at,
-            limits: LivenessCheckTimeouts::of(&context.plan),
+            limits,
         }
     }
 
@@ -217,8 +226,13 @@ impl LivenessCheckClient {
                     None => return Ok(None),
                 }
             }
-            let completed = self.call_with_retries(&put, token.as_ref()).await?;
-            if completed.is_none_or(|completed| matches!(completed.outcome, Outcome::Ok(_))) {
+            let is_done = |completed: Option<CompletedCall>| {
+                completed.is_none_or(|completed| matches!(completed.outcome, Outcome::Ok(_)))
+            };
+            if is_done(self.call_with_retries(&put, token.as_ref()).await?)
+                && (self.context.cluster.etcd().is_none()
+                    || is_done(self.call_with_retries(&get_all(), token.as_ref()).await?))
+            {
                 return Ok(token);
             }
         }
@@ -315,6 +329,18 @@ impl LivenessCheckClient {
             sleep(RETRY_DELAY).await;
         }
         Ok(None)
+    }
+}
+
+fn get_all() -> Op {
+    Op::Get {
+        key: "\0".into(),
+        range_end: "\0".into(),
+        serializable: false,
+        limit: 0,
+        revision: 0,
+        count_only: false,
+        in_parts: false,
     }
 }
 

@@ -11,8 +11,10 @@ mod context;
 mod credentials;
 mod delay_points;
 mod delay_windows;
+mod etcd_verdict;
 mod expectations;
 mod extra_checks;
+mod failures;
 mod faults;
 mod health;
 mod liveness;
@@ -25,12 +27,16 @@ pub use batch::{RunSpec, run_all, run_each};
 pub use credentials::password::PASSWORD_MARKER;
 pub use recorder::{InjectedDelay, MemberState, RunDiagnostics};
 
-use cluster::{SimulatedCluster, latency_range};
+use crate::etcd::Etcd;
+use cluster::{EtcdMembers, SimulatedCluster, latency_range};
 use context::RunContext;
 use credentials::key_files::ExpectedKeyLogLines;
 use delay_windows::InjectedDelayTracker;
-use expectations::{CallOutcomeCounts, longest_gap};
 use extra_checks::server_log::{self, CapturedLog};
+use failures::{
+    PANIC, SetupAndLivenessResults, extra_check_failure, failure_verdict, simulator_failure,
+    unmet_run_expectation, unmet_step_expectation,
+};
 use gatehouse::planted::{Bug, plant};
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::labels::PlanStepProgressByLabel;
@@ -38,13 +44,11 @@ use gatehouse_clients::plan::{ExtraCheck, Plan};
 use gatehouse_judge::RevokedAccessStats;
 use gatehouse_judge::marks;
 use gatehouse_judge::marks::CoverageCounts;
-use gatehouse_judge::record::{Header, History, HistoryEventKind};
+use gatehouse_judge::record::{Header, History, HistoryEventKind, RuleSet};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::{Judgement, assess, assess_briefly};
 use gatehouse_madsim::syscall_shim;
-use log_lines::{DEADLOCK_PANIC, TIME_LIMIT_PANIC};
-use recorder::{EVENTS_MAX, HistoryRecorder, MemberStopReason, RecordedRun};
-use std::any::Any;
+use recorder::HistoryRecorder;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -60,8 +64,8 @@ const CHECKER_STACK: usize = 64 << 20;
 
 /// Settings of a simulation run, apart from its plan and seed.
 ///
-/// Only the field `bug` may change what happens in the run. The other fields must not affect the run's events or its
-/// trace hash (the hash of those events).
+/// Only the fields `bug` and `etcd` may change what happens in the run. The other fields must not affect the run's
+/// events or its trace hash (the hash of those events).
 #[derive(Clone, Default)]
 pub struct RunOptions {
     /// Planted bug to enable. With `None`, the plan's own bug is used, if it has one.
@@ -83,6 +87,8 @@ pub struct RunOptions {
     pub inspect_at: Option<Duration>,
     /// CPU time after which a run that records no event is reported as an endless loop. The default is one minute.
     pub loop_limit: Option<Duration>,
+    /// The etcd that the members run instead of Gatehouse. The plan must have passed through `fuzz::adapt_to_etcd`.
+    pub etcd: Option<Arc<Etcd>>,
 }
 
 /// Git commit from which this program was built. It is recorded in each history as [`Header::commit`].
@@ -134,6 +140,18 @@ impl FinishedRun {
         self.history.header.run_name()
     }
 
+    /// Makes the failure with this signature the run's verdict, if the run has such a failure.
+    pub fn focus_on(&mut self, signature: &str) {
+        let failures = &mut self.notes.failures;
+        if let Some(at) = failures
+            .iter()
+            .position(|failure| failure.signature == signature)
+        {
+            failures[..=at].rotate_right(1);
+            self.verdict = failures[0].verdict.clone();
+        }
+    }
+
     /// Whether this run detected its planted bug. This is true if a planted bug was enabled and the run violated a
     /// property. A run that only panicked or stopped making progress does not count.
     pub fn found_bug(&self) -> bool {
@@ -141,28 +159,6 @@ impl FinishedRun {
             && self.verdict.kind == VerdictKind::Violation
             && self.verdict.property.as_deref() != Some(PANIC)
     }
-}
-
-/// Value of a verdict's `property` field if the run panicked. That field usually holds the id of the violated
-/// correctness property, such as `P6`. A panic has no such id, because the simulator detects it, not the checker.
-const PANIC: &str = "panic";
-const PROGRESS: &str = "P17";
-const JWT_KEYS: &str = "P7";
-const DERIVED_DATA: &str = "P10";
-const DURABILITY: &str = "P11";
-const SCENARIO: &str = "scenario";
-const COVERAGE: &str = "coverage";
-
-/// Results of two phases of a simulation that ran to its end: the initial setup of the cluster, and the final check
-/// that the cluster serves requests again (the liveness check).
-struct SetupAndLivenessResults {
-    setup: Result<(), SetupFailure>,
-    liveness: Result<(), liveness::LivenessFailure>,
-    /// First violation of the promises about loading JWT keys, in any phase.
-    jwt_key_violation: Option<String>,
-    /// First violation that the plan's extra checks, or the checks of its mirror, found at the end of the run.
-    extra_checks: Result<(), Verdict>,
-    key_log_lines: ExpectedKeyLogLines,
 }
 
 /// Simulates `plan` with `seed`, checks the history, and returns the result.
@@ -188,36 +184,50 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         recorder.keep_states();
     }
     let log = CapturedLog::default();
-    let (phase_results, mut marks) = simulate(plan, seed, bug, options, &recorder, &log);
+    let members = options
+        .etcd
+        .as_ref()
+        .map(|etcd| EtcdMembers::new(etcd, plan, &recorder));
+    let server = (bug, members.clone());
+    let (phase_results, mut marks) = simulate(plan, seed, server, options, &recorder, &log);
+    let member_failure = members
+        .and_then(|members| members.finish())
+        .map(etcd_verdict::of_member);
     let mut record = recorder.take();
     let trace = record.trace.take_lines();
-    let mut header = Header::new(&plan.name, plan.cluster.machines());
-    let notes = std::mem::take(&mut record.collector.notes);
-    header.seed = seed;
-    header.variation = notes.variation.to_string();
-    header.bug = bug.map(|bug| bug.slug().to_owned());
-    header.commit = COMMIT.map(ToOwned::to_owned);
-    header.tokens = plan.token_rules();
-    header.signed = plan.signed_rules();
-    header.leader_restarts_leases = true;
-    header.retention = plan.cluster.retention;
+    let mut notes = std::mem::take(&mut record.collector.notes);
+    let header = header(plan, seed, &notes, (bug, options.etcd.as_deref()));
     let (trace_hash, ops, virtual_time) = (record.trace.digest(), record.calls, record.elapsed);
-    let run_failure = simulator_failure(plan, &phase_results, &record)
+    let run_failure = member_failure
+        .clone()
+        .or_else(|| simulator_failure(plan, options.etcd.is_some(), &phase_results, &record))
         .or_else(|| extra_check_failure(plan, phase_results.ok()?, &record, &log));
-    let step_failure = unmet_step_expectation(options, &record);
+    let step_failure = unmet_step_expectation(options.general, &record);
     let mut history = record.into_history(header);
     history.events.push(history.ending(run_failure.as_ref()));
-    marks.extend(marks::count(&history));
-    let Judgement {
-        verdict: checker_verdict,
-        staleness,
-    } = run_checker(&history, options.brief);
-    let verdict = match checker_verdict.kind {
-        VerdictKind::Violation => checker_verdict,
-        _ => run_failure
-            .or(step_failure)
-            .or_else(|| unmet_run_expectation(plan, options, &history, &marks))
-            .unwrap_or(checker_verdict),
+    let Judgement { verdict, staleness } = if let Some(etcd) = &options.etcd {
+        // The coverage points and delay windows are places in Gatehouse.
+        marks.clear();
+        let crash = member_failure.filter(|verdict| verdict.kind == VerdictKind::Stuck);
+        let check = || etcd_verdict::of_history(&history, crash.as_ref(), &etcd.settings.ignored);
+        let (verdict, failures) = run_checker(check).unwrap_or_else(|failed| (failed, Vec::new()));
+        notes.failures = failures;
+        judgement(verdict)
+    } else {
+        marks.extend(marks::count(&history));
+        let check = if options.brief {
+            assess_briefly
+        } else {
+            assess
+        };
+        let mut checked = run_checker(|| check(&history)).unwrap_or_else(judgement);
+        if checked.verdict.kind != VerdictKind::Violation {
+            checked.verdict = run_failure
+                .or(step_failure)
+                .or_else(|| unmet_run_expectation(plan, options.general, &history, &marks))
+                .unwrap_or(checked.verdict);
+        }
+        checked
     };
     FinishedRun {
         scenario: plan.name.clone(),
@@ -236,12 +246,32 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     }
 }
 
+fn header(
+    plan: &Plan,
+    seed: u64,
+    notes: &RunDiagnostics,
+    (bug, etcd): (Option<Bug>, Option<&Etcd>),
+) -> Header {
+    let mut header = Header::new(&plan.name, plan.cluster.machines());
+    header.seed = seed;
+    header.variation = notes.variation.to_string();
+    header.bug = bug.map(|bug| bug.slug().to_owned());
+    header.commit = COMMIT.map(ToOwned::to_owned);
+    header.tokens = plan.token_rules();
+    header.signed = plan.signed_rules();
+    header.leader_restarts_leases = true;
+    header.retention = plan.cluster.retention;
+    header.etcd = etcd.map(Etcd::description);
+    header.rules = etcd.map(|_| RuleSet::Etcd);
+    header
+}
+
 /// Runs the simulation on a fresh thread. On a reused thread, the thread-local RNGs and hash tables left by an earlier
 /// run would affect this run.
 fn simulate(
     plan: &Arc<Plan>,
     seed: u64,
-    bug: Option<Bug>,
+    (bug, etcd): (Option<Bug>, Option<Arc<EtcdMembers>>),
     options: &RunOptions,
     recorder: &HistoryRecorder,
     captured: &CapturedLog,
@@ -264,7 +294,7 @@ fn simulate(
         let simulate = || {
             let mut runtime = madsim::runtime::Runtime::with_seed_and_config(seed, config);
             runtime.set_time_limit(Duration::from_millis(plan.limit_ms));
-            runtime.block_on(run_phases(plan, seed, recorder, tracker))
+            runtime.block_on(run_phases(plan, seed, recorder, tracker, etcd))
         };
         // The runtime is created with the subscriber installed, because it opens the parent spans of later spans.
         match log {
@@ -289,6 +319,7 @@ async fn run_phases(
     seed: u64,
     recorder: HistoryRecorder,
     tracker: InjectedDelayTracker,
+    etcd: Option<Arc<EtcdMembers>>,
 ) -> SetupAndLivenessResults {
     recorder.branch_at_start();
     if let Some(spec) = &plan.mirror {
@@ -301,7 +332,7 @@ async fn run_phases(
         };
     }
     let context = Arc::new(RunContext {
-        cluster: SimulatedCluster::boot(&plan, seed, &recorder),
+        cluster: SimulatedCluster::boot(&plan, seed, &recorder, etcd),
         labels: PlanStepProgressByLabel::new(&plan),
         plan,
         seed,
@@ -380,216 +411,24 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
     delay_points::stop();
 }
 
-/// Returns a verdict if the simulator itself noticed a failure during the run, such as a panic or a cluster that made
-/// no progress. This function does not run the history checker, and it does not check the expectations in the scenario
-/// file.
-fn simulator_failure(
-    plan: &Plan,
-    phase_results: &thread::Result<SetupAndLivenessResults>,
-    record: &RecordedRun,
-) -> Option<Verdict> {
-    let phase_results = match phase_results {
-        Ok(phase_results) => phase_results,
-        Err(payload) => return Some(panic_verdict(plan, payload.as_ref())),
-    };
-    if let Some(sentence) = &record.votes.first_lost_vote {
-        return Some(failure_verdict(
-            VerdictKind::Violation,
-            DURABILITY,
-            sentence.clone(),
-        ));
-    }
-    if let Some((member, stop, cause)) = record.unexpected_stops.first() {
-        let sentence = format!("n{member} stopped unexpectedly: {cause}");
-        return Some(match stop {
-            // The disk suffered nothing but delays and power losses, so an inconsistent store is a durability
-            // violation.
-            MemberStopReason::Store => {
-                failure_verdict(VerdictKind::Violation, DURABILITY, sentence)
-            }
-            MemberStopReason::Disk | MemberStopReason::Other => {
-                failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
-            }
-        });
-    }
-    if let Some(sentence) = phase_results.jwt_key_violation.clone() {
-        return Some(failure_verdict(VerdictKind::Violation, JWT_KEYS, sentence));
-    }
-    if let Some(violation) = health::check(plan, &record.events) {
-        return Some(violation);
-    }
-    match &phase_results.setup {
-        Ok(()) => {}
-        Err(SetupFailure::Refused(sentence)) => {
-            return Some(failure_verdict(
-                VerdictKind::Undecided,
-                "setup",
-                sentence.clone(),
-            ));
-        }
-        Err(SetupFailure::Stuck(sentence)) => {
-            let mut sentence = sentence.clone();
-            if !plan.windows.is_empty() {
-                sentence.push_str("; note that the delays in the plan's [[window]] sections also apply during setup");
-            }
-            return Some(no_progress_verdict(plan, sentence));
-        }
-    }
-    match &phase_results.liveness {
-        Ok(()) => {}
-        Err(liveness::LivenessFailure::TimedOut(sentence)) => {
-            return Some(no_progress_verdict(plan, sentence.clone()));
-        }
-        Err(liveness::LivenessFailure::TokenLimitReached) => {
-            let sentence = format!(
-                "the liveness check needs one token per member, but tokens.total_max = {} is too low",
-                plan.tokens.total_max
-            );
-            return Some(failure_verdict(VerdictKind::Undecided, PROGRESS, sentence));
-        }
-    }
-    if record.overflowed {
-        let sentence =
-            format!("the run recorded more than {EVENTS_MAX} events, which is too many to check");
-        return Some(failure_verdict(VerdictKind::Undecided, "history", sentence));
-    }
-    None
+fn judgement(verdict: Verdict) -> Judgement {
+    let staleness = RevokedAccessStats::default();
+    Judgement { verdict, staleness }
 }
 
-/// Returns the first violation that the checks of the stored records, of the log and at the end of the run found.
-fn extra_check_failure(
-    plan: &Plan,
-    results: SetupAndLivenessResults,
-    record: &RecordedRun,
-    log: &CapturedLog,
-) -> Option<Verdict> {
-    if let Some(sentence) = record.states.first_inconsistency.clone() {
-        return Some(failure_verdict(
-            VerdictKind::Violation,
-            DERIVED_DATA,
-            sentence,
-        ));
-    }
-    let log = plan.checks.contains(&ExtraCheck::Log).then_some(log);
-    let check_log = || log?.check(&record.events, &record.tokens, results.key_log_lines);
-    results.extra_checks.err().or_else(check_log)
-}
-
-/// Returns the verdict for a cluster that did not serve requests although no fault was active.
-fn no_progress_verdict(plan: &Plan, sentence: String) -> Verdict {
-    let round_trip_ms = plan.network.latency_ms.low + plan.network.latency_ms.high;
-    if 2 * round_trip_ms > plan.cluster.election_ms {
-        // `docs/server.md`: "A cluster whose round trips take more than half of the election timeout may never keep a leader."
-        let sentence = format!(
-            "{sentence}; the plan's election timeout (election_ms) is too short for network round trips of \
-             {round_trip_ms} ms"
-        );
-        failure_verdict(VerdictKind::Undecided, PROGRESS, sentence)
-    } else if plan.is_healthy() {
-        failure_verdict(VerdictKind::Violation, health::SLOW_PROGRESS, sentence)
-    } else {
-        failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
-    }
-}
-
-/// Returns a violation if a call had a different outcome than its step in the plan expects (the step's `expect` field).
-/// Only the first such call is reported.
-fn unmet_step_expectation(options: &RunOptions, record: &RecordedRun) -> Option<Verdict> {
-    match record.unmet_expectations.first() {
-        Some((call, sentence)) if !options.general => Some(Verdict {
-            calls: vec![*call],
-            ..failure_verdict(VerdictKind::Violation, SCENARIO, sentence.clone())
-        }),
-        _ => None,
-    }
-}
-
-/// Returns the verdict for a run that panicked:
-///
-/// - "stuck" if madsim aborted the run because of its time limit or a deadlock, or if a task loops without yielding;
-/// - "violation" if the server or the simulator's own code panicked.
-fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
-    let text = payload.downcast_ref::<String>().map(String::as_str);
-    let text = text
-        .or_else(|| payload.downcast_ref::<&str>().copied())
-        .unwrap_or("a panic without a message");
-    if text.starts_with(TIME_LIMIT_PANIC) {
-        let sentence = format!(
-            "the run did not finish within {} ms of virtual time",
-            plan.limit_ms
-        );
-        failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
-    } else if text.starts_with(watchdog::LOOP_MESSAGE) {
-        failure_verdict(VerdictKind::Stuck, PROGRESS, text.to_owned())
-    } else if text.starts_with(DEADLOCK_PANIC) {
-        failure_verdict(
-            VerdictKind::Stuck,
-            PROGRESS,
-            "deadlock: all tasks are blocked and no timer is pending".to_owned(),
-        )
-    } else {
-        failure_verdict(VerdictKind::Violation, PANIC, format!("panic: {text}"))
-    }
-}
-
-/// Checks a run against the `[expect]` section of its scenario file. Returns a failing verdict if an expectation is not
-/// met, and `None` otherwise. This check is made only if the run has not failed for another reason.
-fn unmet_run_expectation(
-    plan: &Plan,
-    options: &RunOptions,
-    history: &History,
-    marks: &CoverageCounts,
-) -> Option<Verdict> {
-    // The section describes a run without chosen delays.
-    if !plan.variation.delays.is_empty() {
-        return None;
-    }
-    if let Some(max_gap_ms) = plan.expect.max_gap_ms.filter(|_| !options.general)
-        && let Some(gap) = longest_gap(plan, history)
-        && gap.duration > Duration::from_millis(max_gap_ms)
-    {
-        let sentence = format!(
-            "client \"{}\" got no definite response for {} ms, starting at call {}; the scenario allows {max_gap_ms} ms",
-            gap.client,
-            gap.duration.as_millis(),
-            gap.call
-        );
-        return Some(Verdict {
-            calls: vec![gap.call],
-            ..failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
-        });
-    }
-    let shortfall = CallOutcomeCounts::count(plan, history).shortfall(&plan.expect, marks)?;
-    Some(failure_verdict(VerdictKind::Undecided, COVERAGE, shortfall))
-}
-
-fn failure_verdict(kind: VerdictKind, property: &str, sentence: String) -> Verdict {
-    Verdict {
-        kind,
-        property: Some(property.to_owned()),
-        sentence,
-        calls: Vec::new(),
-        explanation: Vec::new(),
-    }
-}
-
-/// Runs the checker on a thread whose stack is large enough for the linearizability search. If the checker panics, the
-/// verdict is "undecided".
-fn run_checker(history: &History, brief: bool) -> Judgement {
-    let check = if brief { assess_briefly } else { assess };
-    let failed = |sentence: String| Judgement {
-        verdict: failure_verdict(VerdictKind::Undecided, "judge", sentence),
-        staleness: RevokedAccessStats::default(),
-    };
+/// Runs `check` on a thread whose stack is large enough for the linearizability search. If it panics, the result is the
+/// verdict "undecided".
+fn run_checker<T: Send>(check: impl FnOnce() -> T + Send) -> Result<T, Verdict> {
+    let failed = |sentence: String| failure_verdict(VerdictKind::Undecided, "judge", sentence);
     thread::scope(|scope| {
         let thread = thread::Builder::new()
             .name("judge".to_owned())
             .stack_size(CHECKER_STACK);
-        match thread.spawn_scoped(scope, || check(history)) {
-            Ok(handle) => handle
-                .join()
-                .unwrap_or_else(|_| failed("the checker panicked; see stderr".to_owned())),
-            Err(error) => failed(format!("cannot start the checker thread: {error}")),
-        }
+        let handle = thread.spawn_scoped(scope, check);
+        let handle =
+            handle.map_err(|error| failed(format!("cannot start the checker thread: {error}")))?;
+        handle
+            .join()
+            .map_err(|_| failed("the checker panicked; see stderr".to_owned()))
     })
 }

@@ -83,8 +83,15 @@ pub fn shrink(
         max_gap_ms: plan.expect.max_gap_ms,
         ..RunExpectations::default()
     };
+    let finding = run
+        .notes
+        .failures
+        .first()
+        .map(|failure| failure.signature.clone());
+    let finding = finding.unwrap_or_default();
     let mut minimiser = PlanMinimiser {
         signature: FailureSignature::of(&run),
+        finding: finding.clone(),
         plan,
         run,
         options: options.clone(),
@@ -102,7 +109,8 @@ pub fn shrink(
         plan, run, runs, ..
     } = minimiser;
     // Run the final plan with the caller's options, because the brief candidate runs have no explanation.
-    let run = run::run(&Arc::new(plan.clone()), run.seed, options);
+    let mut run = run::run(&Arc::new(plan.clone()), run.seed, options);
+    run.focus_on(&finding);
     can_shrink(&run).then_some(MinimisedPlan { plan, run, runs })
 }
 
@@ -114,6 +122,8 @@ struct PlanMinimiser<'s> {
     /// Signature of the original failure: its kind of verdict, its violated property, and the call or message that it
     /// concerns. A smaller plan is accepted only if its failure has the same signature.
     signature: FailureSignature,
+    /// Signature of the finding to keep, because a run on etcd can have several. Empty for a run on Gatehouse.
+    finding: String,
     options: RunOptions,
     jobs: usize,
     /// Returns `true` when the time limit is reached. Called after each run.
@@ -194,8 +204,9 @@ impl PlanMinimiser<'_> {
             options: self.options.clone(),
         };
         let (mut run_count, mut found) = (0, None);
-        run_each(valid.len() * seeds_per_plan, work, self.jobs, |run| {
+        run_each(valid.len() * seeds_per_plan, work, self.jobs, |mut run| {
             run_count += 1;
+            run.focus_on(&self.finding);
             if self.has_same_failure(&run) {
                 found = Some(run);
             }

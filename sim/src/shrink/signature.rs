@@ -23,15 +23,22 @@ enum FailingCallOrVerdictText {
     /// The failure concerns no particular call. It is identified by the start of the verdict's message, with all digits
     /// removed.
     Message(String),
+    /// The failure is a finding on etcd, with this signature.
+    Finding(String),
 }
 
 impl FailureSignature {
     pub(super) fn of(run: &FinishedRun) -> FailureSignature {
         let verdict = &run.verdict;
-        let subject = verdict
-            .calls
-            .first()
-            .and_then(|call| call_subject(run, *call));
+        let subject = match run.notes.failures.first() {
+            Some(failure) if verdict.kind == VerdictKind::Violation => {
+                Some(FailingCallOrVerdictText::Finding(failure.signature.clone()))
+            }
+            _ => verdict
+                .calls
+                .first()
+                .and_then(|call| call_subject(run, *call)),
+        };
         FailureSignature {
             kind: verdict.kind,
             property: verdict.property.clone(),

@@ -310,8 +310,11 @@ impl RerunExecutor for SimulatorRerunExecutor<'_> {
     ) {
         let (base, keys) = (self.base, Vec::from_iter(keys));
         let work = |number: usize| varied(base, base.plan.variation.branched(event, keys[number]));
-        run_each(keys.len(), work, self.jobs, |run| {
+        run_each(keys.len(), work, self.jobs, |mut run| {
             (self.progress)();
+            if let Some(finding) = self.failure.run.notes.failures.first() {
+                run.focus_on(&finding.signature);
+            }
             if run.history.events.get(..event) != self.events.get(..event) {
                 self.divergent
                     .get_or_insert_with(|| run.notes.variation.clone());

@@ -92,6 +92,7 @@ const JUDGE: &ModuleLayerTable = &[
         "live",
         &[
             "checker",
+            "clocks",
             "inconclusive_errors",
             "model",
             "record",
@@ -192,6 +193,8 @@ const SERVER: &ModuleLayerTable = &[
 const CLIENTS: &ModuleLayerTable = &[
     ("rng", &[]),
     ("plan", &[]),
+    ("plural", &[]),
+    ("findings", &["plural"]),
     ("token", &[]),
     ("labels", &["plan", "token"]),
     ("environment", &["rng", "labels", "plan"]),
@@ -204,7 +207,8 @@ const CLIENTS: &ModuleLayerTable = &[
 /// Allowed dependencies between the simulator's modules. The `cli` module is part of the simulator's binary, so it
 /// reaches the other modules through the library crate `gatehouse_sim`.
 const SIMULATOR: &ModuleLayerTable = &[
-    ("run", &[]),
+    ("etcd", &[]),
+    ("run", &["etcd"]),
     ("shrink", &["run"]),
     ("why", &["run", "shrink"]),
     ("explore", &["run"]),

@@ -18,7 +18,11 @@ impl CallContext<'_> {
                     is_learner: *learner,
                 };
                 let response = cluster.member_add(self.request(message));
-                self.await_response(response).await?.header
+                let response = self.await_response(response).await?;
+                if let Some(member) = response.member {
+                    self.environment.member_added(*new, member.id);
+                }
+                response.header
             }
             Op::MemberRemove { old } => {
                 let message = pb::MemberRemoveRequest { id: id(old) };

@@ -92,6 +92,15 @@ fn as_live_plan(plan: Plan, seed: u64) -> Plan {
 ///
 /// The stricter function [`for_real_members`] always removes these calls.
 pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> usize {
+    adapt_to_cluster_keeping(plan, cluster_use, |_| false)
+}
+
+/// Like [`adapt_to_cluster`], but also keeps the steps whose operation `is_kept`.
+pub(super) fn adapt_to_cluster_keeping(
+    plan: &mut Plan,
+    cluster_use: SharedOrDisposableCluster,
+    is_kept: fn(&Op) -> bool,
+) -> usize {
     let client_steps = plan.clients.iter().flat_map(|client| &client.steps);
     let has_checkable_leases = plan
         .setup
@@ -101,6 +110,7 @@ pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: SharedOrDisposableCluster)
     let (members, spares) = (plan.cluster.members, plan.cluster.spares);
     let is_disposable = cluster_use == SharedOrDisposableCluster::Disposable;
     let omitted = adapt(plan, |step| match &step.op {
+        op if is_kept(op) => true,
         // A plan's revision 1 maps to the cluster's last revision before the plan started, which other clients wrote.
         Op::Watch { start_revision, .. } => *start_revision != 1 && !step.when.resume,
         Op::WatchWith {

@@ -16,6 +16,7 @@ mod choices;
 mod clients;
 mod config;
 mod costs;
+mod etcd;
 mod extra_checks;
 mod faults;
 mod focused;
@@ -34,6 +35,7 @@ mod whole_api;
 #[cfg(test)]
 mod tests;
 
+pub use etcd::{ETCD_PROFILES, RemovedPlanParts, adapt_to_etcd, etcd_plan};
 pub use live::{
     LIVE_LEASE_IDS, SharedOrDisposableCluster, adapt_to_cluster, for_real_members,
     generate_live_plan, live_plan,

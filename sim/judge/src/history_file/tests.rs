@@ -259,6 +259,11 @@ fn saved_history_loads_unchanged() {
         retention: Some(RecordedCompactionRetention::TimeMs(u64::MAX)),
         leader_restarts_leases: true,
         rules: Some(crate::record::RuleSet::Etcd),
+        etcd: Some(crate::record::SimulatedEtcd::new(
+            "3.7.4",
+            "go1.26.8",
+            vec!["--etcd".into()],
+        )),
     };
     let kinds = [
         client_events(),

@@ -9,6 +9,9 @@ use std::fmt;
 /// Event index that stands for "after the end of the history".
 pub(super) const NEVER: usize = usize::MAX;
 
+/// etcd's error for a peer URL that is added twice within one second, because it derives the ID from the URL and the time.
+const MEMBER_ID_EXISTS: &str = "etcdserver: member ID already exist";
+
 /// An interval between two events of a history. `from` and `to` are positions in the history's list of events, not raft
 /// log indices. The interval excludes both of these events.
 #[derive(Clone, Copy, Debug)]
@@ -92,6 +95,9 @@ impl<'h> Call<'h> {
     /// etcd sends all errors of its Lock, Election and Maintenance services with that code.
     pub(super) fn error(&self) -> Option<Refusal> {
         match self.outcome? {
+            Outcome::Refused { message, .. } if message == MEMBER_ID_EXISTS => {
+                Some(Refusal::MemberKnown)
+            }
             Outcome::Refused { message, .. } => Refusal::from_message(message),
             Outcome::Unknown { code, message } if code == "Unknown" => {
                 Refusal::from_message(message)

@@ -436,6 +436,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             return None;
         }
         let token = self.indexed.token(self.call);
+        let token = token.filter(|_| !self.indexed.has_expired_jwt(self.call));
         let Some(token) = token.filter(|token| token.may_be_valid(state)) else {
             return Some(DenialReason::NoValidToken);
         };
@@ -449,23 +450,26 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
     /// the reason `denial`.
     ///
     /// For a lease, maintenance or membership call, a missing token and an invalid token give the same cause. A server
-    /// that skips the auth check of such a call accepts both.
+    /// that skips the auth check of such a call accepts both. An outdated JWT is a cause of its own, because a
+    /// server that checks the call can still fail to compare the token with its auth state.
     fn cause_of(&self, denial: DenialReason, needed: &[RequiredPermission<'_>]) -> ViolationCause {
         let first = needed
             .first()
             .map_or(causes::KEY_PERMISSION, |first| first.cause);
+        let invalid_token = ViolationCause {
+            impact: first.impact,
+            ..causes::INVALID_TOKEN_ACCEPTED
+        };
         match (denial, self.category) {
             (DenialReason::Lacks(index), _) => needed[index].cause,
+            _ if self.indexed.has_jwt(self.call) => invalid_token,
             (_, CallAuthorisationCategory::Lease) => match self.call.op {
                 Op::LeaseTimeToLive { .. } | Op::Leases {} => causes::LEASE_ANONYMOUS_READ,
                 _ => causes::LEASE_ANONYMOUS,
             },
             (_, CallAuthorisationCategory::ClusterInfo) => causes::CLUSTER_INFO_ANONYMOUS,
             (_, CallAuthorisationCategory::Administration(cause)) => cause,
-            _ if self.call.token.is_some() => ViolationCause {
-                impact: first.impact,
-                ..causes::INVALID_TOKEN_ACCEPTED
-            },
+            _ if self.call.token.is_some() => invalid_token,
             _ => first,
         }
     }

@@ -126,11 +126,14 @@ impl FindingCollector {
         let mut findings: Vec<Finding> = self.by_signature.into_values().collect();
         findings.sort_by_key(|finding| finding.impact);
         let worst = findings.first().map(|finding| finding.verdict.clone());
-        let verdict = worst.or(failure.map(Verdict::from)).or(self.undecided);
+        let verdict = worst
+            .or(failure.map(Verdict::from))
+            .or(self.undecided.clone());
         Report {
             verdict: verdict.unwrap_or_else(Verdict::ok),
             findings,
             tolerated: self.tolerated,
+            undecided: self.undecided,
         }
     }
 }

@@ -5,6 +5,7 @@ use super::calls::{self, Call, HistoryEventInterval, NEVER};
 use super::requirements::{CallAuthorisationCategory, LeasedKey};
 use super::rules::ToleratedServerBehaviour;
 use super::writes::DefiniteAndIndeterminateWrites;
+use crate::clocks::MemberClocks;
 use crate::model::{AuthAccounts, KeyRange};
 use crate::record::{History, HistoryEventKind, Op, RuleSet};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,14 +21,17 @@ pub(super) struct IndexedHistory<'h> {
     /// place. Only etcd's rules allow this; see [`ToleratedServerBehaviour::RepeatedGrantAdds`].
     pub(super) additive_grants: BTreeSet<u64>,
     /// The tokens, by the call number of their login.
-    tokens: BTreeMap<u64, SimpleToken<'h>>,
+    tokens: BTreeMap<u64, LoginToken<'h>>,
     /// The periods during which a member was down. Each tuple holds the member's number, and the interval from the
     /// event that killed the member to the event that restarted it.
     outages: Vec<(u64, HistoryEventInterval)>,
+    /// Expiry time of each JWT in microseconds, by the call number of its login.
+    jwt_expiries: BTreeMap<u64, i64>,
+    clocks: MemberClocks,
 }
 
-/// One of etcd's simple auth tokens (as opposed to a JWT), with the login that issued it.
-pub(super) struct SimpleToken<'h> {
+/// An auth token, with the login that issued it.
+pub(super) struct LoginToken<'h> {
     pub(super) login: Call<'h>,
     pub(super) user: &'h str,
     /// The epochs that the user may have had when the token was issued. An epoch is a number that changes whenever the
@@ -38,7 +42,7 @@ pub(super) struct SimpleToken<'h> {
     epochs: BTreeSet<u64>,
 }
 
-impl SimpleToken<'_> {
+impl LoginToken<'_> {
     pub(super) fn may_be_valid(&self, state: &AuthAccounts) -> bool {
         self.epochs.is_empty()
             || state
@@ -69,7 +73,7 @@ impl<'h> IndexedHistory<'h> {
                 let epochs = accepting.filter_map(|state| state.epoch(user)).collect();
                 tokens.insert(
                     login.number,
-                    SimpleToken {
+                    LoginToken {
                         login: *login,
                         user,
                         epochs,
@@ -77,8 +81,14 @@ impl<'h> IndexedHistory<'h> {
                 );
             }
         }
+        let jwt_expiries = history.events.iter().filter_map(|event| match &event.what {
+            HistoryEventKind::Signed(jwt) => Some((jwt.call, jwt.expires_us)),
+            _ => None,
+        });
         IndexedHistory {
             history,
+            jwt_expiries: jwt_expiries.collect(),
+            clocks: MemberClocks::of(&history.events),
             writes: DefiniteAndIndeterminateWrites::of(&calls),
             calls,
             states,
@@ -94,27 +104,63 @@ impl<'h> IndexedHistory<'h> {
     }
 
     /// Returns the token that `call` presents.
-    pub(super) fn token(&self, call: &Call<'_>) -> Option<&SimpleToken<'h>> {
+    pub(super) fn token(&self, call: &Call<'_>) -> Option<&LoginToken<'h>> {
         self.tokens.get(&call.token?)
     }
 
     /// Returns whether the token of `call` can have expired, or have been invalidated, by the end of the call.
     pub(super) fn may_have_invalid_token(&self, call: &Call<'_>) -> bool {
         self.token(call).is_some_and(|token| {
-            let lifetime_us = self.history.header.tokens.ttl_ms.saturating_mul(1_000);
             let since_login = HistoryEventInterval {
                 from: token.login.ended,
                 ..call.interval()
             };
-            call.ended_us
-                .min(self.end_us())
-                .saturating_sub(token.login.sent_us)
-                >= lifetime_us
+            self.may_have_expired(token, call)
                 || self
                     .states
                     .during(since_login)
                     .any(|state| token.may_be_invalid(state))
         })
+    }
+
+    fn may_have_expired(&self, token: &LoginToken<'_>, call: &Call<'_>) -> bool {
+        if let Some((_, most)) = self.time_since_jwt_expiry(call) {
+            return most >= 0;
+        }
+        let settings = self.history.header.tokens;
+        let age_us = call
+            .ended_us
+            .min(self.end_us())
+            .saturating_sub(token.login.sent_us);
+        let drift_us = age_us.saturating_mul(settings.drift_ppm) / 1_000_000;
+        age_us.saturating_add(drift_us) >= settings.ttl_ms.saturating_mul(1_000)
+    }
+
+    pub(super) fn has_jwt(&self, call: &Call<'_>) -> bool {
+        call.token
+            .is_some_and(|login| self.jwt_expiries.contains_key(&login))
+    }
+
+    /// Returns whether `call` presents a JWT that had expired, by its member's clock, during the whole call.
+    pub(super) fn has_expired_jwt(&self, call: &Call<'_>) -> bool {
+        self.time_since_jwt_expiry(call)
+            .is_some_and(|(least, _)| least > 0)
+    }
+
+    /// Returns the least and the most time by which the member's clock was past the expiry of the JWT of `call` during
+    /// that call, in microseconds. Returns `None` if the call has no JWT.
+    fn time_since_jwt_expiry(&self, call: &Call<'_>) -> Option<(i64, i64)> {
+        let expiry = *self.jwt_expiries.get(&call.token?)?;
+        // A call with an unknown outcome can reach its member later.
+        let ended_us = if call.interval().to == NEVER {
+            self.end_us()
+        } else {
+            call.ended_us
+        };
+        let (first, last) = self
+            .clocks
+            .reading_range(call.member, call.sent_us, ended_us);
+        Some((first.saturating_sub(expiry), last.saturating_sub(expiry)))
     }
 
     /// Returns whether the caller of `call` has read permission for `key` in at least one of the auth states that were
@@ -134,14 +180,17 @@ impl<'h> IndexedHistory<'h> {
         })
     }
 
-    /// Returns whether the member that handles `call` has been down at any time since the call's token was issued.
+    /// Returns whether the member that handles `call` has been down at any time since the call's simple token was
+    /// issued.
     pub(super) fn has_restarted_since_login(&self, call: &Call<'_>) -> bool {
-        self.token(call).is_some_and(|token| {
-            let mut outages = self.outages.iter();
-            outages.any(|(member, down)| {
-                *member == call.member && down.from < call.ended && token.login.sent < down.to
+        self.token(call)
+            .filter(|_| !self.has_jwt(call))
+            .is_some_and(|token| {
+                let mut outages = self.outages.iter();
+                outages.any(|(member, down)| {
+                    *member == call.member && down.from < call.ended && token.login.sent < down.to
+                })
             })
-        })
     }
 
     /// Returns the interval of the history from which the state of a lagging member may date, for the member that

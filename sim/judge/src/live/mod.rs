@@ -57,11 +57,10 @@ use indexed_history::IndexedHistory;
 /// claims of a JWT or the expiry of a lease.
 pub fn check(history: &History, rules: RuleSet) -> Report {
     let mut findings = FindingCollector::new(rules);
-    let is_other_credential = |what: &HistoryEventKind| {
-        matches!(
-            what,
-            HistoryEventKind::Signed(_) | HistoryEventKind::Certified { .. }
-        )
+    // Only a simulation records the claims of JWTs and the members' clocks.
+    let is_other_credential = |what: &HistoryEventKind| match what {
+        HistoryEventKind::Signed(_) => history.header.etcd.is_none(),
+        what => matches!(what, HistoryEventKind::Certified { .. }),
     };
     if let Err(malformed) = ParsedHistory::parse(history) {
         findings.add_undecided(malformed);

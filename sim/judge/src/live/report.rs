@@ -17,6 +17,8 @@ pub struct Report {
     /// Counts of the server behaviours that were seen and that only the selected rules (etcd's or Gatehouse's)
     /// tolerate. Each value is the number of calls that showed the behaviour, and is never 0.
     pub tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
+    /// Verdict of the first check that could not decide, even if another check has a finding.
+    pub undecided: Option<Verdict>,
 }
 
 impl Report {
@@ -26,6 +28,7 @@ impl Report {
             verdict,
             findings: Vec::new(),
             tolerated: BTreeMap::new(),
+            undecided: None,
         }
     }
 }

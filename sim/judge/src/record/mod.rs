@@ -101,9 +101,44 @@ pub struct Header {
     /// for a cluster with lease checkpoints, and in histories of releases before 0.5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leader_restarts_leases: bool,
-    /// Rule set by which the history of a real cluster is checked. It is `None` for a simulated run.
+    /// Rule set by which the history of a real cluster or of etcd is checked. It is `None` for simulated
+    /// members of Gatehouse.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules: Option<RuleSet>,
+    /// The etcd that ran in the simulator, or `None` for any other run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd: Option<SimulatedEtcd>,
+}
+
+/// The build of etcd that was the server of a simulated run. Together with the plan and the seed, it names the run.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SimulatedEtcd {
+    /// The release, such as `3.7.4`, or the commit of a checkout.
+    pub version: String,
+    /// The release of Go that built it, such as `go1.26.8`.
+    pub go: String,
+    /// The arguments of `gatehouse-sim` that select it.
+    pub arguments: Vec<String>,
+}
+
+impl std::fmt::Display for SimulatedEtcd {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}, built with {}", self.version, self.go)
+    }
+}
+
+impl SimulatedEtcd {
+    /// Creates a description from its fields.
+    pub fn new(version: &str, go: &str, arguments: Vec<String>) -> SimulatedEtcd {
+        let (version, go) = (version.to_owned(), go.to_owned());
+        SimulatedEtcd {
+            version,
+            go,
+            arguments,
+        }
+    }
 }
 
 impl Header {

@@ -5,6 +5,7 @@ use super::selection::{SelectedPlanAndSeed, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::{ExploreArgs, SeedShard};
 use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::etcd;
 use crate::cli::explore_log::ExploreProgressFile;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
@@ -87,7 +88,7 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let selected = select_run(&command.what)?;
+    let selected = select_run(&command.what, args)?;
     let spec = selected.spec(args, single_bug(args, "explore")?);
     if !spec.plan.variation.delays.is_empty() {
         let problem =
@@ -184,12 +185,18 @@ fn open_log(
         .shard
         .map(|shard| format!("-{shard}"))
         .unwrap_or_default();
-    let name = format!("{}-{}{bug}{shard}.schedules", spec.plan.name, spec.seed);
+    let etcd = args.simulated_etcd();
+    let server = etcd::file_suffix(etcd.as_ref());
+    let name = format!(
+        "{}-{}{bug}{server}{shard}.schedules",
+        spec.plan.name, spec.seed
+    );
     let plan_hash = xxhash_rust::xxh3::xxh3_64(plan::text(&spec.plan).as_bytes());
     let commit = COMMIT.unwrap_or("unknown");
     let identity = format!(
-        "plan {plan_hash:016x}, commit {commit}, general {}",
-        args.general
+        "plan {plan_hash:016x}, commit {commit}, general {}{}",
+        args.general,
+        etcd::arguments(etcd.as_ref()).escape_debug()
     );
     ExploreProgressFile::open(&args.report.join(name), &identity, command.resume)
 }

@@ -5,11 +5,10 @@ use super::run::RunReporter;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::{FuzzArgs, SEEDS_MAX, SeedSequence};
 use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::etcd;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::progress::print_stderr;
 use crate::cli::results_file::{FuzzResultsFile, StoredRunResult};
-use gatehouse::planted::Bug;
-use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::run::{COMMIT, RunSpec, run_each};
 use std::io::Write;
 use std::ops::ControlFlow;
@@ -36,7 +35,8 @@ impl FuzzArgs {
     fn results_path(&self, args: &ValidatedArgs) -> PathBuf {
         let shard = self.shard.map(|shard| format!("-{shard}"));
         let shard = shard.unwrap_or_default();
-        let name = format!("fuzz-{}{shard}.runs.jsonl", self.profile.name());
+        let server = etcd::file_suffix(args.simulated_etcd().as_ref());
+        let name = format!("fuzz-{}{server}{shard}.runs.jsonl", self.profile.name());
         args.report.join(name)
     }
 
@@ -81,6 +81,14 @@ impl FuzzArgs {
             );
             return Err(CommandError::Usage(problem));
         }
+        let etcd = args.simulated_etcd();
+        if runs.iter().any(|run| run.etcd != etcd) {
+            let problem = format!(
+                "{} has the results of another build of etcd, or of other flags: start again without --resume",
+                path.display()
+            );
+            return Err(CommandError::Usage(problem));
+        }
         let mut indexed = runs.iter().enumerate();
         if let Some((_, other)) = indexed.find(|(index, run)| run.seed != seeds.at(*index)) {
             let problem = format!(
@@ -104,7 +112,7 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let seeds = session.seed_sequence()?;
+    let (seeds, generate) = (session.seed_sequence()?, args.generator(session.profile)?);
     if seeds.count == 0 {
         // An empty shard is not an error, so a script can start all shards without counting the seeds first.
         print_stderr(
@@ -130,12 +138,12 @@ pub(crate) fn execute(
         } else {
             index
         };
-        run_spec(
-            session.profile,
-            seeds.at(index),
-            bugs[number / seeds.count],
-            args,
-        )
+        let seed = seeds.at(index);
+        RunSpec {
+            plan: Arc::new(generate(seed)),
+            seed,
+            options: args.options(bugs[number / seeds.count]),
+        }
     };
     let interrupt = InterruptFlag::install()?;
     let start = Instant::now();
@@ -169,14 +177,6 @@ pub(crate) fn execute(
         ));
     }
     Ok(exit)
-}
-
-fn run_spec(profile: FuzzProfile, seed: u64, bug: Option<Bug>, args: &ValidatedArgs) -> RunSpec {
-    RunSpec {
-        plan: Arc::new(fuzz::plan(profile, seed)),
-        seed,
-        options: args.options(bug),
-    }
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ pub(crate) mod why;
 
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::etcd::EtcdBuildError;
 use gatehouse_sim::plan::scenarios::ScenarioError;
 use std::io;
 
@@ -38,6 +39,8 @@ pub(crate) enum ExitStatus {
     Nondeterminism = 4,
     /// The checker could not reach a verdict.
     Undecided = 5,
+    /// A checkout of etcd cannot be tested. `git bisect run` skips a commit with this code.
+    Untestable = 125,
 }
 
 impl ExitStatus {
@@ -59,7 +62,7 @@ impl ExitStatus {
     pub(crate) fn worse(self, other: ExitStatus) -> ExitStatus {
         let severity = |exit: ExitStatus| match exit {
             ExitStatus::Success => 0,
-            ExitStatus::Undecided => 1,
+            ExitStatus::Undecided | ExitStatus::Untestable => 1,
             ExitStatus::Stuck => 2,
             ExitStatus::Violation => 3,
             ExitStatus::Nondeterminism => 4,
@@ -85,6 +88,9 @@ pub(crate) enum CommandError {
     /// A history cannot be read or written.
     #[error(transparent)]
     History(#[from] HistoryError),
+    /// etcd cannot be built.
+    #[error(transparent)]
+    Etcd(#[from] EtcdBuildError),
     /// An I/O operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),

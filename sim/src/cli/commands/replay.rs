@@ -32,7 +32,7 @@ pub(crate) fn execute(
     }
     args.details = true;
     args.jobs = 1;
-    let selected = select_run(plan_args)?;
+    let selected = select_run(plan_args, &args)?;
     let bugs = args.bug_runs();
     let mut report = RunReporter::new(&args, bugs.len(), None, out)?;
     for bug in bugs {

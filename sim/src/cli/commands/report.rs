@@ -4,15 +4,16 @@
 
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::etcd;
 use crate::cli::file_error::with_path;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{ResultsTable, json_line};
 use crate::cli::results_file::{FuzzResultsFile, StoredRunResult, deduplicate};
-use gatehouse_judge::assess;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::History;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::{assess, live};
 use gatehouse_sim::plan::scenarios;
 use gatehouse_sim::report;
 use serde::Serialize;
@@ -120,7 +121,7 @@ fn write_page(
 fn replay_commands(history: &History, args: &ValidatedArgs) -> Vec<String> {
     let header = &history.header;
     let bug = header.bug.as_ref().map(|slug| format!(" --bug {slug}"));
-    let bug = bug.unwrap_or_default();
+    let options = bug.unwrap_or_default() + &etcd::arguments(header.etcd.as_ref());
     let plan_args = match header.scenario.strip_prefix("fuzz-") {
         Some(profile) if gatehouse_sim::fuzz::FuzzProfile::named(profile).is_some() => {
             format!("{} --profile {profile}", header.run_name())
@@ -132,7 +133,7 @@ fn replay_commands(history: &History, args: &ValidatedArgs) -> Vec<String> {
         _ => format!("PLAN.toml --seed {}", header.run_name()),
     };
     ["replay", "shrink"]
-        .map(|command| format!("{} {command} {plan_args}{bug}", args.program))
+        .map(|command| format!("{} {command} {plan_args}{options}", args.program))
         .into()
 }
 
@@ -198,7 +199,13 @@ fn summarise_directory(
     for run in &runs {
         table.add(&run.summary(), 1);
         exit = exit.worse(ExitStatus::of(run.verdict));
-        if run.verdict != VerdictKind::Ok {
+        for signature in &run.findings {
+            failures_by_kind
+                .entry(signature.clone())
+                .or_default()
+                .push(run);
+        }
+        if run.verdict != VerdictKind::Ok && run.findings.is_empty() {
             let verdict = run.verdict();
             let kind = verdict.property.as_deref().unwrap_or_default();
             let kind = format!("{} {kind}", verdict.kind.word());
@@ -209,7 +216,7 @@ fn summarise_directory(
         if args.format == OutputFormat::Text {
             writeln!(out, "{kind}: {} run(s), the first:", runs.len())?;
         }
-        report_first_stored(directory, runs, args, out)?;
+        report_first_stored(directory, kind, runs, args, out)?;
     }
     let missed = table.missed();
     match args.format {
@@ -234,8 +241,10 @@ fn summarise_directory(
 }
 
 /// Finds the first run in `runs` whose history file exists in `directory`, and writes the HTML report for that run.
+/// On etcd, `kind` is the signature of the finding that the report shows.
 fn report_first_stored(
     directory: &Path,
+    kind: &str,
     runs: &[&StoredRunResult],
     args: &ValidatedArgs,
     out: &mut impl Write,
@@ -249,7 +258,17 @@ fn report_first_stored(
         else {
             continue;
         };
-        return report_history(&file, &load_history(&file)?, &run.verdict(), args, out);
+        let history = load_history(&file)?;
+        let findings = history
+            .header
+            .rules
+            .map(|rules| live::check(&history, rules).findings);
+        let finding = findings
+            .into_iter()
+            .flatten()
+            .find(|finding| finding.signature == kind);
+        let verdict = finding.map_or_else(|| run.verdict(), |finding| finding.verdict);
+        return report_history(&file, &history, &verdict, args, out);
     }
     Ok(())
 }

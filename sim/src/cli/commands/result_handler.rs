@@ -2,19 +2,20 @@
 //! violated property.
 
 use super::run::RunReporter;
-use super::shrink::{MinimisationOutcome, not_reproduced_message, shrink_and_save};
+use super::shrink::{
+    MinimisationOutcome, MinimisationSummary, not_reproduced_message, shrink_and_save,
+};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::FuzzArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::report_directory::write_plan;
 use crate::cli::results_file::FuzzResultsFile;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::fuzz::{self, FuzzProfile};
+use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::FinishedRun;
 use gatehouse_sim::shrink::{LONGEST, after, can_shrink};
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::path::PathBuf;
 
 /// Maximum number of failing plans that the `fuzz` command minimises per correctness property. If more plans violate
 /// the same property, they most likely show the same bug.
@@ -59,7 +60,17 @@ impl<'s> FuzzResultHandler<'s> {
         report: &mut RunReporter<'_, W>,
         run: &FinishedRun,
     ) -> Result<(), CommandError> {
-        let history = report_run(report, run, self.session.profile)?;
+        let (profile, generate) = (
+            self.session.profile,
+            self.args.generator(self.session.profile)?,
+        );
+        let history = report.add_run(run, &format!("{} --profile {}", run.seed, profile.name()))?;
+        if let Some(history) = history
+            .as_ref()
+            .filter(|_| run.verdict.kind != VerdictKind::Ok)
+        {
+            write_plan(history, &generate(run.seed))?;
+        }
         // Record the result before minimising, so that the failure is not lost and a resumed session skips this seed
         // even if minimisation goes wrong.
         if let Some(results) = &mut self.results {
@@ -68,21 +79,44 @@ impl<'s> FuzzResultHandler<'s> {
         if self.session.no_shrink || run.bug.is_some() || !can_shrink(run) {
             return Ok(());
         }
+        if !run.notes.failures.is_empty() {
+            for failure in std::mem::take(&mut report.new_examples) {
+                let mut run = run.clone();
+                run.focus_on(&failure.signature);
+                let stored = self.minimise(report, &generate(run.seed), &run)?;
+                if let Some(example) =
+                    stored.and_then(|stored| stored.reproduction(&run, self.args))
+                {
+                    report.findings.set_reproduction(&failure, example);
+                }
+            }
+            return Ok(());
+        }
         let failures = self
             .failures_by_property
             .entry(run.verdict.property.clone());
         let failures = failures.or_default();
         *failures += 1;
-        if *failures > SHRINKS_PER_PROPERTY_MAX {
-            return Ok(());
+        if *failures <= SHRINKS_PER_PROPERTY_MAX {
+            self.minimise(report, &generate(run.seed), run)?;
         }
-        let plan = fuzz::plan(self.session.profile, run.seed);
+        Ok(())
+    }
+
+    /// Minimises and saves `plan`, which has failed in `run`, and reports the outcome.
+    fn minimise<W: Write>(
+        &self,
+        report: &mut RunReporter<'_, W>,
+        plan: &Plan,
+        run: &FinishedRun,
+    ) -> Result<Option<MinimisationSummary>, CommandError> {
         let is_timed_out = after(LONGEST);
-        match shrink_and_save(&plan, run, self.args, &|| {
+        match shrink_and_save(plan, run, self.args, &|| {
             is_timed_out() || (self.should_stop)()
         }) {
             Ok(MinimisationOutcome::Stored(stored)) => {
-                report.print_text(&stored.text(self.args))?
+                report.print_text(&stored.text(self.args))?;
+                return Ok(Some(stored));
             }
             Ok(MinimisationOutcome::NotReproduced(plan_file)) => {
                 report.warn(
@@ -96,28 +130,8 @@ impl<'s> FuzzResultHandler<'s> {
                 report.warn(&note, ExitStatus::Success);
             }
         }
-        Ok(())
+        Ok(None)
     }
-}
-
-/// Reports the result of `run`. If the run failed, also writes its plan to a file next to its history file. Returns the
-/// path of the history file, if one was written.
-///
-/// # Errors
-/// Returns an error if stdout or the report directory cannot be written.
-fn report_run<W: Write>(
-    report: &mut RunReporter<'_, W>,
-    run: &FinishedRun,
-    profile: FuzzProfile,
-) -> Result<Option<PathBuf>, CommandError> {
-    let replay_args = format!("{} --profile {}", run.seed, profile.name());
-    let history = report.add_run(run, &replay_args)?;
-    if run.verdict.kind != VerdictKind::Ok
-        && let Some(history) = &history
-    {
-        write_plan(history, &fuzz::plan(profile, run.seed))?;
-    }
-    Ok(history)
 }
 
 #[cfg(test)]
@@ -137,7 +151,7 @@ mod tests {
         let Some(SimulatorCommand::Fuzz(session)) = args.command else {
             panic!("expected the fuzz command");
         };
-        let plan = Arc::new(fuzz::plan(session.profile, 1));
+        let plan = Arc::new(gatehouse_sim::fuzz::plan(session.profile, 1));
         let mut run = gatehouse_sim::run::run(&plan, 1, &checked.options(None));
         assert_eq!(run.verdict.kind, VerdictKind::Ok, "{:?}", run.verdict);
         run.verdict.kind = VerdictKind::Violation;

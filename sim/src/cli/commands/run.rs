@@ -7,6 +7,7 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::{ResultsTable, RunSummary, format_hash, json_run, print_explanation};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
+use gatehouse_clients::findings::{FindingTable, PlanFailure, Reproduction};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
@@ -17,13 +18,27 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Loads the scenarios in `files`, or all scenarios if `files` is empty.
-pub(crate) fn scenarios(files: &[PathBuf]) -> Result<Vec<Scenario>, CommandError> {
-    Ok(if files.is_empty() {
-        scenarios::all()?
-    } else {
-        scenarios::from_files(files)?
-    })
+/// Loads the scenarios in `files`. If there are none, loads all scenarios that can run on the selected server.
+pub(crate) fn scenarios(
+    files: &[PathBuf],
+    args: &ValidatedArgs,
+) -> Result<Vec<Scenario>, CommandError> {
+    let loaded = match files {
+        [] => scenarios::all()?,
+        _ => scenarios::from_files(files)?,
+    };
+    let mut usable = Vec::new();
+    for mut scenario in loaded {
+        match args.adapted(&scenario.plan) {
+            Ok(plan) => {
+                scenario.plan = plan;
+                usable.push(scenario);
+            }
+            Err(problem) if files.is_empty() => print_stderr(&problem),
+            Err(problem) => return Err(CommandError::Usage(problem)),
+        }
+    }
+    Ok(usable)
 }
 
 /// Returns the seeds with which to run `scenario`. Seeds on the command line take precedence. Without them, the seeds
@@ -70,7 +85,7 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let scenarios = scenarios(files)?;
+    let scenarios = scenarios(files, args)?;
     let mut work = run_specs(&scenarios, seed_args, args);
     if args.backwards {
         work.reverse();
@@ -111,6 +126,11 @@ pub(crate) struct RunReporter<'r, W: Write> {
     exit: ExitStatus,
     found_bugs: Vec<&'static str>,
     with_bug: bool,
+    /// The failures of the runs on etcd, by cause.
+    pub(super) findings: FindingTable,
+    /// The failures of the last run that are better examples of their cause than those in `findings` were.
+    pub(super) new_examples: Vec<PlanFailure>,
+    runs: u128,
     /// Whether this batch of runs is expected to reach all of the following:
     ///
     /// - every coverage point (a rare situation whose occurrences the simulator counts);
@@ -141,6 +161,9 @@ impl<'r, W: Write> RunReporter<'r, W> {
             exit: ExitStatus::Success,
             found_bugs: Vec::new(),
             with_bug: false,
+            findings: FindingTable::default(),
+            new_examples: Vec::new(),
+            runs: 0,
             expects_full_coverage: false,
         })
     }
@@ -166,9 +189,11 @@ impl<'r, W: Write> RunReporter<'r, W> {
             self.exit = self.exit.worse(ExitStatus::of(run.verdict.kind));
         }
         self.table.add(&RunSummary::of(run), self.jobs);
+        let is_known = self.add_findings(run, replay_args, history.as_deref());
+        let is_shown = self.args.details || run.verdict.kind != VerdictKind::Ok && !is_known;
         match self.args.format {
             OutputFormat::Json => json_run(self.out, run, history.as_deref())?,
-            OutputFormat::Text if self.args.details || run.verdict.kind != VerdictKind::Ok => {
+            OutputFormat::Text if is_shown => {
                 self.progress.suspend(|| {
                     describe_run(self.out, run, replay_args, history.as_deref(), self.args)?;
                     // Flush now, so that the text does not appear in the middle of the redrawn progress bar.
@@ -187,6 +212,30 @@ impl<'r, W: Write> RunReporter<'r, W> {
         };
         self.progress.advance(note);
         Ok(history)
+    }
+
+    /// Counts the failures of a run on etcd. Returns whether it has some, and earlier runs have had all their causes.
+    fn add_findings(
+        &mut self,
+        run: &FinishedRun,
+        replay_args: &str,
+        history: Option<&Path>,
+    ) -> bool {
+        let failures = &run.notes.failures;
+        let mut is_known = !failures.is_empty();
+        self.new_examples.clear();
+        self.runs += 1;
+        for failure in failures {
+            is_known &= !self
+                .findings
+                .count(failure, (&run.scenario, run.seed), self.runs);
+            if let Some(history) = history.filter(|_| self.findings.needs_reproduction(failure)) {
+                let example = reproduction(self.args, replay_args, history);
+                self.findings.set_reproduction(failure, example);
+                self.new_examples.push(failure.clone());
+            }
+        }
+        is_known
     }
 
     /// Adds a run that an earlier `fuzz` command executed, and that `--resume` has read from the results file. The run
@@ -225,6 +274,12 @@ impl<'r, W: Write> RunReporter<'r, W> {
         self.progress.clear();
         if self.args.format == OutputFormat::Text {
             self.table.print(self.out, self.expects_full_coverage)?;
+            if !self.args.details && !self.findings.ranked().is_empty() {
+                writeln!(self.out, "\n{}", self.findings)?;
+            }
+            if let Some(etcd) = self.args.simulated_etcd() {
+                writeln!(self.out, "etcd: {etcd}")?;
+            }
             writeln!(self.out, "histories: {}", self.args.report.display())?;
             if let Some(commit) = COMMIT {
                 writeln!(self.out, "commit: {commit}")?;
@@ -259,6 +314,23 @@ impl<'r, W: Write> RunReporter<'r, W> {
     }
 }
 
+/// Returns the commands that repeat and show a run on etcd, for the table of findings.
+pub(super) fn reproduction(
+    args: &ValidatedArgs,
+    replay_args: &str,
+    history: &Path,
+) -> Reproduction {
+    Reproduction {
+        repeat: format!(
+            "{} replay {replay_args}{}",
+            args.program,
+            args.replay_options(None)
+        ),
+        page: format!("{} report {}", args.program, history.display()),
+        ..Reproduction::default()
+    }
+}
+
 /// Prints a run's verdict and the command that replays it.
 pub(super) fn describe_run(
     out: &mut impl Write,
@@ -267,9 +339,20 @@ pub(super) fn describe_run(
     history: Option<&Path>,
     args: &ValidatedArgs,
 ) -> io::Result<()> {
-    let summary = VerdictSummary::new(&run.verdict, &run.history);
-    writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
-    print_explanation(out, &run.verdict)?;
+    let failures = &run.notes.failures;
+    let further = failures.iter().skip(1).map(|failure| &failure.verdict);
+    for (at, verdict) in std::iter::once(&run.verdict).chain(further).enumerate() {
+        let summary = VerdictSummary::new(verdict, &run.history);
+        writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
+        print_explanation(out, verdict)?;
+        if let Some(failure) = failures.get(at) {
+            writeln!(
+                out,
+                "    finding: {} ({})",
+                failure.signature, failure.severity
+            )?;
+        }
+    }
     if args.details {
         let seconds = run.virtual_time.as_secs_f64();
         writeln!(
@@ -279,14 +362,10 @@ pub(super) fn describe_run(
             run.ops
         )?;
     }
-    let bug = run
-        .bug
-        .map(|slug| format!(" --bug {slug}"))
-        .unwrap_or_default();
-    let general = if args.general { " --general" } else { "" };
+    let options = args.replay_options(run.bug);
     writeln!(
         out,
-        "    again: {} replay {replay_args}{bug}{general} --verbose",
+        "    again: {} replay {replay_args}{options} --verbose",
         args.program
     )?;
     if let Some(history) = history {

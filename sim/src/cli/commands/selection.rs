@@ -5,7 +5,7 @@ use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::run_name::SimulationRunId;
 use gatehouse::planted::Bug;
-use gatehouse_sim::fuzz::{self, FuzzProfile};
+use gatehouse_sim::fuzz::FuzzProfile;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::run::{FinishedRun, RunSpec};
@@ -42,10 +42,19 @@ impl SelectedPlanAndSeed {
         }
     }
 
-    fn of_scenario(scenario: Scenario, name: Option<SimulationRunId>) -> SelectedPlanAndSeed {
+    fn of_scenario(
+        scenario: Scenario,
+        name: Option<SimulationRunId>,
+        args: &ValidatedArgs,
+    ) -> Result<SelectedPlanAndSeed, CommandError> {
         let first_seed = scenario.plan.seeds.first().copied().unwrap_or(1);
         let name = name.unwrap_or_else(|| SimulationRunId::from(first_seed));
-        SelectedPlanAndSeed::new(&scenario.plan, name, PlanSource::File(scenario.file))
+        let plan = args.adapted(&scenario.plan).map_err(CommandError::Usage)?;
+        Ok(SelectedPlanAndSeed::new(
+            &plan,
+            name,
+            PlanSource::File(scenario.file),
+        ))
     }
 
     /// Returns the [`RunSpec`] that executes the selected plan and seed. `bug` is the planted bug to enable, if any.
@@ -75,6 +84,7 @@ impl SelectedPlanAndSeed {
 /// Returns an error if the arguments conflict or the plan does not exist.
 pub(crate) fn select_run(
     plan_args: &PlanSelectionArgs,
+    args: &ValidatedArgs,
 ) -> Result<SelectedPlanAndSeed, CommandError> {
     let usage = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
     match (
@@ -84,13 +94,12 @@ pub(crate) fn select_run(
         (Ok(_), _) if plan_args.seed.is_some() => {
             usage("--seed cannot be used if the positional argument is a seed")
         }
-        (Ok(name), Some(scenario)) => Ok(SelectedPlanAndSeed::of_scenario(
-            scenarios::named(scenario)?,
-            Some(name),
-        )),
+        (Ok(name), Some(scenario)) => {
+            SelectedPlanAndSeed::of_scenario(scenarios::named(scenario)?, Some(name), args)
+        }
         (Ok(name), None) => {
             let profile = plan_args.profile.unwrap_or(FuzzProfile::Default);
-            let plan = fuzz::plan(profile, name.seed);
+            let plan = args.generator(profile)?(name.seed);
             Ok(SelectedPlanAndSeed::new(
                 &plan,
                 name,
@@ -121,10 +130,7 @@ pub(crate) fn select_run(
             let scenario = scenarios
                 .pop()
                 .expect("a plan file contains exactly one plan");
-            Ok(SelectedPlanAndSeed::of_scenario(
-                scenario,
-                plan_args.seed.clone(),
-            ))
+            SelectedPlanAndSeed::of_scenario(scenario, plan_args.seed.clone(), args)
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The `shrink` command: minimises a failing plan and saves it as a scenario.
 
+use super::run::reproduction;
 use super::selection::{SelectedPlanAndSeed, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;
@@ -10,6 +11,7 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use crate::cli::progress::print_stderr;
 use crate::cli::report_directory::ReportDirectory;
+use gatehouse_clients::findings::{Reproduction, ShrunkPlanStats};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, scenarios};
 use gatehouse_sim::run::{FinishedRun, run};
@@ -37,6 +39,8 @@ pub(crate) struct MinimisationSummary {
     wall_ms: u128,
     plan: PathBuf,
     sentence: String,
+    #[serde(skip)]
+    history: Option<PathBuf>,
 }
 
 /// Outcome of an attempt to minimise a failing plan.
@@ -57,7 +61,7 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let SelectedPlanAndSeed { plan, seed, .. } = select_run(plan_args)?;
+    let SelectedPlanAndSeed { plan, seed, .. } = select_run(plan_args, args)?;
     let bug = single_bug(args, "shrink")?;
     let run = run(&plan, seed, &args.options(bug));
     if !can_shrink(&run) {
@@ -89,8 +93,8 @@ pub(crate) fn execute(
 /// Minimises a failing `plan` and saves the result. `failed` is the run in which the plan failed. Minimisation ends
 /// early if `should_stop` returns true.
 ///
-/// The result is saved in `scenarios/found`. If a planted bug was enabled or the source tree is not writable, it is
-/// saved in the report directory instead.
+/// The result is saved in `scenarios/found`. If a planted bug was enabled, the server is etcd or the source tree is not
+/// writable, it is saved in the report directory instead.
 ///
 /// # Errors
 /// Returns an error if the plan or its history cannot be written.
@@ -120,7 +124,7 @@ pub(crate) fn shrink_and_save(
     // The history must name the minimised plan, since that is the plan that reproduces it.
     run.scenario.clone_from(&smaller.name);
     run.history.header.scenario.clone_from(&smaller.name);
-    directory.store_if_needed(&run)?;
+    let history = directory.store_if_needed(&run)?;
     Ok(MinimisationOutcome::Stored(MinimisationSummary {
         scenario: run.scenario,
         seed: run.seed,
@@ -134,6 +138,7 @@ pub(crate) fn shrink_and_save(
         wall_ms: start.elapsed().as_millis(),
         plan: file,
         sentence: smaller.why,
+        history,
     }))
 }
 
@@ -144,14 +149,20 @@ fn destinations(
     args: &ValidatedArgs,
 ) -> Vec<PlanFileDestination> {
     let name = format!("{}-{}", plan.name, failed.seed);
+    let finding = failed
+        .notes
+        .failures
+        .first()
+        .map(|failure| failure.signature.as_str());
     let bug = failed
         .bug
+        .or(finding)
         .map(|slug| format!("-{}", slug.replace('/', "-")));
     let beside_history = PlanFileDestination {
         directory: args.report.clone(),
         name: format!("{name}{}-shrunk", bug.unwrap_or_default()),
     };
-    if failed.bug.is_some() {
+    if failed.bug.is_some() || args.etcd.is_some() {
         return vec![beside_history];
     }
     let directory = scenarios::directory().join("found");
@@ -173,7 +184,6 @@ pub(crate) fn not_reproduced_message(failed: &FinishedRun, plan_file: &Path) -> 
 impl MinimisationSummary {
     /// Formats the result for text output.
     pub(crate) fn text(&self, args: &ValidatedArgs) -> String {
-        let bug = self.bug.map(|slug| format!(" --bug {slug}"));
         format!(
             "{}: {} steps reduced to {} steps and {} fault(s), in {} runs and {:.1} s\n    {}\n    again: {} replay {}{}",
             self.scenario,
@@ -186,7 +196,27 @@ impl MinimisationSummary {
             self.sentence,
             args.program,
             self.plan.display(),
-            bug.unwrap_or_default(),
+            args.replay_options(self.bug),
         )
+    }
+
+    /// Returns the minimised plan of `original` as the example of a finding.
+    pub(super) fn reproduction(
+        &self,
+        original: &FinishedRun,
+        args: &ValidatedArgs,
+    ) -> Option<Reproduction> {
+        let figures = ShrunkPlanStats {
+            calls: self.shrunk_ops,
+            faults: self.shrunk_faults,
+            runs: 1,
+            failures: 1,
+            ..ShrunkPlanStats::default()
+        };
+        Some(Reproduction {
+            from_plan: format!("{} {}", original.scenario, original.seed),
+            shrunk_plan: Some(figures),
+            ..reproduction(args, &self.plan.to_string_lossy(), self.history.as_deref()?)
+        })
     }
 }

@@ -5,6 +5,7 @@
 use super::{CommandError, ExitStatus};
 use crate::cli::args::SeedArgs;
 use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::etcd;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse_sim::fuzz::FuzzProfile;
@@ -70,12 +71,13 @@ pub(crate) fn execute(
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let command_args: Vec<OsString> = if let Some(profile) = profile {
+        args.generator(profile).map(drop)?;
         ["fuzz", "--no-shrink", "--profile", profile.name()]
             .map(OsString::from)
             .into()
     } else {
         // Load the scenarios here too, so that invalid input is reported once and in full.
-        super::run::scenarios(files)?;
+        super::run::scenarios(files, args)?;
         let files = files.iter().map(|file| file.clone().into_os_string());
         [OsString::from("run")].into_iter().chain(files).collect()
     };
@@ -148,6 +150,11 @@ fn run_children(
         if args.general {
             command.arg("--general");
         }
+        command.args(
+            args.simulated_etcd()
+                .iter()
+                .flat_map(|etcd| &etcd.arguments),
+        );
         if config.backwards {
             command.arg("--backwards");
         }
@@ -258,7 +265,8 @@ fn print_first_difference(
     let bug = bug
         .map(|slug| format!("-{}", slug.replace('/', "-")))
         .unwrap_or_default();
-    let name = format!("{}-{}{bug}.trace", line.scenario, line.seed);
+    let server = etcd::file_suffix(args.simulated_etcd().as_ref());
+    let name = format!("{}-{}{bug}{server}.trace", line.scenario, line.seed);
     let read = |side| std::fs::read_to_string(scratch.child_directory(side).join(&name));
     let (one, other) = (read(0)?, read(1)?);
     let (one, other): (Vec<&str>, Vec<&str>) = (one.lines().collect(), other.lines().collect());

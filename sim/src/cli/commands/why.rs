@@ -46,7 +46,7 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let selected = select_run(plan_args)?;
+    let selected = select_run(plan_args, args)?;
     let spec = selected.spec(args, single_bug(args, "why")?);
     let mut directory = ReportDirectory::new(args.report.clone())?;
     let run = run(&spec.plan, spec.seed, &spec.options);
@@ -72,15 +72,11 @@ pub(crate) fn execute(
         }
     };
     let plan_file = directory.store_with_plan(&run, &spec.plan)?;
-    let bug = run
-        .bug
-        .map(|slug| format!(" --bug {slug}"))
-        .unwrap_or_default();
-    let general = if args.general { " --general" } else { "" };
     let replay = format!(
-        "{} replay {}{bug}{general}",
+        "{} replay {}{}",
         args.program,
-        selected.replay_args(&run)
+        selected.replay_args(&run),
+        args.replay_options(run.bug)
     );
     let page = plan_file.with_extension("html");
     let html = report::page_with_explanation(
@@ -153,11 +149,13 @@ fn print_explanation(
             share(event - 1),
             share(event)
         )?;
-        writeln!(
-            out,
-            "    members at that time: {replay} --until {}us",
-            decisive.at_us
-        )?;
+        if run.history.header.etcd.is_none() {
+            writeln!(
+                out,
+                "    members at that time: {replay} --until {}us",
+                decisive.at_us
+            )?;
+        }
     } else {
         writeln!(
             out,

@@ -41,6 +41,17 @@ pub(super) fn for_member(config: &JwtConfig, member: u64, formats: &mut FormatCh
     Jwt::new(method, private, public, ttl).expect(KEYS_ARE_VALID)
 }
 
+/// Returns the contents of the file with which etcd signs JWTs by `method`.
+pub(crate) fn signing_key(method: &str) -> Vec<u8> {
+    match method.starts_with("HS") {
+        true => HMAC_SECRET.to_vec(),
+        false => JwtKey::of(method, 1)
+            .private_pems()
+            .swap_remove(0)
+            .into_bytes(),
+    }
+}
+
 /// Configures a member for `method` with one of several invalid combinations of keys, which `docs/behaviours.md` says
 /// "keep a member from starting".
 ///

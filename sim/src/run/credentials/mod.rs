@@ -10,3 +10,5 @@ pub(crate) mod reload_monitor;
 pub(crate) mod tls;
 
 pub(crate) use key_file_contents::MemberJwtKeyIds;
+
+pub(crate) use jwt::signing_key as jwt_signing_key;

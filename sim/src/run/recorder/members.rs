@@ -1,5 +1,6 @@
 //! Tracks which machines are members of the cluster, by following the membership changes in the raft log.
 
+use crate::etcd::process::RaftStatus;
 use gatehouse::state::{MemberOp, Op};
 use gatehouse_clients::plan::MEMBERS_MAX;
 use gatehouse_madsim::PEER_PORT;
@@ -25,6 +26,8 @@ pub(super) struct MembershipTracker {
     pub(super) survivor: Option<u64>,
     /// The machines that lost their membership because another member restarted with `--force-new-cluster`.
     pub(super) former: BTreeSet<u64>,
+    /// The newest membership that an etcd member has reported: its applied index, and the raft ids.
+    configuration: (u64, BTreeSet<u64>),
 }
 
 impl MembershipTracker {
@@ -35,9 +38,10 @@ impl MembershipTracker {
 
     /// Returns the raft id of a machine, if the machine has ever belonged to the cluster.
     pub(super) fn id_of(&self, machine: u64) -> Option<u64> {
-        let mut machines = self.machines.iter();
-        let known = machines.find(|(_, known)| **known == machine);
-        known.map(|(id, _)| *id)
+        let ids = self.machines.iter().filter(|(_, known)| **known == machine);
+        // A machine that was removed and added again has two ids.
+        ids.map(|(id, _)| *id)
+            .min_by_key(|id| self.removed.contains(id))
     }
 
     /// Whether a machine is a voting member.
@@ -68,6 +72,22 @@ impl MembershipTracker {
     /// Records that `machine` started as the member with raft id `id`.
     pub(super) fn started(&mut self, id: u64, machine: u64) {
         self.machines.insert(id, machine);
+    }
+
+    /// Adopts the membership that an etcd member reports, unless another has reported a newer one.
+    pub(super) fn configured(&mut self, status: &RaftStatus) {
+        let (applied, ids) = &self.configuration;
+        if status.applied > *applied {
+            let current = status
+                .voters
+                .iter()
+                .chain(&status.learners)
+                .copied()
+                .collect();
+            self.removed.extend(ids.difference(&current));
+            self.learners = status.learners.iter().copied().collect();
+            self.configuration = (status.applied, current);
+        }
     }
 
     /// Updates the tracked membership after `member` has successfully applied `op`. Does nothing if `op` is not a

@@ -4,6 +4,7 @@
 
 mod applied;
 mod deletions;
+mod etcd;
 mod expiry;
 mod lock_steps;
 mod members;

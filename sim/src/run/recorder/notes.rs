@@ -3,6 +3,7 @@
 //! print this data.
 
 use gatehouse::state::State;
+use gatehouse_clients::findings::PlanFailure;
 use gatehouse_clients::plan::{RngReseedPoint, RunVariation};
 use madsim::time::TimeHandle;
 use std::collections::{BTreeMap, VecDeque};
@@ -25,6 +26,8 @@ pub struct RunDiagnostics {
     /// State of each member at the virtual time `RunOptions::inspect_at`, keyed by member number. The map is empty if
     /// that option is not set.
     pub members: BTreeMap<u64, MemberState>,
+    /// The failures of a run on etcd, one for each cause. The run's verdict is that of the first.
+    pub failures: Vec<PlanFailure>,
 }
 
 /// A delay that the simulator injected.

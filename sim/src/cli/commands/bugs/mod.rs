@@ -32,7 +32,7 @@ pub(crate) fn execute(
     if bugs.is_empty() {
         bugs.extend(Bug::ALL);
     }
-    let scenarios = scenarios(&[])?;
+    let scenarios = scenarios(&[], args)?;
     let mut exit = ExitStatus::Success;
     let (total, mut seeds_to_find) = (bugs.len(), Vec::new());
     for bug in bugs {

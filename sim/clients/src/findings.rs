@@ -1,14 +1,19 @@
 //! Groups the failures of all plans by cause, ranks the groups, and formats them as a table.
 
-use crate::cluster::PlanRun;
 use crate::plural::counted;
-use gatehouse_judge::live::ViolationImpact;
+use gatehouse_judge::live::{Finding, ViolationImpact};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::mem;
 use std::path::PathBuf;
+
+/// Signature of a member that has ended by itself.
+pub const CRASH: &str = "member/crash";
+
+/// Signature of a cluster that has stopped serving.
+pub const STUCK: &str = "cluster/stuck";
 
 /// Target size of a shrunk test plan, in calls. If the shrunk plan for a failure is larger, the program tries again: it
 /// also shrinks the next plan that fails for the same cause.
@@ -20,7 +25,7 @@ const SHRUNK_PLANS_MAX: u64 = 3;
 /// The severity of a finding, by which the final table is sorted. More severe values sort first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(untagged)]
-pub(crate) enum Severity {
+pub enum Severity {
     /// The checker found a safety violation with this impact.
     Violation(ViolationImpact),
     /// The cluster stopped making progress.
@@ -43,20 +48,26 @@ impl fmt::Display for Severity {
 
 /// One failure of one plan, identified by its cause. A plan can have several.
 #[derive(Clone, Debug)]
-pub(crate) struct PlanFailure {
+pub struct PlanFailure {
     /// Identifier of the cause, such as `txn/nested`. It is the same in every plan that fails for this cause.
-    pub(crate) signature: String,
-    pub(crate) severity: Severity,
+    pub signature: String,
+    /// Rank of the failure in the final table.
+    pub severity: Severity,
     /// One-line description of the cause.
-    pub(crate) headline: String,
+    pub headline: String,
     /// Description of the failure in this plan, with the calls that show it.
-    pub(crate) verdict: Verdict,
+    pub verdict: Verdict,
 }
 
 impl PlanFailure {
     /// Returns all failures of a plan: the checker's findings, and a crash or another lack of progress.
-    pub(crate) fn all_of(run: &PlanRun) -> Vec<PlanFailure> {
-        let violations = run.result.findings.iter().map(|finding| PlanFailure {
+    /// `verdict` is that of the whole run.
+    pub fn all_of(
+        findings: &[Finding],
+        verdict: &Verdict,
+        crash: Option<&Verdict>,
+    ) -> Vec<PlanFailure> {
+        let violations = findings.iter().map(|finding| PlanFailure {
             signature: finding.signature.clone(),
             severity: Severity::Violation(finding.impact),
             headline: finding.headline.clone(),
@@ -68,11 +79,10 @@ impl PlanFailure {
             headline: headline.to_owned(),
             verdict: verdict.clone(),
         };
-        let verdict = &run.result.verdict;
-        let stuck = match &run.crash {
-            Some(crash) => Some(no_progress("member/crash", "a member crashed", crash)),
+        let stuck = match crash {
+            Some(crash) => Some(no_progress(CRASH, "a member crashed", crash)),
             None => (verdict.kind == VerdictKind::Stuck)
-                .then(|| no_progress("cluster/stuck", "the cluster stopped serving", verdict)),
+                .then(|| no_progress(STUCK, "the cluster stopped serving", verdict)),
         };
         violations.chain(stuck).collect()
     }
@@ -80,41 +90,44 @@ impl PlanFailure {
 
 /// Size and failure rate of a shrunk plan.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(crate) struct ShrunkPlanStats {
+pub struct ShrunkPlanStats {
     /// Number of calls that the clients make after the set-up.
-    pub(crate) calls: u64,
-    pub(crate) setup_calls: usize,
-    pub(crate) faults: usize,
+    pub calls: u64,
+    /// Number of calls in the set-up.
+    pub setup_calls: usize,
+    /// Number of faults in the plan.
+    pub faults: usize,
     /// Number of times that the shrunk plan was run to measure how often it fails.
-    pub(crate) runs: u32,
+    pub runs: u32,
     /// Number of runs, out of `runs`, in which the shrunk plan reproduced the original failure.
-    pub(crate) failures: u32,
+    pub failures: u32,
 }
 
 /// The files and commands with which a user can examine and repeat a finding.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Reproduction {
+pub struct Reproduction {
     /// Name and seed of the failed plan from which this example was made, such as `live 157`.
-    pub(crate) from_plan: String,
+    pub from_plan: String,
     /// The cause with the call that shows it in this example, or `None` if the example names no call.
     #[serde(skip)]
-    pub(crate) headline: Option<String>,
+    pub headline: Option<String>,
     /// The files that were written only for this example.
     #[serde(skip)]
-    pub(crate) own_files: Vec<PathBuf>,
+    pub own_files: Vec<PathBuf>,
     /// The plan file: the shrunk plan if there is one, and otherwise the first plan that failed.
-    pub(crate) plan: PathBuf,
+    pub plan: PathBuf,
     /// The history file of a run in which the plan in `plan` failed.
-    pub(crate) history: PathBuf,
+    pub history: PathBuf,
     /// Shell command that runs the plan again.
-    pub(crate) repeat: String,
+    pub repeat: String,
     /// Shell command that writes the HTML page of the history.
-    pub(crate) page: String,
-    pub(crate) shrunk_plan: Option<ShrunkPlanStats>,
+    pub page: String,
+    /// Figures of the shrunk plan, if there is one.
+    pub shrunk_plan: Option<ShrunkPlanStats>,
     /// The file with the `etcdctl` script of the shrunk plan.
-    pub(crate) script: Option<PathBuf>,
+    pub script: Option<PathBuf>,
     /// The reason why the shrunk plan has no `etcdctl` script.
-    pub(crate) no_script_because: Option<String>,
+    pub no_script_because: Option<String>,
 }
 
 impl Reproduction {
@@ -132,7 +145,7 @@ impl Reproduction {
 
 /// All failures that have one cause. This is one row of the final table.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct FindingRow {
+pub struct FindingRow {
     signature: String,
     /// The highest severity among the failures with this signature.
     impact: Severity,
@@ -155,11 +168,11 @@ pub(crate) struct FindingRow {
 
 /// The failures of all plans so far, with one row per signature (identifier of a cause). `Display` prints the table.
 #[derive(Default)]
-pub(crate) struct FindingTable(BTreeMap<String, FindingRow>);
+pub struct FindingTable(BTreeMap<String, FindingRow>);
 
 impl FindingTable {
     /// Counts a failure of the plan `scenario` with `seed`. Returns whether it is the first failure with its signature.
-    pub(crate) fn count(
+    pub fn count(
         &mut self,
         failure: &PlanFailure,
         (scenario, seed): (&str, u64),
@@ -188,7 +201,7 @@ impl FindingTable {
     ///   stored example.
     /// - A later plan with an equally severe failure qualifies if the best shrunk plan so far has more than [`SHRUNK_CALLS_GOAL`] calls. At most
     ///   [`SHRUNK_PLANS_MAX`] plans qualify for one cause.
-    pub(crate) fn needs_reproduction(&self, failure: &PlanFailure) -> bool {
+    pub fn needs_reproduction(&self, failure: &PlanFailure) -> bool {
         self.0.get(&failure.signature).is_some_and(|row| {
             let is_large = row.reproduction.calls() > Some(SHRUNK_CALLS_GOAL);
             failure.severity == row.impact
@@ -199,7 +212,7 @@ impl FindingTable {
 
     /// Stores the files and commands that reproduce `failure`. If a shrunk plan is already stored for this cause, only a
     /// smaller shrunk plan or a more severe failure replaces it. Returns the reproduction that is not kept.
-    pub(crate) fn set_reproduction(
+    pub fn set_reproduction(
         &mut self,
         failure: &PlanFailure,
         reproduction: Reproduction,
@@ -219,7 +232,7 @@ impl FindingTable {
     }
 
     /// Returns the rows with the most severe first. Rows of equal severity are in the order in which they were found.
-    pub(crate) fn ranked(&self) -> Vec<&FindingRow> {
+    pub fn ranked(&self) -> Vec<&FindingRow> {
         let mut rows: Vec<&FindingRow> = self.0.values().collect();
         rows.sort_by_key(|row| (row.impact, row.found_after_ms));
         rows

@@ -1,0 +1,237 @@
+//! Builds a release or a checkout of etcd for the simulator, in a cache directory.
+
+use super::error::EtcdBuildError;
+use super::overlay::{GO_RELEASE, Overlay};
+use std::fs::{self, File};
+use std::io::{self, BufRead as _, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use xxhash_rust::xxh3::xxh3_64;
+
+const SERVER_MODULE: &str = "go.etcd.io/etcd/server/v3";
+
+/// The oldest minor release of etcd 3 that has [`SERVER_MODULE`].
+const OLDEST_MINOR: u64 = 5;
+
+/// `faketime` is Go's virtual clock. Stack traces do not need the debug information that the other flags omit.
+const BUILD_FLAGS: [&str; 5] = [
+    "-tags=faketime",
+    "-trimpath",
+    "-gcflags=all=-dwarf=false",
+    "-ldflags=-s -w",
+    "-v",
+];
+
+/// Number of compiled packages between two progress messages.
+const PROGRESS_PACKAGES: usize = 100;
+
+/// Number of Go's last messages that an error shows.
+const ERROR_LINES_MAX: usize = 20;
+
+/// A build of etcd for the simulator.
+pub(super) struct EtcdBinary {
+    /// The open executable. Another command may rebuild a checkout, which replaces the file at its path.
+    pub(super) file: File,
+    /// The release, or the commit of the checkout.
+    pub(super) version: String,
+    /// The release of Go, such as `go1.26.8`.
+    pub(super) go: String,
+    pub(super) is_checkout: bool,
+}
+
+/// Builds `source`, a version or the path of a checkout, unless `cache` has the build already.
+pub(super) fn build(
+    source: &str,
+    cache: &Path,
+    progress: &dyn Fn(&str),
+) -> Result<EtcdBinary, EtcdBuildError> {
+    let release = release_of(source)?;
+    let checkout = match release {
+        Some(_) => None,
+        None => Some(server_directory(source)?),
+    };
+    let (goroot, go) = installed_go()?;
+    let cache = std::path::absolute(cache).map_err(EtcdBuildError::at(cache))?;
+    // Go's own cache decides by content what to compile again in a checkout.
+    let (name, version) = match &checkout {
+        Some(server) => {
+            let hash = xxh3_64(server.as_os_str().as_encoded_bytes());
+            (format!("checkout-{hash:016x}"), commit_of(server))
+        }
+        None => {
+            let (release, overlay) = (release.unwrap_or(source), Overlay::new(&goroot, &cache)?);
+            let hash = overlay.hash() ^ xxh3_64(BUILD_FLAGS.concat().as_bytes());
+            (format!("{release}-{go}-{hash:016x}"), release.to_owned())
+        }
+    };
+    let directory = cache.join(name);
+    let _lock = lock(&directory, progress)?;
+    let (program, finished) = (directory.join("etcd"), directory.join("finished"));
+    if checkout.is_some() || !finished.exists() || !program.exists() {
+        let package = checkout.as_deref().unwrap_or(&directory);
+        let mut command = go_command();
+        command.arg("build").args(BUILD_FLAGS).current_dir(package);
+        let overlay = Overlay::new(&goroot, package)?.write(&directory)?;
+        command.arg("-overlay").arg(overlay).arg("-o").arg(&program);
+        if checkout.is_none() {
+            let module = directory.join("go.mod");
+            let text =
+                format!("module simulated\ngo {GO_RELEASE}\nrequire {SERVER_MODULE} v{version}\n");
+            fs::write(&module, text).map_err(EtcdBuildError::at(&module))?;
+            command.arg("-mod=mod");
+        }
+        compile(command, &version, progress).map_err(|messages| match checkout {
+            Some(_) => EtcdBuildError::Checkout(format!("{source} does not compile:\n{messages}")),
+            None => EtcdBuildError::Input(format!(
+                "cannot build etcd {version}; check that this release exists and that Go can download modules:\n{messages}"
+            )),
+        })?;
+        File::create(&finished).map_err(EtcdBuildError::at(&finished))?;
+    }
+    Ok(EtcdBinary {
+        file: File::open(&program).map_err(EtcdBuildError::at(&program))?,
+        version,
+        go,
+        is_checkout: checkout.is_some(),
+    })
+}
+
+/// Returns the release that `source` names, without a leading `v`, or `None` if it is a path.
+fn release_of(source: &str) -> Result<Option<&str>, EtcdBuildError> {
+    let release = source.strip_prefix('v').unwrap_or(source);
+    let is_version_text = |c: char| c.is_ascii_alphanumeric() || ".-".contains(c);
+    if !release.starts_with(|c: char| c.is_ascii_digit()) || !release.chars().all(is_version_text) {
+        return Ok(None);
+    }
+    let numbers = release.split('-').next().unwrap_or_default().split('.');
+    match numbers.map(str::parse).collect::<Vec<Result<u64, _>>>()[..] {
+        [Ok(3), Ok(OLDEST_MINOR..), Ok(_)] => Ok(Some(release)),
+        _ if Path::new(source).is_dir() => Ok(None),
+        _ => Err(EtcdBuildError::Input(format!(
+            "--etcd {source}: expected a complete version of etcd 3.{OLDEST_MINOR} or later, such as 3.7.4, or the path \
+             of a checkout"
+        ))),
+    }
+}
+
+/// Returns the absolute path of the server's module in the checkout at `source`.
+fn server_directory(source: &str) -> Result<PathBuf, EtcdBuildError> {
+    let is_server = |directory: &PathBuf| {
+        let module = fs::read_to_string(directory.join("go.mod")).unwrap_or_default();
+        let mut lines = module.lines();
+        lines.any(|line| {
+            line.split_whitespace()
+                .take(2)
+                .eq(["module", SERVER_MODULE])
+        })
+    };
+    let candidates = [Path::new(source).join("server"), source.into()];
+    let server = candidates.into_iter().find(is_server).ok_or_else(|| {
+        EtcdBuildError::Input(format!(
+            "--etcd {source}: neither a version, such as 3.7.4, nor a checkout of etcd 3.{OLDEST_MINOR} or later, which \
+             has the file server/go.mod"
+        ))
+    })?;
+    server.canonicalize().map_err(EtcdBuildError::at(&server))
+}
+
+/// Returns the commit of a checkout, with `-dirty` if it has changes, or `checkout` if it is not a Git repository.
+fn commit_of(server: &Path) -> String {
+    let git = |arguments: &[&str]| {
+        let mut git = Command::new("git");
+        let git = git.arg("--no-optional-locks").args(arguments);
+        let output = git.current_dir(server).output().ok()?;
+        let text = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+        output.status.success().then_some(text)
+    };
+    // A copy of etcd may lie in the repository of another project.
+    let is_tracked = git(&["ls-files", "--error-unmatch", "go.mod"]).is_some();
+    let is_dirty = git(&["status", "--porcelain"]).is_some_and(|changes| !changes.is_empty());
+    match git(&["rev-parse", "--short=10", "HEAD"]).filter(|_| is_tracked) {
+        Some(commit) if is_dirty => commit + "-dirty",
+        Some(commit) => commit,
+        None => "checkout".to_owned(),
+    }
+}
+
+/// Returns a command for Go that ignores the user's settings that would change the build.
+fn go_command() -> Command {
+    let mut command = Command::new("go");
+    command.stdin(Stdio::null()).envs([
+        // An overlay cannot replace the files of a toolchain that Go has downloaded.
+        ("GOTOOLCHAIN", "local"),
+        ("GOWORK", "off"),
+        ("GOFLAGS", "-buildvcs=false"),
+        ("GOEXPERIMENT", ""),
+        ("CGO_ENABLED", "0"),
+        ("GOOS", "linux"),
+        ("GOARCH", "amd64"),
+        ("GOAMD64", "v1"),
+    ]);
+    command
+}
+
+/// Returns the directory and the version of the Go in `PATH`.
+fn installed_go() -> Result<(PathBuf, String), EtcdBuildError> {
+    let unusable = |problem: &str| {
+        EtcdBuildError::Input(format!(
+            "--etcd needs Go {GO_RELEASE} (https://go.dev/dl/), but {problem}"
+        ))
+    };
+    let output = go_command().args(["env", "GOROOT", "GOVERSION"]).output();
+    let output = output.map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => unusable("there is no `go` in PATH"),
+        _ => unusable(&format!("`go` cannot be started: {error}")),
+    })?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let Some((goroot, version)) = text.trim().split_once('\n') else {
+        let message = String::from_utf8_lossy(&output.stderr);
+        return Err(unusable(&format!("`go env` failed: {}", message.trim())));
+    };
+    let version = version.split(' ').next().unwrap_or_default();
+    if !version.starts_with(&format!("go{GO_RELEASE}.")) {
+        return Err(unusable(&format!("the `go` in PATH is {version}")));
+    }
+    Ok((goroot.into(), version.to_owned()))
+}
+
+/// Creates `directory`, and locks it against other builds until the result is dropped.
+fn lock(directory: &Path, progress: &dyn Fn(&str)) -> Result<File, EtcdBuildError> {
+    let locked = fs::create_dir_all(directory).and_then(|()| {
+        let file = File::open(directory)?;
+        if file.try_lock().is_err() {
+            progress("waiting for another command that builds this etcd");
+            file.lock()?;
+        }
+        Ok(file)
+    });
+    locked.map_err(EtcdBuildError::at(directory))
+}
+
+/// Runs `go build -v`, which prints the name of each package that it compiles. Returns its other messages on failure.
+fn compile(mut command: Command, version: &str, progress: &dyn Fn(&str)) -> Result<(), String> {
+    let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+    let mut child = child.map_err(|error| format!("cannot start go: {error}"))?;
+    let output = BufReader::new(child.stderr.take().expect("stderr is a pipe"));
+    let (mut packages, mut messages) = (0, Vec::new());
+    for (number, line) in output.split(b'\n').map_while(Result::ok).enumerate() {
+        if number == 0 {
+            progress(&format!(
+                "building etcd {version}; the first build takes a few minutes"
+            ));
+        }
+        let line = String::from_utf8_lossy(&line);
+        if !line.contains(' ') {
+            packages += 1;
+            if packages % PROGRESS_PACKAGES == 0 {
+                progress(&format!("building etcd {version}: {packages} packages"));
+            }
+        } else if !line.starts_with("go: downloading") {
+            messages.push(format!("    {line}"));
+        }
+    }
+    match child.wait() {
+        Ok(status) if status.success() => Ok(()),
+        _ => Err(messages[messages.len().saturating_sub(ERROR_LINES_MAX)..].join("\n")),
+    }
+}

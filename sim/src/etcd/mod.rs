@@ -1,0 +1,16 @@
+//! Unmodified etcd as the server of a simulation (`docs/etcd-simulation.md`).
+//!
+//! `build` compiles etcd with an `overlay` of Go's library, so that it has one thread, a virtual clock, seeded
+//! randomness and no sockets. Each member is a `process` of that program, which runs only when it is given a step. This
+//! module knows nothing of the simulated network; `run::cluster` connects the processes to it.
+
+mod build;
+mod error;
+mod log;
+mod overlay;
+pub(crate) mod process;
+mod program;
+
+pub use error::EtcdBuildError;
+pub use program::{Etcd, EtcdSettings};
+pub(crate) use program::{RunDirectory, flag_name};

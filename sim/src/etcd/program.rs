@@ -1,0 +1,184 @@
+//! A built etcd with the user's settings, and the temporary directory in which its members run.
+
+use super::build::{EtcdBinary, build};
+use super::error::EtcdBuildError;
+use gatehouse_judge::record::SimulatedEtcd;
+use std::fs::DirBuilder;
+use std::io;
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Flags that the simulator sets, or that would override those.
+const RESERVED_FLAGS: [&str; 10] = [
+    "name",
+    "data-dir",
+    "wal-dir",
+    "config-file",
+    "listen-client-urls",
+    "listen-peer-urls",
+    "advertise-client-urls",
+    "initial-advertise-peer-urls",
+    "initial-cluster",
+    "initial-cluster-state",
+];
+
+/// Flags from which the checker's assumptions would differ, each with the field of a plan that sets it.
+const PLAN_FLAGS: [(&str, &str); 2] = [
+    ("auth-token", "cluster.signed_tokens"),
+    ("auth-token-ttl", "tokens.ttl_ms"),
+];
+
+/// The user's choice of an etcd.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct EtcdSettings {
+    /// A version, or the path of a checkout.
+    pub source: String,
+    /// Additional flags of every member.
+    pub flags: Vec<String>,
+    /// Signatures of the findings that do not count as failures.
+    pub ignored: Vec<String>,
+}
+
+/// A build of etcd that runs can use as their server.
+pub struct Etcd {
+    pub(crate) settings: EtcdSettings,
+    binary: EtcdBinary,
+    directory: PathBuf,
+    /// Process that removes `directory` when its standard input closes, which even SIGKILL of this process causes.
+    cleaner: Child,
+    runs: AtomicU64,
+}
+
+impl Etcd {
+    /// Builds etcd in the directory `cache`, unless it has been built there before. `progress` receives messages for
+    /// the user.
+    ///
+    /// # Errors
+    /// Returns an error if the settings or the installed Go are unusable, or if etcd does not compile.
+    pub fn build(
+        settings: EtcdSettings,
+        cache: &Path,
+        progress: &dyn Fn(&str),
+    ) -> Result<Etcd, EtcdBuildError> {
+        settings
+            .flags
+            .iter()
+            .try_for_each(|flag| check_flag(flag))?;
+        let binary = build(&settings.source, cache, progress)?;
+        let unique = gatehouse::platform::random_u64();
+        let directory = std::env::temp_dir().join(format!("gatehouse-etcd-{unique:016x}"));
+        let directory = std::path::absolute(&directory).map_err(EtcdBuildError::at(&directory))?;
+        let mut cleaner = command(&binary);
+        cleaner
+            .arg0("gatehouse-cleaner")
+            .env("GATEHOUSE_REMOVE", &directory);
+        let cleaner = cleaner
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        let cleaner = cleaner.spawn().map_err(EtcdBuildError::at(cache))?;
+        let etcd = Etcd {
+            settings,
+            binary,
+            directory,
+            cleaner,
+            runs: AtomicU64::new(0),
+        };
+        let created = DirBuilder::new().mode(0o700).create(&etcd.directory);
+        created.map_err(EtcdBuildError::at(&etcd.directory))?;
+        Ok(etcd)
+    }
+
+    /// Whether this etcd was built from a checkout instead of a release.
+    pub fn is_checkout(&self) -> bool {
+        self.binary.is_checkout
+    }
+
+    /// Returns the description of this etcd for the header of a history.
+    pub fn description(&self) -> SimulatedEtcd {
+        let settings = &self.settings;
+        let flags = settings
+            .flags
+            .iter()
+            .map(|flag| format!("--etcd-flag={flag}"));
+        let ignored = settings
+            .ignored
+            .iter()
+            .map(|name| format!("--ignore={name}"));
+        let source = ["--etcd".to_owned(), settings.source.clone()];
+        let arguments = source.into_iter().chain(flags).chain(ignored).collect();
+        SimulatedEtcd::new(&self.binary.version, &self.binary.go, arguments)
+    }
+
+    pub(super) fn command(&self) -> Command {
+        command(&self.binary)
+    }
+
+    /// Creates the directory for the files of one run.
+    pub(crate) fn run_directory(&self) -> io::Result<RunDirectory> {
+        let run = self.runs.fetch_add(1, Ordering::Relaxed);
+        let path = self.directory.join(run.to_string());
+        std::fs::create_dir(&path)?;
+        Ok(RunDirectory(path))
+    }
+}
+
+impl std::fmt::Debug for Etcd {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.settings.fmt(f)
+    }
+}
+
+impl Drop for Etcd {
+    fn drop(&mut self) {
+        // `wait` closes the cleaner's input first. It fails only if the cleaner has been waited for.
+        let _ = self.cleaner.wait();
+    }
+}
+
+fn command(binary: &EtcdBinary) -> Command {
+    let mut command = Command::new(format!("/proc/self/fd/{}", binary.file.as_raw_fd()));
+    // The garbage collector starts by the size of the heap, and works by real time.
+    let environment = [("GOMAXPROCS", "1"), ("GOGC", "off"), ("TZ", "UTC")];
+    // In its own process group, the process does not receive the terminal's Ctrl-C.
+    command.env_clear().envs(environment).process_group(0);
+    command
+}
+
+/// Returns the name of a flag such as `--name=n1`.
+pub(crate) fn flag_name(flag: &str) -> &str {
+    let flag = flag.trim_start_matches('-');
+    flag.split_once('=').map_or(flag, |(name, _)| name)
+}
+
+fn check_flag(flag: &str) -> Result<(), EtcdBuildError> {
+    let name = flag_name(flag);
+    let problem = match PLAN_FLAGS.iter().find(|(flag, _)| *flag == name) {
+        Some((_, field)) => format!("set `{field}` in the plan instead"),
+        None if RESERVED_FLAGS.contains(&name) => {
+            "the simulator sets the members' names, addresses and directories".to_owned()
+        }
+        None if name.is_empty() || !flag.starts_with('-') || name.contains(' ') => {
+            "expected one flag, as in --etcd-flag=--max-txn-ops=64".to_owned()
+        }
+        None => return Ok(()),
+    };
+    Err(EtcdBuildError::Input(format!(
+        "--etcd-flag={flag}: {problem}"
+    )))
+}
+
+/// The working directory of the members of one run. It is removed on drop.
+pub(crate) struct RunDirectory(pub(crate) PathBuf);
+
+impl Drop for RunDirectory {
+    fn drop(&mut self) {
+        // The cleaner removes what remains.
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}

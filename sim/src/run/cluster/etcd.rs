@@ -1,0 +1,244 @@
+//! Runs etcd processes as the members of a simulated cluster.
+
+use super::etcd_network::ProcessNetwork;
+use crate::etcd::process::{EtcdProcess, Exit, Input, Output};
+use crate::etcd::{Etcd, RunDirectory, flag_name};
+use crate::run::credentials::jwt_signing_key;
+use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, peer_url};
+use gatehouse::platform::{Clock, SimClock};
+use gatehouse_clients::plan::{ClusterSpec, Plan};
+use gatehouse_madsim::CLIENT_PORT;
+use std::collections::BTreeMap;
+use std::io;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::time::{sleep, timeout};
+
+/// Name of the file with the key that signs JWTs, in the run's directory.
+const KEY_FILE: &str = "jwt.key";
+
+/// Pause before a spare machine tries again to join the cluster, as an operator would.
+const JOIN_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// Longest time between two steps. It bounds the error of a timer when the clock's drift changes.
+const IDLE_MAX: Duration = Duration::from_secs(1);
+
+const MILLION: u64 = 1_000_000;
+
+/// The etcd processes of one run.
+///
+/// They are kept outside the simulation, because madsim leaks the tasks of a run that it aborts. The process of a
+/// killed machine gets no further step, and is replaced at the next boot.
+pub(crate) struct EtcdMembers {
+    etcd: Arc<Etcd>,
+    plan: Arc<Plan>,
+    recorder: HistoryRecorder,
+    state: Mutex<Processes>,
+}
+
+#[derive(Default)]
+struct Processes {
+    by_member: BTreeMap<u64, EtcdProcess>,
+    directory: Option<RunDirectory>,
+    failure: Option<MemberFailure>,
+}
+
+/// The first unexpected event among the processes of a run.
+pub(crate) enum MemberFailure {
+    /// The member with this number ended.
+    Crash(u64, Exit),
+    /// A member exited during its first start, so it does not accept the settings of the plan or the user.
+    Settings(Exit),
+    /// The host could not start a process, which says nothing about etcd.
+    Host(io::Error),
+}
+
+impl EtcdMembers {
+    pub(crate) fn new(etcd: &Arc<Etcd>, plan: &Arc<Plan>, recorder: &HistoryRecorder) -> Arc<Self> {
+        Arc::new(EtcdMembers {
+            etcd: Arc::clone(etcd),
+            plan: Arc::clone(plan),
+            recorder: recorder.clone(),
+            state: Mutex::default(),
+        })
+    }
+
+    fn state(&self) -> MutexGuard<'_, Processes> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Kills all processes, removes their files, and returns the first failure.
+    pub(crate) fn finish(&self) -> Option<MemberFailure> {
+        let state = &mut *self.state();
+        state.by_member.clear();
+        state.directory = None;
+        state.failure.take()
+    }
+
+    /// The program of a member's machine, from its boot until its process ends.
+    pub(super) async fn run(
+        self: Arc<Self>,
+        member: u64,
+        clock: SimClock,
+        out_of_service: Arc<AtomicBool>,
+    ) {
+        // The listeners of the previous boot close when the executor drops its tasks.
+        sleep(Duration::from_millis(1)).await;
+        let failure = loop {
+            if let Err(error) = self.start(member) {
+                break MemberFailure::Host(error);
+            }
+            let (network, inputs) = ProcessNetwork::new();
+            let (exit, has_joined) = self.drive(member, &clock, &network, inputs).await;
+            network.shut_down();
+            if exit.is_orderly && self.recorder.is_removed(member) {
+                out_of_service.store(true, Ordering::Relaxed);
+                self.recorder
+                    .start_outage(LinkOrMemberOutage::DownOrPaused(member));
+                return self
+                    .recorder
+                    .fault(format!("n{member} has left the cluster"));
+            }
+            let is_initial = member <= self.plan.cluster.members;
+            if exit.is_orderly && is_initial && self.recorder.raft_id(member).is_none() {
+                break MemberFailure::Settings(exit);
+            }
+            // Joining fails while the peers are unreachable or do not know this member yet.
+            if !exit.is_orderly || has_joined || is_initial {
+                self.recorder.fault(format!("n{member} {}", exit.event));
+                break MemberFailure::Crash(member, exit);
+            }
+            sleep(JOIN_RETRY_DELAY).await;
+        };
+        out_of_service.store(true, Ordering::Relaxed);
+        self.recorder
+            .start_outage(LinkOrMemberOutage::DownOrPaused(member));
+        self.state().failure.get_or_insert(failure);
+    }
+
+    fn start(&self, member: u64) -> io::Result<()> {
+        let state = &mut *self.state();
+        // The previous process holds locks on the member's files.
+        state.by_member.remove(&member);
+        let directory = match &mut state.directory {
+            Some(directory) => directory,
+            none => none.insert(self.etcd.run_directory()?),
+        };
+        if let Some(jwt) = &self.plan.cluster.signed_tokens {
+            std::fs::write(directory.0.join(KEY_FILE), jwt_signing_key(&jwt.method))?;
+        }
+        let place = (directory.0.as_path(), &*format!("n{member}"));
+        let configure = |command: &mut Command| self.configure(member, command);
+        let process = EtcdProcess::start(&self.etcd, place, madsim::rand::random(), configure)?;
+        state.by_member.insert(member, process);
+        Ok(())
+    }
+
+    fn configure(&self, member: u64, command: &mut Command) {
+        let cluster = &self.plan.cluster;
+        let is_initial = member <= cluster.members;
+        let is_listed = |other: &u64| match is_initial {
+            true => *other <= cluster.members,
+            false => {
+                *other == member
+                    || self.recorder.is_voter(*other)
+                    || self.recorder.is_learner(*other)
+            }
+        };
+        let listed = (1..=cluster.machines()).filter(is_listed);
+        let listed: Vec<_> = listed
+            .map(|other| format!("n{other}={}", peer_url(other)))
+            .collect();
+        let (peer, client) = (
+            peer_url(member),
+            format!("http://10.0.0.{member}:{CLIENT_PORT}"),
+        );
+        // Paths are relative, so that the name of the temporary directory cannot affect the run.
+        command.args([
+            format!("--name=n{member}"),
+            format!("--data-dir=n{member}"),
+            format!("--listen-peer-urls={peer}"),
+            format!("--initial-advertise-peer-urls={peer}"),
+            format!("--listen-client-urls={client}"),
+            format!("--advertise-client-urls={client}"),
+            format!("--initial-cluster={}", listed.join(",")),
+            format!(
+                "--initial-cluster-state={}",
+                if is_initial { "new" } else { "existing" }
+            ),
+            format!("--heartbeat-interval={}", cluster.heartbeat_ms),
+            format!("--election-timeout={}", cluster.election_ms),
+            format!(
+                "--auth-token-ttl={}",
+                self.plan.tokens.ttl_ms.div_ceil(1_000)
+            ),
+            "--bcrypt-cost=4".to_owned(),
+        ]);
+        if let Some(jwt) = &cluster.signed_tokens {
+            let (method, ttl) = (&jwt.method, jwt.ttl_s);
+            command.arg(format!(
+                "--auth-token=jwt,sign-method={method},priv-key={KEY_FILE},ttl={ttl}s"
+            ));
+        }
+        if cluster.snapshot_count != ClusterSpec::default().snapshot_count {
+            command.arg(format!("--snapshot-count={}", cluster.snapshot_count));
+            // etcd 3.5 lacks this flag, but only warns about an unknown variable. Setting both is an error.
+            let mut flags = self.etcd.settings.flags.iter();
+            if !flags.any(|flag| flag_name(flag).ends_with("snapshot-catchup-entries")) {
+                command.env("ETCD_SNAPSHOT_CATCHUP_ENTRIES", "1");
+            }
+        }
+    }
+
+    /// Gives the member's process a step for every input and timer, until it ends. Also returns whether its raft node
+    /// has started.
+    async fn drive(
+        &self,
+        member: u64,
+        sim_clock: &SimClock,
+        network: &ProcessNetwork,
+        mut receiver: UnboundedReceiver<Input>,
+    ) -> (Exit, bool) {
+        let clock = Clock::simulated(sim_clock.clone());
+        let (mut inputs, mut has_joined) = (Vec::new(), false);
+        loop {
+            let step = self
+                .state()
+                .by_member
+                .get_mut(&member)
+                .map(|process| process.step(inputs, &clock));
+            let step = match step.expect("a process is removed only when its machine is off") {
+                Ok(step) => step,
+                Err(exit) => return (exit, has_joined),
+            };
+            self.recorder.etcd_step(member, step.hash);
+            for output in step.outputs {
+                match output {
+                    Output::Listen(address) => network.listen(address),
+                    Output::Dial(number, address) => network.dial(number, &address),
+                    Output::Write(number, data) => network.write(number, data),
+                    Output::Close(number) => network.close(number),
+                    Output::Status(status) => {
+                        has_joined = true;
+                        self.recorder.etcd_status(member, &status);
+                    }
+                }
+            }
+            let rate = MILLION.saturating_add_signed(sim_clock.error().1).max(1);
+            let idle = step.next_timer.saturating_sub(clock.mono()).min(IDLE_MAX);
+            let idle =
+                Duration::from_nanos_u128(idle.as_nanos() * u128::from(MILLION) / u128::from(rate));
+            let first = timeout(idle.min(IDLE_MAX), receiver.recv())
+                .await
+                .ok()
+                .flatten();
+            inputs = first
+                .into_iter()
+                .chain(std::iter::from_fn(|| receiver.try_recv().ok()))
+                .collect();
+        }
+    }
+}

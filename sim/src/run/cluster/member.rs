@@ -1,0 +1,269 @@
+//! Boots the machine of one member, with Gatehouse or etcd as its program.
+
+use super::etcd::EtcdMembers;
+use crate::run::credentials::key_files::SimulatedJwtKeys;
+use crate::run::credentials::tls;
+use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, MemberStopReason};
+use gatehouse::config::{
+    AuditConfig, AutoCompactionRetention, Config, CorruptionCheckConfig, OptionalMemberConfig,
+    V2PermissionCheckMode,
+};
+use gatehouse::node::MemberError;
+use gatehouse::platform::{Clock, Disk, SimClock, SimDisk};
+use gatehouse::server::{MemberDependencies, MemberTlsConfig, ServerError, run_with};
+use gatehouse::state::{TokenLimits, Version};
+use gatehouse_clients::plan::{Fault, FaultKind, Plan, RandomRange};
+use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::record::{self};
+use gatehouse_madsim::{Machine, settings};
+use madsim::runtime::Handle;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// A member's simulated machine and its status in the run.
+pub(super) struct SimulatedMember {
+    pub(super) machine: Machine,
+    /// Clock drift that the plan sets for this member, in parts per million.
+    pub(super) drift_ppm: i64,
+    /// Whether a scheduled power cut is pending. Such a power cut happens after a set number of disk operations. The
+    /// flag is cleared once the simulator has handled the power cut by killing the member.
+    pub(super) power_cut_armed: AtomicBool,
+    /// Whether the member takes no part in the run. This is the case if its data is corrupt or lost (see `disks.rs`),
+    /// or if it was removed from the cluster. It is also the case for a spare machine that has not been started.
+    pub(super) out_of_service: Arc<AtomicBool>,
+    /// Whether this machine is a spare that has not been started yet. A spare is not an initial member, but can be
+    /// added to the cluster during the run.
+    pub(super) spare: AtomicBool,
+    /// Installed server version, encoded by `Version::number`.
+    pub(super) version: Arc<AtomicU32>,
+}
+
+/// Converts an inclusive range of milliseconds to the half-open range that the network and disk simulators take.
+pub(crate) fn latency_range(span: RandomRange) -> std::ops::Range<Duration> {
+    Duration::from_millis(span.low)..Duration::from_millis(span.high) + Duration::from_micros(1)
+}
+
+pub(super) fn new_disk(plan: &Plan, seed: u64, member: u64) -> SimDisk {
+    let disk = SimDisk::new(Rng::new(seed, RngPurpose::Disk(member)).draw());
+    if let Some(span) = plan.cluster.sync_ms {
+        disk.set_base_latency(latency_range(span));
+    }
+    disk
+}
+
+pub(super) fn boot_member(
+    handle: &Handle,
+    (plan, seed): (&Plan, u64),
+    member: u64,
+    recorder: &HistoryRecorder,
+    jwt_keys: SimulatedJwtKeys,
+    etcd: Option<&Arc<EtcdMembers>>,
+) -> SimulatedMember {
+    let disk = new_disk(plan, seed, member);
+    let clock = SimClock::new();
+    let drifts = plan.cluster.drift_ppm.iter().copied();
+    let drift_ppm = (1..).zip(drifts).find(|(number, _)| *number == member);
+    let drift_ppm = drift_ppm.map_or(0, |(_, drift)| drift);
+    clock.set_drift_ppm(drift_ppm);
+    let versions = plan.cluster.versions.iter();
+    let mut versions = (1..).zip(versions).filter(|(number, _)| *number == member);
+    let version = versions
+        .next()
+        .map_or(Version::CURRENT, |(_, version)| parse_version(version));
+    let version = Arc::new(AtomicU32::new(version.number()));
+    let out_of_service = Arc::new(AtomicBool::new(false));
+    let name_and_address = (format!("n{member}"), address(member));
+    let hardware = (disk.clone(), clock.clone());
+    let flag = Arc::clone(&out_of_service);
+    let machine = match etcd.cloned() {
+        Some(etcd) => {
+            let program = move || Arc::clone(&etcd).run(member, clock.clone(), Arc::clone(&flag));
+            Machine::boot(handle, name_and_address, hardware, program)
+        }
+        None => {
+            let (recorder, status) = (recorder.clone(), (Arc::clone(&version), flag));
+            let program =
+                gatehouse_program(plan, member, (disk, clock), status, recorder, jwt_keys);
+            Machine::boot(handle, name_and_address, hardware, program)
+        }
+    };
+    SimulatedMember {
+        machine,
+        drift_ppm,
+        power_cut_armed: AtomicBool::new(false),
+        out_of_service,
+        spare: AtomicBool::new(false),
+        version,
+    }
+}
+
+/// Returns the function that starts Gatehouse at every boot. The simulated clock survives a reboot, but the member gets
+/// a new `Clock` on top of it.
+fn gatehouse_program(
+    plan: &Plan,
+    member: u64,
+    (boot_disk, boot_clock): (SimDisk, SimClock),
+    (boot_version, boot_out_of_service): (Arc<AtomicU32>, Arc<AtomicBool>),
+    recorder: HistoryRecorder,
+    jwt_keys: SimulatedJwtKeys,
+) -> impl Fn() -> Pin<Box<dyn Future<Output = ()>>> + Send + Sync + use<> {
+    let (config, extras, uses_tls) = (config(plan, member), extras(plan), plan.cluster.tls);
+    move || {
+        let (disk, clock) = (boot_disk.clone(), boot_clock.clone());
+        let (observer, jwt_keys) = (recorder.observer(member), jwt_keys.clone());
+        let parts = move || MemberDependencies {
+            disk: Disk::simulated(disk.clone()),
+            clock: Clock::simulated(clock.clone()),
+            observer: Arc::clone(&observer),
+            jwt: jwt_keys.for_member(member),
+            tls: if uses_tls {
+                tls::for_member()
+            } else {
+                MemberTlsConfig::default()
+            },
+        };
+        let (config, mut extras, recorder) = (config.clone(), extras.clone(), recorder.clone());
+        extras.force_new_cluster = recorder.is_survivor(member);
+        extras.age.version = Version::from_number(boot_version.load(Ordering::Relaxed));
+        if extras.age.version == Version::OLDEST {
+            // The oldest version has no v2 API.
+            extras.http.v2 = None;
+        }
+        let (disk, out_of_service) = (boot_disk.clone(), Arc::clone(&boot_out_of_service));
+        Box::pin(async move {
+            // Members are never shut down gracefully. The sender must stay alive for as long as the member runs.
+            let (_stop, stopped) = watch::channel(false);
+            let run = || {
+                let (config, extras) = (config.clone(), extras.clone());
+                run_with(config, extras, parts(), stopped.clone(), None)
+            };
+            let mut result = run().await;
+            // Joining fails while the peers are unreachable or do not know this member yet. Retry, as an operator
+            // would.
+            while matches!(
+                &result,
+                Err(ServerError::Member(MemberError::CannotJoin { .. }))
+            ) && !out_of_service.load(Ordering::Relaxed)
+            {
+                result = run().await;
+            }
+            record_exit(member, result, &disk, &out_of_service, &recorder);
+        })
+    }
+}
+
+/// Records that a member's server exited without being killed by the simulator. Such an exit makes the run fail, except
+/// in these cases:
+///
+/// - the member was removed from the cluster;
+/// - the member could not join the cluster;
+/// - an injected disk fault stopped the member.
+fn record_exit(
+    member: u64,
+    result: Result<(), ServerError>,
+    disk: &SimDisk,
+    out_of_service: &AtomicBool,
+    recorder: &HistoryRecorder,
+) {
+    recorder.start_outage(LinkOrMemberOutage::DownOrPaused(member));
+    if matches!(result, Err(ServerError::Member(MemberError::Removed))) {
+        out_of_service.store(true, Ordering::Relaxed);
+        recorder.fault(format!("n{member} has left the cluster"));
+        return;
+    }
+    if let Err(ServerError::Member(refused @ MemberError::CannotJoin { .. })) = &result {
+        recorder.fault(format!("n{member} did not start: {refused}"));
+        return;
+    }
+    let (stop, cause) = match result {
+        Ok(()) => (
+            MemberStopReason::Other,
+            "the server exited without an error or a shutdown request".to_owned(),
+        ),
+        Err(error) => (MemberStopReason::of(&error), error.to_string()),
+    };
+    if disk.has_no_power() {
+        // A real process would have died silently with the power. The task that cut the power is about to record the
+        // fault.
+    } else if disk.is_rotten() && stop != MemberStopReason::Other {
+        out_of_service.store(true, Ordering::Relaxed);
+        recorder.fault(format!("n{member} is lost, its store has rotted: {cause}"));
+    } else if disk.has_failed() && stop == MemberStopReason::Disk {
+        recorder.fault(format!("n{member} stopped for its disk: {cause}"));
+    } else {
+        recorder.unexpected_stop(member, stop, cause);
+    }
+}
+
+pub(super) fn address(member: u64) -> IpAddr {
+    let last = u8::try_from(member).expect("a validated plan has at most seven members");
+    [10, 0, 0, last].into()
+}
+
+pub(super) fn parse_version(version: &str) -> Version {
+    version
+        .parse()
+        .expect("a validated plan contains only valid versions")
+}
+
+/// Converts the plan's auto-compaction retention to the server's setting.
+fn retention(planned: record::RecordedCompactionRetention) -> AutoCompactionRetention {
+    match planned {
+        record::RecordedCompactionRetention::TimeMs(ms) => {
+            AutoCompactionRetention::Time(Duration::from_millis(ms))
+        }
+        record::RecordedCompactionRetention::Revisions(count) => {
+            AutoCompactionRetention::Revisions(
+                i64::try_from(count).expect("a validated plan's revision count fits in i64"),
+            )
+        }
+    }
+}
+
+fn extras(plan: &Plan) -> OptionalMemberConfig {
+    let mut extras = OptionalMemberConfig::default();
+    extras.http.v2 = Some(match plan.cluster.v2_checked_by_receiver {
+        true => V2PermissionCheckMode::Receiver,
+        false => V2PermissionCheckMode::Apply,
+    });
+    extras.audit = plan
+        .cluster
+        .audit
+        .map(|level| AuditConfig::new("audit.log".into(), level.into()));
+    extras.age.beside_others = !plan.cluster.versions.is_empty();
+    if let Some(planned) = plan.cluster.retention {
+        extras.retention = retention(planned);
+    }
+    extras
+}
+
+fn config(plan: &Plan, member: u64) -> Config {
+    let initial_members: Vec<IpAddr> = (1..=plan.cluster.members).map(address).collect();
+    // Peers recognise a member that has lost its data by its advertised client URL. Only plans with a disk loss need
+    // one.
+    let is_disk_loss = |fault: &Fault| matches!(fault.kind, FaultKind::DiskLoss { .. });
+    let has_disk_loss = plan.faults.iter().any(is_disk_loss);
+    let url = has_disk_loss.then(|| format!("http://{}:2379", address(member)));
+    Config {
+        advertise_client: url.into_iter().collect(),
+        heartbeat: Duration::from_millis(plan.cluster.heartbeat_ms),
+        election: Duration::from_millis(plan.cluster.election_ms),
+        token_ttl: Duration::from_millis(plan.tokens.ttl_ms),
+        token_limits: TokenLimits {
+            per_user: plan.tokens.per_user_max,
+            total: plan.tokens.total_max,
+        },
+        certificate_names: plan.cluster.tls,
+        snapshot_count: plan.cluster.snapshot_count,
+        snapshot_part_bytes: plan.cluster.snapshot_part_bytes,
+        comparisons: CorruptionCheckConfig {
+            at_start: plan.cluster.compare_at_start,
+            every: Duration::from_millis(plan.cluster.compare_ms),
+        },
+        ..settings((member, address(member)), &initial_members)
+    }
+}

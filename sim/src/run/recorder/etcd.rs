@@ -1,0 +1,43 @@
+//! Records the little that the simulator sees of an etcd member: its output, its role and the membership.
+
+use super::{HistoryRecorder, nanos, time_and_message_count};
+use crate::etcd::process::RaftStatus;
+use gatehouse_judge::record::HistoryEventKind;
+
+impl HistoryRecorder {
+    /// Adds `hash`, which covers the output of one step of `member`, to the trace hash.
+    pub(crate) fn etcd_step(&self, member: u64, hash: u64) {
+        let (elapsed, messages) = time_and_message_count();
+        let step = ("step", member, hash);
+        self.record()
+            .trace
+            .add_event(nanos(elapsed), messages, &step);
+    }
+
+    /// Records a change of the role of `member`, or of its view of the membership.
+    pub(crate) fn etcd_status(&self, member: u64, status: &RaftStatus) {
+        let (term, leader) = (status.term, status.is_leader);
+        let mut record = self.record();
+        record.members.started(status.id, member);
+        record.members.configured(status);
+        let role = record.leader.filter(|(_, leader)| *leader == member);
+        if role != leader.then_some((term, member)) {
+            record.update_leader(member, term, leader);
+            record.push(HistoryEventKind::Role {
+                member,
+                term,
+                leader,
+            });
+        }
+    }
+
+    /// Records the raft ID that a MemberAdd call has returned for `machine`.
+    pub(crate) fn member_added(&self, machine: u64, id: u64) {
+        self.record().members.started(id, machine);
+    }
+
+    /// Whether a machine has been removed from the cluster.
+    pub(crate) fn is_removed(&self, machine: u64) -> bool {
+        self.raft_id(machine).is_some() && !self.is_voter(machine) && !self.is_learner(machine)
+    }
+}
