@@ -1,4 +1,4 @@
-//! The only module that differs between the real build and the simulation build: byte streams, listener, executor,
+//! The services that differ between the real build and the simulation build: byte streams, listener, executor,
 //! timer, clock, disk, blocking work and randomness.
 //!
 //! All other modules get these services from here, and this module knows nothing of keys, users, raft or etcd's

@@ -1,7 +1,7 @@
 //! Validated settings from the command line and the environment. They contain no clap types, and no other module of the
 //! CLI reads environment variables.
 
-use crate::cli::commands::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::etcd;
 use crate::cli::options::{CommonOptions as Typed, OutputFormat};
 use gatehouse::planted::Bug;

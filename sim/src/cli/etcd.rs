@@ -1,6 +1,6 @@
 //! The option `--etcd`: builds etcd, adapts plans to it, and names it in commands and files.
 
-use crate::cli::commands::CommandError;
+use crate::cli::error::CommandError;
 use crate::cli::options::EtcdOptions;
 use crate::cli::progress::print_stderr;
 use gatehouse_clients::plural::counted;

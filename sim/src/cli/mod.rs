@@ -4,6 +4,7 @@ mod args;
 mod checked_args;
 mod closed_stdout;
 mod commands;
+mod error;
 mod etcd;
 mod explore_log;
 mod file_error;
@@ -21,9 +22,10 @@ use args::{SeedArgs, SimulatorArgs, SimulatorCommand};
 use checked_args::ValidatedArgs;
 use clap::Parser as _;
 use commands::{
-    CommandError, ExitStatus, bugs, check, explore, fuzz, mutant_worker, replay, report, run,
-    scenarios, shrink, twice, why,
+    ExitStatus, bugs, check, explore, fuzz, mutant_worker, replay, report, run, scenarios, shrink,
+    twice, why,
 };
+use error::CommandError;
 use gatehouse_sim::etcd::EtcdBuildError;
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;

@@ -12,6 +12,7 @@ mod options;
 mod password;
 mod response;
 mod rule_set;
+mod simulated_etcd;
 mod v2;
 mod v2_extended;
 
@@ -25,6 +26,7 @@ pub use response::{
     WatchCallResult,
 };
 pub use rule_set::RuleSet;
+pub use simulated_etcd::SimulatedEtcd;
 pub use v2::V2Ask;
 pub use v2_extended::{V2ExtendedAsk, V2ExtendedCall};
 
@@ -108,37 +110,6 @@ pub struct Header {
     /// The etcd that ran in the simulator, or `None` for any other run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd: Option<SimulatedEtcd>,
-}
-
-/// The build of etcd that was the server of a simulated run. Together with the plan and the seed, it names the run.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct SimulatedEtcd {
-    /// The release, such as `3.7.4`, or the commit of a checkout.
-    pub version: String,
-    /// The release of Go that built it, such as `go1.26.8`.
-    pub go: String,
-    /// The arguments of `gatehouse-sim` that select it.
-    pub arguments: Vec<String>,
-}
-
-impl std::fmt::Display for SimulatedEtcd {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}, built with {}", self.version, self.go)
-    }
-}
-
-impl SimulatedEtcd {
-    /// Creates a description from its fields.
-    pub fn new(version: &str, go: &str, arguments: Vec<String>) -> SimulatedEtcd {
-        let (version, go) = (version.to_owned(), go.to_owned());
-        SimulatedEtcd {
-            version,
-            go,
-            arguments,
-        }
-    }
 }
 
 impl Header {

@@ -1,4 +1,4 @@
-//! The commands of the simulator, one module each, and their shared exit status and error types.
+//! The commands of the simulator, one module each, and their shared exit status.
 
 pub(crate) mod bugs;
 pub(crate) mod check;
@@ -15,11 +15,8 @@ pub(crate) mod shrink;
 pub(crate) mod twice;
 pub(crate) mod why;
 
-use gatehouse_judge::history_file::HistoryError;
+use crate::cli::error::CommandError;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::etcd::EtcdBuildError;
-use gatehouse_sim::plan::scenarios::ScenarioError;
-use std::io;
 
 /// Exit status of a command. The discriminant is the process exit code, which scripts depend on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -74,26 +71,6 @@ impl ExitStatus {
             self
         }
     }
-}
-
-/// Error that prevents a command from producing a result.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum CommandError {
-    /// The arguments are invalid.
-    #[error("{0}")]
-    Usage(String),
-    /// A scenario cannot be found or loaded.
-    #[error(transparent)]
-    Scenario(#[from] ScenarioError),
-    /// A history cannot be read or written.
-    #[error(transparent)]
-    History(#[from] HistoryError),
-    /// etcd cannot be built.
-    #[error(transparent)]
-    Etcd(#[from] EtcdBuildError),
-    /// An I/O operation failed.
-    #[error(transparent)]
-    Io(#[from] io::Error),
 }
 
 #[cfg(test)]
