@@ -10,7 +10,8 @@ use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType, SnapshotMetadata};
 use std::time::Duration;
 
-/// Number of ticks after which a partly received snapshot is discarded if no further part has arrived.
+/// Number of ticks after which a partly received snapshot is discarded if no further part has arrived. A snapshot from
+/// the current leader is not discarded for this reason.
 const IDLE_TICKS_MAX: u32 = 100;
 
 /// State of the receiving member at the time a snapshot part arrives.
