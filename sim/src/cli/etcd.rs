@@ -5,8 +5,7 @@ use crate::cli::options::EtcdOptions;
 use crate::cli::progress::print_stderr;
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::record::SimulatedEtcd;
-use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::etcd::{Etcd, EtcdSettings};
+use gatehouse_sim::etcd::{Etcd, EtcdBuildError, EtcdSettings};
 use gatehouse_sim::fuzz::adapt_to_etcd;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{RunOptions, run};
@@ -36,12 +35,15 @@ pub(crate) fn prepare(
         ..RunOptions::default()
     };
     let verdict = run(&Arc::new(plan), 1, &options).verdict;
-    if verdict.kind == VerdictKind::Ok {
+    // Any other failure is not the fault of the flags, and the command's own runs report it.
+    if verdict.property.as_deref() != Some("settings") {
         return Ok(etcd);
     }
-    let lines = std::iter::once(verdict.sentence).chain(verdict.explanation);
-    let lines = lines.collect::<Vec<_>>().join("\n    ");
-    Err(CommandError::Usage(format!("--etcd-flag: {lines}")))
+    let problem = format!("--etcd-flag: {}", verdict.sentence);
+    Err(match etcd.is_checkout() {
+        true => EtcdBuildError::Checkout(problem).into(),
+        false => CommandError::Usage(problem),
+    })
 }
 
 /// Returns `plan` as it runs on etcd, and tells the user what it lacks.

@@ -27,6 +27,7 @@ use commands::{
 };
 use error::CommandError;
 use gatehouse_sim::etcd::EtcdBuildError;
+use rustix::process::{Signal, set_parent_process_death_signal};
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
@@ -97,7 +98,11 @@ fn print_clap_output(clap_error: &clap::Error) -> u8 {
 }
 
 fn execute(args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, CommandError> {
-    let checked = ValidatedArgs::new(&args.options())?;
+    let options = args.options();
+    if options.compared.end_with_parent {
+        set_parent_process_death_signal(Some(Signal::KILL)).map_err(io::Error::from)?;
+    }
+    let checked = ValidatedArgs::new(&options)?;
     let is_checkout = checked.etcd.as_ref().is_some_and(|etcd| etcd.is_checkout());
     match dispatch(args.command, checked, out)? {
         ExitStatus::Undecided if is_checkout => Ok(ExitStatus::Untestable),

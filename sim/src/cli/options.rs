@@ -84,6 +84,9 @@ pub(crate) struct DeterminismCheckOptions {
     /// Executes the runs in reverse order
     #[arg(long, hide = true)]
     pub(crate) backwards: bool,
+    /// Ends this process when its parent ends
+    #[arg(long, hide = true)]
+    pub(crate) end_with_parent: bool,
 }
 
 /// Option for the output format.

@@ -22,6 +22,9 @@ const BUILD_FLAGS: [&str; 5] = [
     "-v",
 ];
 
+/// End of the version of a checkout that no commit identifies. A hash of the binary follows it.
+const MODIFIED: &str = "dirty";
+
 /// Number of compiled packages between two progress messages.
 const PROGRESS_PACKAGES: usize = 100;
 
@@ -53,7 +56,7 @@ pub(super) fn build(
     let (goroot, go) = installed_go()?;
     let cache = std::path::absolute(cache).map_err(EtcdBuildError::at(cache))?;
     // Go's own cache decides by content what to compile again in a checkout.
-    let (name, version) = match &checkout {
+    let (name, mut version) = match &checkout {
         Some(server) => {
             let hash = xxh3_64(server.as_os_str().as_encoded_bytes());
             (format!("checkout-{hash:016x}"), commit_of(server))
@@ -65,13 +68,15 @@ pub(super) fn build(
         }
     };
     let directory = cache.join(name);
-    let _lock = lock(&directory, progress)?;
+    let lock = lock(&directory, progress)?;
     let (program, finished) = (directory.join("etcd"), directory.join("finished"));
     if checkout.is_some() || !finished.exists() || !program.exists() {
         let package = checkout.as_deref().unwrap_or(&directory);
         let mut command = go_command();
         command.arg("build").args(BUILD_FLAGS).current_dir(package);
         let overlay = Overlay::new(&goroot, package)?.write(&directory)?;
+        // Go then holds the lock too, even if this process is killed.
+        command.stdin(lock.try_clone().map_err(EtcdBuildError::at(&directory))?);
         command.arg("-overlay").arg(overlay).arg("-o").arg(&program);
         if checkout.is_none() {
             let module = directory.join("go.mod");
@@ -87,6 +92,10 @@ pub(super) fn build(
             )),
         })?;
         File::create(&finished).map_err(EtcdBuildError::at(&finished))?;
+    }
+    if version.ends_with(MODIFIED) {
+        let binary = fs::read(&program).map_err(EtcdBuildError::at(&program))?;
+        version = format!("{version}-{:08x}", xxh3_64(&binary) >> 32);
     }
     Ok(EtcdBinary {
         file: File::open(&program).map_err(EtcdBuildError::at(&program))?,
@@ -127,7 +136,10 @@ fn server_directory(source: &str) -> Result<PathBuf, EtcdBuildError> {
     };
     let candidates = [Path::new(source).join("server"), source.into()];
     let server = candidates.into_iter().find(is_server).ok_or_else(|| {
-        EtcdBuildError::Input(format!(
+        // A bisection can reach a commit from before the server had its own module.
+        let is_old = Path::new(source).join("etcdmain").is_dir();
+        let error = if is_old { EtcdBuildError::Checkout } else { EtcdBuildError::Input };
+        error(format!(
             "--etcd {source}: neither a version, such as 3.7.4, nor a checkout of etcd 3.{OLDEST_MINOR} or later, which \
              has the file server/go.mod"
         ))
@@ -135,7 +147,7 @@ fn server_directory(source: &str) -> Result<PathBuf, EtcdBuildError> {
     server.canonicalize().map_err(EtcdBuildError::at(&server))
 }
 
-/// Returns the commit of a checkout, with `-dirty` if it has changes, or `checkout` if it is not a Git repository.
+/// Returns the commit of a checkout, followed or replaced by [`MODIFIED`] if it has changes or no commit.
 fn commit_of(server: &Path) -> String {
     let git = |arguments: &[&str]| {
         let mut git = Command::new("git");
@@ -148,9 +160,9 @@ fn commit_of(server: &Path) -> String {
     let is_tracked = git(&["ls-files", "--error-unmatch", "go.mod"]).is_some();
     let is_dirty = git(&["status", "--porcelain"]).is_some_and(|changes| !changes.is_empty());
     match git(&["rev-parse", "--short=10", "HEAD"]).filter(|_| is_tracked) {
-        Some(commit) if is_dirty => commit + "-dirty",
+        Some(commit) if is_dirty => format!("{commit}-{MODIFIED}"),
         Some(commit) => commit,
-        None => "checkout".to_owned(),
+        None => MODIFIED.to_owned(),
     }
 }
 
@@ -162,7 +174,9 @@ fn go_command() -> Command {
         ("GOTOOLCHAIN", "local"),
         ("GOWORK", "off"),
         ("GOFLAGS", "-buildvcs=false"),
-        ("GOEXPERIMENT", ""),
+        // An empty value would select the one from `go env -w`.
+        ("GOEXPERIMENT", ","),
+        ("GOFIPS140", "off"),
         ("CGO_ENABLED", "0"),
         ("GOOS", "linux"),
         ("GOARCH", "amd64"),

@@ -10,7 +10,7 @@ pub enum EtcdBuildError {
     /// The version, the path or the installed Go is unusable.
     #[error("{0}")]
     Input(String),
-    /// The source of a checkout does not compile.
+    /// This commit of a checkout cannot be tested, for example because it does not compile.
     #[error("{0}")]
     Checkout(String),
     /// A file cannot be read or written.

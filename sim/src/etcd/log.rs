@@ -36,7 +36,11 @@ pub(super) fn readable(line: &str) -> String {
 pub(super) fn exit_reason(log: &str) -> Vec<String> {
     let lines: Vec<&str> = log.lines().filter(|line| !line.is_empty()).collect();
     let shown = match lines.iter().position(|line| starts_stack_trace(line)) {
-        Some(start) => &lines[start..lines.len().min(start + STACK_LINES_MAX)],
+        Some(start) => {
+            // etcd logs the details of its own panics just before them.
+            let has_details = start > 0 && lines[start - 1].starts_with(r#"{"level":"panic""#);
+            &lines[start - usize::from(has_details)..lines.len().min(start + STACK_LINES_MAX)]
+        }
         // etcd prints an error in its flags first, and then its usage.
         None if !log.starts_with('{') => &lines[..lines.len().min(1)],
         None => &lines[lines.len().saturating_sub(LAST_LINES)..],

@@ -30,6 +30,15 @@ const STEP_LIMIT: Duration = Duration::from_secs(10);
 /// Real time between two looks at a process that has not finished its step.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+/// Go's texts for the errors that the limits of the host cause.
+const HOST_ERRORS: [&str; 5] = [
+    "no space left on device",
+    "disk quota exceeded",
+    "cannot allocate memory",
+    "file too large",
+    "too many open files",
+];
+
 const HEADER_BYTES: usize = 13;
 
 /// An event on the network of a process. The number identifies a connection.
@@ -85,8 +94,17 @@ pub(crate) struct Exit {
     pub(crate) event: String,
     /// Its stack trace, or else the end of its log.
     pub(crate) log: Vec<String>,
-    /// Whether etcd itself decided to exit.
-    pub(crate) is_orderly: bool,
+    pub(crate) kind: ExitKind,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum ExitKind {
+    /// etcd itself decided to exit.
+    Orderly,
+    /// etcd panicked or exceeded a limit.
+    Crash,
+    /// The process was killed from outside, or the host lacked a resource.
+    Host,
 }
 
 /// A running etcd. It is killed on drop.
@@ -241,7 +259,7 @@ impl EtcdProcess {
         let status = self.child.wait();
         let log = std::fs::read(&self.log_path).unwrap_or_default();
         let log = log::exit_reason(&String::from_utf8_lossy(&log));
-        let trace = log.first().filter(|line| log::starts_stack_trace(line));
+        let trace = log.iter().find(|line| log::starts_stack_trace(line));
         let is_out_of_memory = |line: &str| {
             line.starts_with("fatal")
                 && (line.contains("out of memory") || line.contains("cannot allocate"))
@@ -256,11 +274,15 @@ impl EtcdProcess {
             (.., Err(error)) => format!("ended by itself: {error}"),
         };
         let has_code = status.is_ok_and(|status| status.code().is_some());
-        Exit {
-            event,
-            is_orderly: has_code && trace.is_none() && self.overrun.is_none(),
-            log,
-        }
+        let is_host_error = |line: &String| HOST_ERRORS.iter().any(|error| line.contains(error));
+        let kind = match trace {
+            _ if self.overrun.is_some() => ExitKind::Crash,
+            Some(line) if is_out_of_memory(line) => ExitKind::Crash,
+            _ if !has_code || log.iter().any(is_host_error) => ExitKind::Host,
+            Some(_) => ExitKind::Crash,
+            None => ExitKind::Orderly,
+        };
+        Exit { event, log, kind }
     }
 }
 

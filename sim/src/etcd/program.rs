@@ -2,6 +2,7 @@
 
 use super::build::{EtcdBinary, build};
 use super::error::EtcdBuildError;
+use gatehouse_clients::findings::{CRASH, STUCK};
 use gatehouse_judge::record::SimulatedEtcd;
 use std::fs::DirBuilder;
 use std::io;
@@ -13,7 +14,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Flags that the simulator sets, or that would override those.
-const RESERVED_FLAGS: [&str; 10] = [
+const RESERVED_FLAGS: [&str; 12] = [
+    "log-format",
+    "log-outputs",
     "name",
     "data-dir",
     "wal-dir",
@@ -69,6 +72,16 @@ impl Etcd {
             .flags
             .iter()
             .try_for_each(|flag| check_flag(flag))?;
+        // After these, the checks at the end of a run are missing.
+        if let Some(name) = settings
+            .ignored
+            .iter()
+            .find(|name| [CRASH, STUCK].contains(&name.as_str()))
+        {
+            return Err(EtcdBuildError::Input(format!(
+                "--ignore {name}: this finding cannot be ignored, because it hides others"
+            )));
+        }
         let binary = build(&settings.source, cache, progress)?;
         let unique = gatehouse::platform::random_u64();
         let directory = std::env::temp_dir().join(format!("gatehouse-etcd-{unique:016x}"));
@@ -97,6 +110,11 @@ impl Etcd {
     /// Whether this etcd was built from a checkout instead of a release.
     pub fn is_checkout(&self) -> bool {
         self.binary.is_checkout
+    }
+
+    /// Returns a temporary directory that is removed when this process ends, in whatever way.
+    pub fn temporary_directory(&self) -> &Path {
+        &self.directory
     }
 
     /// Returns the description of this etcd for the header of a history.
@@ -161,7 +179,7 @@ fn check_flag(flag: &str) -> Result<(), EtcdBuildError> {
     let problem = match PLAN_FLAGS.iter().find(|(flag, _)| *flag == name) {
         Some((_, field)) => format!("set `{field}` in the plan instead"),
         None if RESERVED_FLAGS.contains(&name) => {
-            "the simulator sets the members' names, addresses and directories".to_owned()
+            "the simulator sets the members' names, addresses, directories and log files".to_owned()
         }
         None if name.is_empty() || !flag.starts_with('-') || name.contains(' ') => {
             "expected one flag, as in --etcd-flag=--max-txn-ops=64".to_owned()

@@ -18,11 +18,11 @@ pub(super) fn of_member(failure: MemberFailure) -> Verdict {
                 "etcd does not start with these settings: {}",
                 exit.log.last().unwrap_or(&exit.event)
             );
-            (VerdictKind::Undecided, "etcd", sentence, Vec::new())
+            (VerdictKind::Undecided, "settings", sentence, Vec::new())
         }
         MemberFailure::Host(error) => {
-            let sentence = format!("cannot start etcd: {error}");
-            (VerdictKind::Undecided, "etcd", sentence, Vec::new())
+            let sentence = format!("this machine cannot run etcd: {error}");
+            (VerdictKind::Undecided, "host", sentence, Vec::new())
         }
     };
     Verdict {

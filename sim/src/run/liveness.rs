@@ -9,7 +9,7 @@
 //! stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its data directory
 //! cannot start again under its old identity".
 
-use crate::run::cluster::client_keepalive;
+use crate::run::cluster::{SimulatedCluster, client_keepalive};
 use crate::run::context::RunContext;
 use gatehouse::pb::etcdserverpb::HashKvResponse;
 use gatehouse_clients::calls::{CallParams, CompletedCall, RecordingClient, code_name};
@@ -161,7 +161,9 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailu
     {
         Some(failure) => Err(failure),
         // etcd's hashes name no applied index. Each member's read of all keys is checked instead.
-        None if context.cluster.etcd().is_some() => Ok(()),
+        None if context.cluster.etcd().is_some() => {
+            read_at_learners(context, token, healed_at).await
+        }
         None => {
             let context = Arc::clone(context);
             let clients = context.cluster.clients().clone();
@@ -176,6 +178,28 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailu
     }
 }
 
+/// Checks that every running learner serves a serializable read.
+async fn read_at_learners(
+    context: &Arc<RunContext>,
+    token: Option<ClientToken>,
+    healed_at: Instant,
+) -> Result<(), LivenessFailure> {
+    let (clients, context) = (context.cluster.clients(), Arc::clone(context));
+    let reads = clients.spawn(async move {
+        let machines = 1..=context.cluster.size();
+        for learner in machines.filter(|member| context.cluster.is_running_learner(*member)) {
+            let mut client = LivenessCheckClient::new(&context, learner, healed_at);
+            client.is_due = SimulatedCluster::is_running_learner;
+            client
+                .call_with_retries(&get_all(true), token.as_ref())
+                .await?;
+        }
+        Ok(())
+    });
+    // The task is never aborted, and its panic would end the whole simulation.
+    reads.await.unwrap_or(Ok(()))
+}
+
 /// Client that the liveness check uses to test one member. After all faults are healed, it checks that the member
 /// serves a login and a write.
 struct LivenessCheckClient {
@@ -185,6 +209,8 @@ struct LivenessCheckClient {
     caller: RecordingClient,
     healed_at: Instant,
     limits: LivenessCheckTimeouts,
+    /// Returns whether a member still has to serve this client.
+    is_due: fn(&SimulatedCluster, u64) -> bool,
 }
 
 impl LivenessCheckClient {
@@ -200,6 +226,7 @@ impl LivenessCheckClient {
             caller: context.new_client(format!("liveness-{member}"), None),
             healed_at,
             limits,
+            is_due: SimulatedCluster::must_serve,
         }
     }
 
@@ -231,7 +258,10 @@ impl LivenessCheckClient {
             };
             if is_done(self.call_with_retries(&put, token.as_ref()).await?)
                 && (self.context.cluster.etcd().is_none()
-                    || is_done(self.call_with_retries(&get_all(), token.as_ref()).await?))
+                    || is_done(
+                        self.call_with_retries(&get_all(false), token.as_ref())
+                            .await?,
+                    ))
             {
                 return Ok(token);
             }
@@ -275,7 +305,7 @@ impl LivenessCheckClient {
         op: &Op,
         token: Option<&ClientToken>,
     ) -> Result<Option<CompletedCall>, LivenessFailure> {
-        while self.context.cluster.must_serve(self.member) {
+        while (self.is_due)(&self.context.cluster, self.member) {
             let call = CallParams {
                 member: self.member,
                 op,
@@ -332,11 +362,11 @@ impl LivenessCheckClient {
     }
 }
 
-fn get_all() -> Op {
+fn get_all(serializable: bool) -> Op {
     Op::Get {
         key: "\0".into(),
         range_end: "\0".into(),
-        serializable: false,
+        serializable,
         limit: 0,
         revision: 0,
         count_only: false,

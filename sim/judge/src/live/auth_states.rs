@@ -121,7 +121,7 @@ pub(super) fn repeated_grants(calls: &BTreeMap<u64, Call<'_>>) -> BTreeSet<u64> 
     repeated
 }
 
-fn is_auth_change(op: &Op) -> bool {
+pub(super) fn is_auth_change(op: &Op) -> bool {
     matches!(
         op,
         Op::AuthEnable {}

@@ -127,7 +127,10 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             return false;
         }
         if call.error() == Some(Refusal::OldRevision) {
-            if !findings.tolerate(ToleratedServerBehaviour::OldAuthRevision) {
+            if self.indexed.has_current_jwt(call) {
+                let objection = "no user or role has changed since its JWT was issued";
+                findings.add_call(causes::WRONG_DENIAL, call, objection, &[]);
+            } else if !findings.tolerate(ToleratedServerBehaviour::OldAuthRevision) {
                 let objection = "a server may return that error only for a JWT, but the call had a simple token";
                 findings.add_call(causes::OLD_AUTH_REVISION, call, objection, &[]);
             }

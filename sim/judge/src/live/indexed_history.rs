@@ -1,6 +1,6 @@
 //! The facts that the checks derive from a history: its calls, writes, auth states, tokens and restarts.
 
-use super::auth_states::{AuthStateTimeline, repeated_grants};
+use super::auth_states::{AuthStateTimeline, is_auth_change, repeated_grants};
 use super::calls::{self, Call, HistoryEventInterval, NEVER};
 use super::requirements::{CallAuthorisationCategory, LeasedKey};
 use super::rules::ToleratedServerBehaviour;
@@ -139,6 +139,20 @@ impl<'h> IndexedHistory<'h> {
     pub(super) fn has_jwt(&self, call: &Call<'_>) -> bool {
         call.token
             .is_some_and(|login| self.jwt_expiries.contains_key(&login))
+    }
+
+    /// Returns whether `call` presents a JWT whose auth revision is certainly that of its member.
+    pub(super) fn has_current_jwt(&self, call: &Call<'_>) -> bool {
+        self.token(call)
+            .filter(|_| self.has_jwt(call))
+            .is_some_and(|token| {
+                let from = token.login.sent.min(self.lagging_interval(call).from);
+                let mut changes = self
+                    .calls
+                    .values()
+                    .filter(|other| is_auth_change(other.op) && !other.is_refused());
+                !changes.any(|change| change.sent < call.ended && change.interval().to > from)
+            })
     }
 
     /// Returns whether `call` presents a JWT that had expired, by its member's clock, during the whole call.

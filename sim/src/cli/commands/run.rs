@@ -192,7 +192,10 @@ impl<'r, W: Write> RunReporter<'r, W> {
         let is_known = self.add_findings(run, replay_args, history.as_deref());
         let is_shown = self.args.details || run.verdict.kind != VerdictKind::Ok && !is_known;
         match self.args.format {
-            OutputFormat::Json => json_run(self.out, run, history.as_deref())?,
+            OutputFormat::Json => {
+                json_run(self.out, run, history.as_deref())?;
+                self.out.flush()?;
+            }
             OutputFormat::Text if is_shown => {
                 self.progress.suspend(|| {
                     describe_run(self.out, run, replay_args, history.as_deref(), self.args)?;

@@ -81,7 +81,7 @@ pub(crate) fn execute(
         let files = files.iter().map(|file| file.clone().into_os_string());
         [OsString::from("run")].into_iter().chain(files).collect()
     };
-    let scratch = ScratchDirectory::new()?;
+    let scratch = ScratchDirectory::new(args)?;
     let seeds = seed_arguments(seed_args);
     let [first, second] = run_children(&command_args, &seeds, args, &scratch)?;
     for (one, other) in first.iter().zip(&second) {
@@ -134,7 +134,10 @@ fn run_children(
     let mut running = Vec::new();
     for (number, config) in CHILD_CONFIGS.iter().enumerate() {
         let mut command = Command::new(&program);
-        command.args(command_args).args(seeds);
+        command
+            .args(command_args)
+            .args(seeds)
+            .arg("--end-with-parent");
         command.args([
             "--format",
             "json",
@@ -299,8 +302,14 @@ fn print_first_difference(
 struct ScratchDirectory(PathBuf);
 
 impl ScratchDirectory {
-    fn new() -> io::Result<ScratchDirectory> {
-        let path = std::env::temp_dir().join(format!("gatehouse-twice-{}", std::process::id()));
+    fn new(args: &ValidatedArgs) -> io::Result<ScratchDirectory> {
+        let parent = args
+            .etcd
+            .as_ref()
+            .map(|etcd| etcd.temporary_directory().to_owned());
+        let path = parent
+            .unwrap_or_else(std::env::temp_dir)
+            .join(format!("gatehouse-twice-{}", std::process::id()));
         std::fs::create_dir_all(&path)?;
         Ok(ScratchDirectory(path))
     }

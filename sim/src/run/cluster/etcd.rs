@@ -1,14 +1,14 @@
 //! Runs etcd processes as the members of a simulated cluster.
 
 use super::etcd_network::ProcessNetwork;
-use crate::etcd::process::{EtcdProcess, Exit, Input, Output};
+use crate::etcd::process::{EtcdProcess, Exit, ExitKind, Input, Output};
 use crate::etcd::{Etcd, RunDirectory, flag_name};
 use crate::run::credentials::jwt_signing_key;
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, peer_url};
 use gatehouse::platform::{Clock, SimClock};
 use gatehouse_clients::plan::{ClusterSpec, Plan};
 use gatehouse_madsim::CLIENT_PORT;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,6 +42,8 @@ pub(crate) struct EtcdMembers {
 #[derive(Default)]
 struct Processes {
     by_member: BTreeMap<u64, EtcdProcess>,
+    /// The members whose raft node has started, in this or an earlier process.
+    joined: BTreeSet<u64>,
     directory: Option<RunDirectory>,
     failure: Option<MemberFailure>,
 }
@@ -52,7 +54,7 @@ pub(crate) enum MemberFailure {
     Crash(u64, Exit),
     /// A member exited during its first start, so it does not accept the settings of the plan or the user.
     Settings(Exit),
-    /// The host could not start a process, which says nothing about etcd.
+    /// The host could not run a process, which says nothing about etcd.
     Host(io::Error),
 }
 
@@ -68,6 +70,10 @@ impl EtcdMembers {
 
     fn state(&self) -> MutexGuard<'_, Processes> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn is_initial(&self, member: u64) -> bool {
+        member <= self.plan.cluster.members
     }
 
     /// Kills all processes, removes their files, and returns the first failure.
@@ -92,9 +98,18 @@ impl EtcdMembers {
                 break MemberFailure::Host(error);
             }
             let (network, inputs) = ProcessNetwork::new();
-            let (exit, has_joined) = self.drive(member, &clock, &network, inputs).await;
+            let exit = self.drive(member, &clock, &network, inputs).await;
             network.shut_down();
-            if exit.is_orderly && self.recorder.is_removed(member) {
+            let (is_orderly, has_joined) = (
+                exit.kind == ExitKind::Orderly,
+                self.state().joined.contains(&member),
+            );
+            if exit.kind == ExitKind::Host {
+                let lines = std::iter::once(format!("n{member} {}", exit.event))
+                    .chain(exit.log.into_iter().take(1));
+                break MemberFailure::Host(io::Error::other(lines.collect::<Vec<_>>().join(": ")));
+            }
+            if is_orderly && self.recorder.is_removed(member) {
                 out_of_service.store(true, Ordering::Relaxed);
                 self.recorder
                     .start_outage(LinkOrMemberOutage::DownOrPaused(member));
@@ -102,12 +117,11 @@ impl EtcdMembers {
                     .recorder
                     .fault(format!("n{member} has left the cluster"));
             }
-            let is_initial = member <= self.plan.cluster.members;
-            if exit.is_orderly && is_initial && self.recorder.raft_id(member).is_none() {
+            if is_orderly && !has_joined && self.is_initial(member) {
                 break MemberFailure::Settings(exit);
             }
             // Joining fails while the peers are unreachable or do not know this member yet.
-            if !exit.is_orderly || has_joined || is_initial {
+            if !is_orderly || has_joined {
                 self.recorder.fault(format!("n{member} {}", exit.event));
                 break MemberFailure::Crash(member, exit);
             }
@@ -139,7 +153,7 @@ impl EtcdMembers {
 
     fn configure(&self, member: u64, command: &mut Command) {
         let cluster = &self.plan.cluster;
-        let is_initial = member <= cluster.members;
+        let is_initial = self.is_initial(member);
         let is_listed = |other: &u64| match is_initial {
             true => *other <= cluster.members,
             false => {
@@ -193,17 +207,16 @@ impl EtcdMembers {
         }
     }
 
-    /// Gives the member's process a step for every input and timer, until it ends. Also returns whether its raft node
-    /// has started.
+    /// Gives the member's process a step for every input and timer, until it ends.
     async fn drive(
         &self,
         member: u64,
         sim_clock: &SimClock,
         network: &ProcessNetwork,
         mut receiver: UnboundedReceiver<Input>,
-    ) -> (Exit, bool) {
+    ) -> Exit {
         let clock = Clock::simulated(sim_clock.clone());
-        let (mut inputs, mut has_joined) = (Vec::new(), false);
+        let mut inputs = Vec::new();
         loop {
             let step = self
                 .state()
@@ -212,7 +225,7 @@ impl EtcdMembers {
                 .map(|process| process.step(inputs, &clock));
             let step = match step.expect("a process is removed only when its machine is off") {
                 Ok(step) => step,
-                Err(exit) => return (exit, has_joined),
+                Err(exit) => return exit,
             };
             self.recorder.etcd_step(member, step.hash);
             for output in step.outputs {
@@ -222,7 +235,7 @@ impl EtcdMembers {
                     Output::Write(number, data) => network.write(number, data),
                     Output::Close(number) => network.close(number),
                     Output::Status(status) => {
-                        has_joined = true;
+                        self.state().joined.insert(member);
                         self.recorder.etcd_status(member, &status);
                     }
                 }

@@ -206,7 +206,10 @@ impl SimulatedCluster {
     /// Whether a member must serve clients once all faults are healed. Every voter must, unless it was removed from the
     /// cluster, has no usable data, or was never started.
     pub(crate) fn must_serve(&self, member: u64) -> bool {
-        !self.is_out_of_service(member) && self.recorder.is_voter(member)
+        // An etcd that hangs at its start never reports its raft id.
+        let is_silent = self.etcd().is_some_and(|etcd| etcd.is_initial(member))
+            && self.recorder.raft_id(member).is_none();
+        !self.is_out_of_service(member) && (self.recorder.is_voter(member) || is_silent)
     }
 
     /// Whether a member is a learner that still takes part in the run. Such a learner must catch up with the voters

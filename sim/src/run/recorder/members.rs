@@ -28,6 +28,8 @@ pub(super) struct MembershipTracker {
     pub(super) former: BTreeSet<u64>,
     /// The newest membership that an etcd member has reported: its applied index, and the raft ids.
     configuration: (u64, BTreeSet<u64>),
+    /// The machine of the latest MemberAdd call.
+    pub(super) last_added: Option<u64>,
 }
 
 impl MembershipTracker {
@@ -78,13 +80,17 @@ impl MembershipTracker {
     pub(super) fn configured(&mut self, status: &RaftStatus) {
         let (applied, ids) = &self.configuration;
         if status.applied > *applied {
-            let current = status
+            let current: BTreeSet<u64> = status
                 .voters
                 .iter()
                 .chain(&status.learners)
                 .copied()
                 .collect();
             self.removed.extend(ids.difference(&current));
+            // The response with a new member's id may be lost. That response or the member itself corrects this guess.
+            for (id, machine) in current.difference(ids).zip(self.last_added) {
+                self.machines.entry(*id).or_insert(machine);
+            }
             self.learners = status.learners.iter().copied().collect();
             self.configuration = (status.applied, current);
         }

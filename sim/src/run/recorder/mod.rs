@@ -158,6 +158,9 @@ impl HistoryRecorder {
         let mut record = self.record();
         record.calls += 1;
         let call = record.calls;
+        if let Op::MemberAdd { new, .. } = op {
+            record.members.last_added = Some(*new);
+        }
         if op.place().is_some() {
             record.lock_calls.insert(call, (client.into(), token));
         }

@@ -1,7 +1,7 @@
 //! Builds histories call by call. Requests and responses are written as in a history file.
 
 use crate::live::{Report, RuleSet, ToleratedServerBehaviour, check};
-use crate::record::{Event, Header, History, HistoryEventKind, Outcome};
+use crate::record::{Event, Header, History, HistoryEventKind, IssuedJwt, Outcome, SimulatedEtcd};
 use crate::summary::VerdictSummary;
 use crate::verdict::VerdictKind;
 use serde_json::{Value, json};
@@ -69,6 +69,18 @@ impl HistoryBuilder {
             &json!({}),
         );
         self.tokens.insert(user.to_owned(), self.calls);
+    }
+
+    /// Makes the token of `user` a JWT of a simulated etcd.
+    pub(super) fn use_jwt(&mut self, user: &str, expires_us: i64) {
+        self.history.header.etcd = Some(SimulatedEtcd::new("", "", Vec::new()));
+        self.push(HistoryEventKind::Signed(Box::new(IssuedJwt {
+            call: self.tokens[user],
+            user: user.into(),
+            revision: 0,
+            expires_us,
+            forged: false,
+        })));
     }
 
     /// Adds the request of a call, and returns the call's number.

@@ -20,6 +20,34 @@ fn etcd_may_reject_a_call_because_of_an_old_auth_revision() {
 }
 
 #[test]
+fn jwt_may_be_rejected_only_after_an_auth_change_or_its_expiry() {
+    const OLD: &str = "revision of auth store is old";
+    let mut script = HistoryBuilder::new();
+    script.use_jwt("alice", 1_000_000);
+    let rejected =
+        |script: &HistoryBuilder, error| script.clone().refused("alice", &get("a"), error).clone();
+    rejected(&script, OLD).assert_findings(&["permission/wrongly-denied"]);
+    for what in ["kill n1", "restart n1"] {
+        script.push(HistoryEventKind::Fault { what: what.into() });
+    }
+    rejected(&script, INVALID_TOKEN).assert_findings(&["token/valid-rejected"]);
+    script.change(&json!({"do": "role-add", "role": "other"}));
+    rejected(&script, OLD).assert_tolerated(
+        ToleratedServerBehaviour::OldAuthRevision,
+        "token/old-auth-revision",
+    );
+    script.push(HistoryEventKind::Clock {
+        member: 1,
+        ahead_us: 1_000_000,
+        drift_ppm: 0,
+    });
+    rejected(&script, INVALID_TOKEN).assert_findings(&[]);
+    script
+        .ok("alice", &get("a"), &json!({"revision": 2}))
+        .assert_findings(&["token/invalid-accepted"]);
+}
+
+#[test]
 fn etcd_member_may_reject_tokens_issued_before_the_member_restarted() {
     let mut script = HistoryBuilder::new();
     for what in ["kill n1", "restart n1"] {
