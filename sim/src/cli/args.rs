@@ -66,7 +66,7 @@ pub(crate) enum SimulatorCommand {
         #[command(flatten)]
         output: OutputOptions,
     },
-    /// Minimises a failing test plan. Saves the result in scenarios/found, or in the report directory if --bug is given
+    /// Minimises a failing test plan. Saves the result in scenarios/found, or with --bug or --etcd in the report directory
     Shrink {
         #[command(flatten)]
         what: PlanSelectionArgs,
@@ -159,7 +159,7 @@ pub(crate) struct FuzzArgs {
     #[arg(long)]
     pub(crate) resume: bool,
     /// Turns off the minimising of failing plans. Without this flag, the first few failing plans for each violated
-    /// property are minimised and saved in scenarios/found
+    /// property are minimised and saved in scenarios/found, or with --etcd in the report directory
     #[arg(long)]
     pub(crate) no_shrink: bool,
     #[arg(long, value_name = "P", help = profile_help("Profile of the generated plans"), value_parser = parse_profile, default_value = "default")]

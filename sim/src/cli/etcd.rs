@@ -3,6 +3,7 @@
 use crate::cli::error::CommandError;
 use crate::cli::options::EtcdOptions;
 use crate::cli::progress::print_stderr;
+use crate::cli::quoting::quoted;
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_sim::etcd::{Etcd, EtcdBuildError, EtcdSettings};
@@ -84,16 +85,9 @@ pub(crate) fn adapted(plan: &Plan) -> Result<Plan, String> {
 
 /// Returns the arguments that select `etcd`, quoted for a shell and each preceded by a space.
 pub(crate) fn arguments(etcd: Option<&SimulatedEtcd>) -> String {
-    let quoted = |argument: &String| {
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-=./_".contains(c);
-        match shlex::try_quote(argument) {
-            Ok(quoted) if !argument.chars().all(is_plain) => format!(" {quoted}"),
-            _ => format!(" {argument}"),
-        }
-    };
-    etcd.iter()
-        .flat_map(|etcd| &etcd.arguments)
-        .map(quoted)
+    let arguments = etcd.iter().flat_map(|etcd| &etcd.arguments);
+    arguments
+        .map(|argument| format!(" {}", quoted(argument)))
         .collect()
 }
 

@@ -14,6 +14,7 @@ mod member_states;
 mod options;
 mod output;
 mod progress;
+mod quoting;
 mod report_directory;
 mod results_file;
 mod run_name;

@@ -75,6 +75,11 @@ pub(super) fn build(
         let mut command = go_command();
         command.arg("build").args(BUILD_FLAGS).current_dir(package);
         let overlay = Overlay::new(&goroot, package)?.write(&directory)?;
+        // An interrupted build leaves Go's temporary files behind.
+        let temporary = directory.join("temporary");
+        let _ = fs::remove_dir_all(&temporary);
+        fs::create_dir_all(&temporary).map_err(EtcdBuildError::at(&temporary))?;
+        command.env("GOTMPDIR", temporary);
         // Go then holds the lock too, even if this process is killed.
         command.stdin(lock.try_clone().map_err(EtcdBuildError::at(&directory))?);
         command.arg("-overlay").arg(overlay).arg("-o").arg(&program);
@@ -219,7 +224,12 @@ fn lock(directory: &Path, progress: &dyn Fn(&str)) -> Result<File, EtcdBuildErro
         }
         Ok(file)
     });
-    locked.map_err(EtcdBuildError::at(directory))
+    locked.map_err(|error| {
+        EtcdBuildError::Input(format!(
+            "cannot build etcd in {}: {error}; GATEHOUSE_CACHE selects another directory",
+            directory.display()
+        ))
+    })
 }
 
 /// Runs `go build -v`, which prints the name of each package that it compiles. Returns its other messages on failure.

@@ -103,7 +103,12 @@ impl Etcd {
             runs: AtomicU64::new(0),
         };
         let created = DirBuilder::new().mode(0o700).create(&etcd.directory);
-        created.map_err(EtcdBuildError::at(&etcd.directory))?;
+        created.map_err(|error| {
+            EtcdBuildError::Input(format!(
+                "cannot create {}: {error}; TMPDIR selects another directory",
+                etcd.directory.display()
+            ))
+        })?;
         Ok(etcd)
     }
 

@@ -34,7 +34,7 @@ let visible = [], lines = [], chosen = null;
 id("talk").hidden = !messages.length;
 id("silent").hidden = !!messages.length;
 id("silent").textContent = d.messages ? "The members exchanged no messages."
-  : "This history does not record messages between members. Histories from earlier versions and from real clusters never do.";
+  : "This history does not record messages between members. Histories from earlier versions, from etcd and from real clusters never do.";
 
 // Lists the lost appends and snapshots, which explain why a member lagged. Each button zooms to its messages.
 function missed(inSpan) {

@@ -176,7 +176,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     if options.keep_trace {
         recorder.keep_trace();
     }
-    if !options.brief {
+    if !options.brief && options.etcd.is_none() {
         recorder.keep_messages();
     }
     recorder.prepare_notes(&plan.variation, options.inspect_at);

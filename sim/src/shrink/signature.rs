@@ -2,6 +2,7 @@
 //! violated property is not enough, because a smaller plan may violate the same property through a different bug.
 
 use crate::run::FinishedRun;
+use gatehouse_clients::findings::Severity;
 use gatehouse_judge::record::{HistoryEventKind, Outcome};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words;
@@ -23,17 +24,17 @@ enum FailingCallOrVerdictText {
     /// The failure concerns no particular call. It is identified by the start of the verdict's message, with all digits
     /// removed.
     Message(String),
-    /// The failure is a finding on etcd, with this signature.
-    Finding(String),
+    /// The failure is a finding on etcd, with this signature and severity.
+    Finding(String, Severity),
 }
 
 impl FailureSignature {
     pub(super) fn of(run: &FinishedRun) -> FailureSignature {
         let verdict = &run.verdict;
         let subject = match run.notes.failures.first() {
-            Some(failure) if verdict.kind == VerdictKind::Violation => {
-                Some(FailingCallOrVerdictText::Finding(failure.signature.clone()))
-            }
+            Some(failure) if verdict.kind == VerdictKind::Violation => Some(
+                FailingCallOrVerdictText::Finding(failure.signature.clone(), failure.severity),
+            ),
             _ => verdict
                 .calls
                 .first()

@@ -136,7 +136,7 @@ fn unsupported_features(plan: &Plan) -> Vec<&'static str> {
             cluster.compare_ms > 0 || cluster.compare_at_start,
             "corruption checks",
         ),
-        (has_costs, "a slow disk, processor or link"),
+        (has_costs, "a slow disk or processor, or a bandwidth limit"),
         (has_token_limits, "limits on the number of tokens"),
         (
             jwt.is_some_and(|jwt| jwt.key_files.is_some()),

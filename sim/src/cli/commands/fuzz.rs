@@ -171,6 +171,11 @@ pub(crate) fn execute(
         return Err(failure);
     }
     let exit = report.finish()?;
+    if recorded.iter().any(|run| !run.findings.is_empty()) {
+        print_stderr(
+            "the findings from before --resume are not listed above; the `report` command counts all",
+        );
+    }
     if let Some(last) = last.filter(|_| interrupt.is_set() && has_results) {
         print_stderr(&format!(
             "stopped after seed {last}; run the same command with --resume to continue"

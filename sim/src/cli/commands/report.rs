@@ -8,6 +8,7 @@ use crate::cli::etcd;
 use crate::cli::file_error::with_path;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{ResultsTable, json_line};
+use crate::cli::quoting::quoted;
 use crate::cli::results_file::{FuzzResultsFile, StoredRunResult, deduplicate};
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::History;
@@ -110,18 +111,19 @@ fn write_page(
     let text = report::page_with_plan(
         history,
         verdict,
-        &replay_commands(history, args),
+        &replay_commands(file, history, args),
         plan.as_deref(),
     );
     std::fs::write(&page, text).map_err(with_path(&page))?;
     Ok(page)
 }
 
-/// Returns the `replay` and `shrink` command lines for the run in `history`.
-fn replay_commands(history: &History, args: &ValidatedArgs) -> Vec<String> {
+/// Returns the `replay` and `shrink` command lines for the run in `history`, which is stored in `file`.
+fn replay_commands(file: &Path, history: &History, args: &ValidatedArgs) -> Vec<String> {
     let header = &history.header;
     let bug = header.bug.as_ref().map(|slug| format!(" --bug {slug}"));
     let options = bug.unwrap_or_default() + &etcd::arguments(header.etcd.as_ref());
+    let plan = file.with_extension("toml");
     let plan_args = match header.scenario.strip_prefix("fuzz-") {
         Some(profile) if gatehouse_sim::fuzz::FuzzProfile::named(profile).is_some() => {
             format!("{} --profile {profile}", header.run_name())
@@ -129,6 +131,7 @@ fn replay_commands(history: &History, args: &ValidatedArgs) -> Vec<String> {
         _ if scenarios::named(&header.scenario).is_ok() => {
             format!("{} --scenario {}", header.run_name(), header.scenario)
         }
+        _ if plan.is_file() => format!("{} --seed {}", quoted(&plan), header.run_name()),
         // The history records only the plan's name, so the path of any other plan is unknown.
         _ => format!("PLAN.toml --seed {}", header.run_name()),
     };

@@ -81,6 +81,11 @@ impl<'s> FuzzResultHandler<'s> {
         }
         if !run.notes.failures.is_empty() {
             for failure in std::mem::take(&mut report.new_examples) {
+                if (self.should_stop)() {
+                    break;
+                }
+                let note = format!("shrinking seed {} for {}", run.seed, failure.signature);
+                report.warn(&note, ExitStatus::Success);
                 let mut run = run.clone();
                 run.focus_on(&failure.signature);
                 let stored = self.minimise(report, &generate(run.seed), &run)?;

@@ -6,6 +6,7 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{ResultsTable, RunSummary, format_hash, json_run, print_explanation};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
+use crate::cli::quoting::quoted;
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_clients::findings::{FindingTable, PlanFailure, Reproduction};
 use gatehouse_judge::summary::VerdictSummary;
@@ -100,7 +101,7 @@ pub(crate) fn execute(
         let file = files
             .next()
             .expect("`run_all` yields one result per requested run, in order");
-        let replay_args = format!("{} --seed {}", file.display(), run.name());
+        let replay_args = format!("{} --seed {}", quoted(file), run.name());
         match report.add_run(&run, &replay_args) {
             Ok(_) => ControlFlow::Continue(()),
             Err(error) => {
@@ -329,7 +330,7 @@ pub(super) fn reproduction(
             args.program,
             args.replay_options(None)
         ),
-        page: format!("{} report {}", args.program, history.display()),
+        page: format!("{} report {}", args.program, quoted(history)),
         ..Reproduction::default()
     }
 }

@@ -3,6 +3,7 @@
 use super::CommandError;
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::quoting::quoted;
 use crate::cli::run_name::SimulationRunId;
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::FuzzProfile;
@@ -70,7 +71,7 @@ impl SelectedPlanAndSeed {
     /// selected plan.
     pub(crate) fn replay_args(&self, run: &FinishedRun) -> String {
         match &self.source {
-            PlanSource::File(file) => format!("{} --seed {}", file.display(), run.name()),
+            PlanSource::File(file) => format!("{} --seed {}", quoted(file), run.name()),
             PlanSource::Generated(profile) => {
                 format!("{} --profile {}", run.name(), profile.name())
             }

@@ -10,7 +10,8 @@ use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use crate::cli::progress::print_stderr;
-use crate::cli::report_directory::ReportDirectory;
+use crate::cli::quoting::quoted;
+use crate::cli::report_directory::{ReportDirectory, write_plan};
 use gatehouse_clients::findings::{Reproduction, ShrunkPlanStats};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, scenarios};
@@ -125,6 +126,10 @@ pub(crate) fn shrink_and_save(
     run.scenario.clone_from(&smaller.name);
     run.history.header.scenario.clone_from(&smaller.name);
     let history = directory.store_if_needed(&run)?;
+    if let Some(history) = history.as_ref().filter(|_| args.etcd.is_some()) {
+        // The page of the history then shows and names this plan.
+        write_plan(history, &smaller)?;
+    }
     Ok(MinimisationOutcome::Stored(MinimisationSummary {
         scenario: run.scenario,
         seed: run.seed,
@@ -195,7 +200,7 @@ impl MinimisationSummary {
                 .as_secs_f64(),
             self.sentence,
             args.program,
-            self.plan.display(),
+            quoted(&self.plan),
             args.replay_options(self.bug),
         )
     }
@@ -216,7 +221,7 @@ impl MinimisationSummary {
         Some(Reproduction {
             from_plan: format!("{} {}", original.scenario, original.seed),
             shrunk_plan: Some(figures),
-            ..reproduction(args, &self.plan.to_string_lossy(), self.history.as_deref()?)
+            ..reproduction(args, &quoted(&self.plan), self.history.as_deref()?)
         })
     }
 }

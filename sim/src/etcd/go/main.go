@@ -23,7 +23,11 @@ const headerBytes = 13
 
 var outbox []byte
 
+// The kernel would name the process after the descriptor through which it was started.
+var processName = [16]byte{'e', 't', 'c', 'd', '-', 's', 'i', 'm'}
+
 func main() {
+	syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_NAME, uintptr(unsafe.Pointer(&processName)), 0)
 	if directory := os.Getenv("GATEHOUSE_REMOVE"); directory != "" {
 		removeAfterExit(directory)
 		return
