@@ -17,6 +17,14 @@ pub(super) fn lower_priority() {
     }
 }
 
+/// Lets other threads preempt the calling thread when they wake up. Its share of the processor stays the same.
+pub(super) fn allow_preemption() {
+    #[cfg(target_os = "linux")]
+    if let Err(error) = linux::allow_preemption() {
+        tracing::debug!(%error, "cannot set the time slice of a worker thread");
+    }
+}
+
 #[cfg(target_os = "linux")]
 mod linux {
     use std::io;
@@ -33,12 +41,20 @@ mod linux {
     const TIME_SLICE_NANOS: u64 = 100_000_000;
 
     pub(super) fn lower_priority() -> io::Result<()> {
+        set_attributes(NICENESS)
+    }
+
+    pub(super) fn allow_preemption() -> io::Result<()> {
+        set_attributes(rustix::process::getpriority_process(None)?)
+    }
+
+    fn set_attributes(niceness: i32) -> io::Result<()> {
         let size = size_of::<libc::sched_attr>();
         let attributes = libc::sched_attr {
             size: u32::try_from(size).map_err(io::Error::other)?,
             sched_policy: 0,
             sched_flags: 0,
-            sched_nice: NICENESS,
+            sched_nice: niceness,
             sched_priority: 0,
             sched_runtime: TIME_SLICE_NANOS,
             sched_deadline: 0,

@@ -1,6 +1,7 @@
 //! Worker pool for CPU-heavy jobs such as password hashing. It limits both the running jobs and the waiting callers.
 //!
-//! The real build runs jobs on low-priority threads. A simulation runs each job inline, after a virtual delay that
+//! The real build runs one job at normal priority, so that a busy machine cannot starve the pool, and the others on
+//! low-priority threads. A simulation runs each job inline, after a virtual delay that
 //! matches the job's real duration. Other events thus have as much time to race with the job as in reality.
 
 use std::sync::Arc;
@@ -10,6 +11,12 @@ use tokio::time::{Instant, timeout};
 /// Maximum number of callers that may wait, per worker in the pool. A worker finishes about a dozen jobs per second.
 /// With a longer queue, the last caller would reach the request timeout of seven seconds before its job had finished.
 const WAITING_PER_WORKER_MAX: usize = 64;
+
+#[derive(Clone, Copy)]
+enum ThreadPriority {
+    Normal,
+    Low,
+}
 
 /// The reason why a job submitted to a worker pool produced no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,6 +40,8 @@ pub struct WorkerPool {
     /// Semaphore that limits the number of callers. Each caller holds one permit while its job is waiting or running.
     callers: Semaphore,
     threads: imp::WorkerThreads,
+    /// The one worker at normal priority, and a permit that it is free.
+    normal: (imp::WorkerThreads, Arc<Semaphore>),
 }
 
 impl WorkerPool {
@@ -45,7 +54,11 @@ impl WorkerPool {
         WorkerPool {
             workers: Arc::new(Semaphore::new(workers.min(Semaphore::MAX_PERMITS))),
             callers: Semaphore::new(callers),
-            threads: imp::WorkerThreads::new(),
+            threads: imp::WorkerThreads::new(ThreadPriority::Low),
+            normal: (
+                imp::WorkerThreads::new(ThreadPriority::Normal),
+                Arc::new(Semaphore::new(1)),
+            ),
         }
     }
 
@@ -68,13 +81,15 @@ impl WorkerPool {
             let worker = workers.acquire_owned().await;
             let worker = worker.map_err(|error| WorkerPoolError::Died(error.to_string()))?;
             imp::simulate_job_time().await;
-            // The job owns the permit. Cancelling the caller cannot stop a running job, so the worker stays busy.
+            let normal = Arc::clone(&self.normal.1).try_acquire_owned().ok();
+            let threads = normal.as_ref().map_or(&self.threads, |_| &self.normal.0);
+            // The job owns the permits. Cancelling the caller cannot stop a running job, so the worker stays busy.
             let work = move || {
                 let done = job();
-                drop(worker);
+                drop((normal, worker));
                 done
             };
-            self.threads.run(work).await
+            threads.run(work).await
         };
         let left = deadline.saturating_duration_since(Instant::now());
         timeout(left, done)
@@ -88,7 +103,7 @@ pub struct BackgroundPool(imp::WorkerThreads);
 
 impl Default for BackgroundPool {
     fn default() -> BackgroundPool {
-        BackgroundPool(imp::WorkerThreads::new())
+        BackgroundPool(imp::WorkerThreads::new(ThreadPriority::Low))
     }
 }
 
@@ -107,8 +122,8 @@ impl BackgroundPool {
 
 #[cfg(not(simulated))]
 mod imp {
-    use super::WorkerPoolError;
-    use crate::platform::thread_priority::lower_priority;
+    use super::{ThreadPriority, WorkerPoolError};
+    use crate::platform::thread_priority::{allow_preemption, lower_priority};
     use std::io;
     use std::time::Duration;
     use tokio::runtime::{Builder, Runtime};
@@ -118,16 +133,19 @@ mod imp {
     /// therefore delay other threads by milliseconds.
     const IDLE_MAX: Duration = Duration::from_secs(3_600);
 
-    /// Threads that run only low-priority jobs. They are separate from the runtime's threads, because a thread cannot
+    /// Threads of one priority. They are separate from the runtime's threads, because a thread cannot
     /// raise its priority again after lowering it.
     pub(super) struct WorkerThreads(io::Result<Runtime>);
 
     impl WorkerThreads {
-        pub(super) fn new() -> WorkerThreads {
+        pub(super) fn new(priority: ThreadPriority) -> WorkerThreads {
             let mut threads = Builder::new_current_thread();
             threads
                 .thread_name("worker")
-                .on_thread_start(lower_priority);
+                .on_thread_start(match priority {
+                    ThreadPriority::Normal => allow_preemption,
+                    ThreadPriority::Low => lower_priority,
+                });
             WorkerThreads(threads.thread_keep_alive(IDLE_MAX).build())
         }
 
@@ -159,7 +177,7 @@ mod imp {
 
 #[cfg(simulated)]
 mod imp {
-    use super::WorkerPoolError;
+    use super::{ThreadPriority, WorkerPoolError};
     use crate::platform::random_bytes;
     use std::time::Duration;
 
@@ -167,7 +185,7 @@ mod imp {
     pub(super) struct WorkerThreads;
 
     impl WorkerThreads {
-        pub(super) fn new() -> WorkerThreads {
+        pub(super) fn new(_: ThreadPriority) -> WorkerThreads {
             WorkerThreads
         }
 
@@ -217,6 +235,24 @@ mod tests {
             );
             drop(all_permits);
             assert_eq!(pool.run(deadline, || 7).await, Ok(7));
+        });
+    }
+
+    #[cfg(all(not(simulated), target_os = "linux"))]
+    #[test]
+    fn one_of_two_concurrent_jobs_keeps_the_normal_priority() {
+        let niceness = || rustix::process::getpriority_process(None).unwrap();
+        block_on(async move {
+            let (pool, both) = (WorkerPool::new(2), Arc::new(std::sync::Barrier::new(2)));
+            let job = || {
+                let both = Arc::clone(&both);
+                pool.run(Instant::now() + Duration::from_secs(60), move || {
+                    both.wait();
+                    niceness()
+                })
+            };
+            let results = futures_util::future::join(job(), job()).await;
+            assert_eq!(results, (Ok(niceness()), Ok(niceness().max(10))));
         });
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 /// Exclusive upper bound of a key interval. [`KeyUpperBound::Open`] sorts after every key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum KeyUpperBound {
+pub(crate) enum KeyUpperBound {
     /// The interval ends just before this key.
     Before(Bytes),
     /// The interval is unbounded: it contains every key from its start on.
@@ -16,7 +16,7 @@ pub(super) enum KeyUpperBound {
 
 impl KeyUpperBound {
     /// Whether this upper bound lies above `key`, that is, whether `key` sorts before the bound.
-    pub(super) fn is_above(&self, key: &Bytes) -> bool {
+    pub(crate) fn is_above(&self, key: &Bytes) -> bool {
         match self {
             KeyUpperBound::Before(end) => key < end,
             KeyUpperBound::Open => true,
@@ -35,11 +35,11 @@ impl KeyUpperBound {
 
 /// The keys from `start` (inclusive) to `end` (exclusive). The range is empty if the end is not above the start.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct KeyRange {
+pub(crate) struct KeyRange {
     /// Inclusive lower bound.
-    pub(super) start: Bytes,
+    pub(crate) start: Bytes,
     /// Exclusive upper bound.
-    pub(super) end: KeyUpperBound,
+    pub(crate) end: KeyUpperBound,
 }
 
 impl KeyRange {
@@ -77,7 +77,7 @@ impl KeyRange {
 impl KeyAndRangeEnd {
     /// Converts etcd's `key` and `range_end` to a half-open interval. An empty `range_end` selects the single key, and
     /// a `range_end` of one zero byte selects all keys from `key` on (etcd's `server/auth/range_perm_cache.go`).
-    pub(super) fn interval(&self) -> KeyRange {
+    pub(crate) fn interval(&self) -> KeyRange {
         match &self.range_end[..] {
             [] => KeyRange::single(&self.key),
             [0] => KeyRange {
@@ -103,13 +103,6 @@ impl KeyAndRangeEnd {
             [0] => key >= &self.key[..],
             end => key >= &self.key[..] && key < end,
         }
-    }
-
-    /// Whether the range contains a key from `first` to `last`, both inclusive.
-    pub(crate) fn overlaps(&self, first: &[u8], last: &[u8]) -> bool {
-        // The lowest candidate is the start of the range or `first`, whichever is greater.
-        let lowest = first.max(&self.key[..]);
-        lowest <= last && self.contains(lowest)
     }
 
     /// Whether the range contains no key.

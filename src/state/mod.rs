@@ -43,6 +43,7 @@ mod tests;
 pub(crate) use auth::{merge_role_rows, role_row};
 pub use auth_requirement::{CALLS, CallerPrivilegeLevel, RpcAuthorisationRequirement};
 pub use command::*;
+pub(crate) use key_range::{KeyRange, KeyUpperBound};
 pub(crate) use kv::CompactionSweep;
 pub use maintenance_role::{MaintenanceRole, MaintenanceRoleSet};
 pub use name::*;
@@ -255,6 +256,23 @@ impl State {
         range: &KeyAndRangeEnd,
     ) -> Result<(), ApplyError> {
         self.auth.long_running_access(caller)?.read(range)
+    }
+
+    /// Whether [`State::permit_open_watch`] gives the same results in `other` for all callers with the name `user`.
+    /// `None` stands for anonymous callers.
+    pub(crate) fn has_same_watch_access(&self, other: &State, user: Option<&UserName>) -> bool {
+        self.auth.has_same_long_running_access(&other.auth, user)
+    }
+
+    /// Returns the revisions of all changes in `range` from the revision `from` on, in ascending order. Returns `None`
+    /// if there are more than `limit`. `from` must not have been compacted.
+    pub(crate) fn changes_since(
+        &self,
+        range: &KeyAndRangeEnd,
+        from: i64,
+        limit: usize,
+    ) -> Option<Vec<KvRevision>> {
+        self.kv.changes_since(range, from, limit)
     }
 
     /// Checks that a caller may keep waiting to acquire a lock or to win an election of etcd's Election service.

@@ -127,6 +127,26 @@ impl KvValueReader {
         })
     }
 
+    /// Like [`KvValueReader::changes`], for the changes at the ascending `revisions`. Every one of them must exist.
+    pub(crate) fn changes_at(
+        &self,
+        revisions: &[KvRevision],
+        last: i64,
+    ) -> Result<(Vec<(KvRevision, KvRecord)>, i64), KvValueReadError> {
+        let mut batch = KvChangeBatch::new(0, |_| true);
+        for &at in revisions.iter().take_while(|at| at.main <= last) {
+            let record = |_: &dyn Fn(&[u8]) -> bool| match self.buffered.get(&at) {
+                Some(record) => Ok(Some(record.clone())),
+                None => record_in(&*self.stored.rows, &self.stored.blobs, at).map(Some),
+            };
+            let added = self.health.guard(|| batch.try_add(at, record));
+            if !added.map_err(|failure| self.report_failure(at, failure))? {
+                return Ok((batch.changes, at.main));
+            }
+        }
+        Ok((batch.changes, last + 1))
+    }
+
     /// Reports the read error `failure` to the member, which then stops. Returns the same failure as a
     /// `KvValueReadError` for revision `at`, which the caller can pass on.
     fn report_failure(&self, at: KvRevision, failure: StorageError) -> KvValueReadError {
@@ -187,7 +207,7 @@ impl KvValueSource for KvValueReader {
             return Ok(record.value.clone());
         }
         self.health
-            .guard(|| value_in(&*self.stored.rows, &self.stored.blobs, at))
+            .guard(|| Ok(record_in(&*self.stored.rows, &self.stored.blobs, at)?.value))
             .map_err(|failure| self.report_failure(at, failure))
     }
 }
@@ -198,17 +218,17 @@ impl fmt::Debug for KvValueReader {
     }
 }
 
-/// Reads the value that was written at revision `at`. The table must have a row for that revision.
-fn value_in(
+/// Reads the version that was written at revision `at`. The table must have a row for that revision.
+fn record_in(
     table: &impl ReadableTable<(i64, i64), &'static [u8]>,
     blobs: &BlobReader,
     at: KvRevision,
-) -> Result<Bytes, StorageError> {
+) -> Result<KvRecord, StorageError> {
     let key = (at.main, at.sub);
     let row = table
         .get(key)?
         .ok_or_else(|| StorageError::corrupt("the key version is missing from table `kv`"))?;
-    Ok(read_version(verify_checksum(KV, &key, row.value())?, blobs)?.value)
+    read_version(verify_checksum(KV, &key, row.value())?, blobs)
 }
 
 fn unreadable(at: KvRevision, failure: &StorageError) -> KvValueReadError {

@@ -162,6 +162,9 @@ mod space;
 #[cfg(not(simulated))]
 mod compaction;
 
+/// Tests of watches that read past events from the store.
+#[cfg(not(simulated))]
+mod lagging_watches;
 /// Tests of compactions that remove many key versions.
 #[cfg(not(simulated))]
 mod large_compaction;

@@ -12,13 +12,13 @@ use pb::watch_request::RequestUnion;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
-struct WatchSession {
+pub(crate) struct WatchSession {
     requests: mpsc::UnboundedSender<pb::WatchRequest>,
     responses: tonic::Streaming<pb::WatchResponse>,
 }
 
 impl WatchSession {
-    async fn open(address: &str, token: Option<&str>) -> WatchSession {
+    pub(crate) async fn open(address: &str, token: Option<&str>) -> WatchSession {
         let (requests, receiver) = mpsc::unbounded_channel();
         // etcd starts its response only when it has a message.
         let request_union = Some(rejected_create());
@@ -39,7 +39,7 @@ impl WatchSession {
         session
     }
 
-    fn send(&self, request: RequestUnion) {
+    pub(crate) fn send(&self, request: RequestUnion) {
         let request_union = Some(request);
         self.requests
             .send(pb::WatchRequest { request_union })
@@ -47,7 +47,7 @@ impl WatchSession {
     }
 
     /// Returns the next response, without its header.
-    async fn next(&mut self) -> pb::WatchResponse {
+    pub(crate) async fn next(&mut self) -> pb::WatchResponse {
         let response = tokio::time::timeout(WAIT_TIMEOUT, self.responses.message()).await;
         pb::WatchResponse {
             header: None,
@@ -67,7 +67,7 @@ impl WatchSession {
     }
 }
 
-fn create(watch_id: i64, start_revision: i64) -> RequestUnion {
+pub(crate) fn create(watch_id: i64, start_revision: i64) -> RequestUnion {
     RequestUnion::CreateRequest(pb::WatchCreateRequest {
         key: "foo".into(),
         watch_id,

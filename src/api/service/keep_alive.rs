@@ -9,6 +9,7 @@ use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use futures_util::stream::{Stream, StreamExt as _};
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 
 /// Maximum number of unanswered lease renewals on one keep-alive stream. At this limit, the server pauses reading
 /// requests from the stream.
@@ -28,20 +29,38 @@ pub(in crate::api) fn keep_alive_responses<E: Send + 'static>(
         true => 1,
         false => RENEWALS_PER_STREAM_MAX,
     };
+    // Closed when the first renewal has succeeded. The others wait for that, so a rejected stream has no pending work.
+    let accepted = Arc::new(Semaphore::new(0));
+    let admitted = {
+        let accepted = Arc::clone(&accepted);
+        requests.enumerate().then(move |(position, request)| {
+            let accepted = Arc::clone(&accepted);
+            async move {
+                if position > 0 {
+                    let _closed = accepted.acquire().await;
+                }
+                (position, request)
+            }
+        })
+    };
     let start = move |(position, request): (usize, Result<_, E>)| {
-        let (api, mut metadata) = (Arc::clone(&api), metadata.clone());
+        let (api, mut metadata, accepted) =
+            (Arc::clone(&api), metadata.clone(), Arc::clone(&accepted));
         if position > 0 {
             metadata.id = metadata.id.map(|id| format!("{id}/{position}"));
         }
-        // A separate task completes the renewal and releases its permits even if the client stops reading responses.
-        let task =
-            tokio::spawn(async move { api.renew(metadata, request?).await.map_err(convert_error) });
+        // A separate task completes the renewal and releases its permit even if the client stops reading responses.
+        let task = tokio::spawn(async move {
+            let response = api.renew(metadata, request?).await.map_err(convert_error)?;
+            accepted.close();
+            Ok(response)
+        });
         async move {
             task.await
                 .unwrap_or_else(|_| Err(convert_error(stopped_failure())))
         }
     };
-    requests.enumerate().map(start).buffered(in_flight)
+    admitted.map(start).buffered(in_flight)
 }
 
 fn stopped_failure() -> CallFailure {

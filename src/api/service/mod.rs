@@ -203,7 +203,11 @@ impl Api {
             && call.token().is_some()
             && !adds_user_with_empty_name(&op);
         self.check_space(call, &view, &caller, &op).await?;
+        let lacks_identity = lacks_identity(&view, &caller, &op);
         drop(view);
+        if lacks_identity {
+            self.reject_anonymous(call, &op).await?;
+        }
         window::pass(
             ServerDelayPoint::TokenResolvedToProposed,
             self.node.member_id(),
@@ -232,6 +236,17 @@ impl Api {
             }
             result => Ok((header, result?)),
         }
+    }
+
+    /// Rejects an anonymous write without a log entry, so that a client without a user cannot load the log. The
+    /// rejection is linearizable like a read. The write may go on if authentication has been disabled by then.
+    async fn reject_anonymous(&self, call: &CallContext, op: &Op) -> Result<(), ApiError> {
+        let view = self.node.linearizable_view(call.deadline()).await?;
+        if lacks_identity(&view, &Caller::ANONYMOUS, op) {
+            call.audit().decided_in(&view.state);
+            return Err(ApplyError::UserEmpty.into());
+        }
+        Ok(())
     }
 
     /// Notifies the observer (the simulator's event hook) that a log entry is being proposed for `call`.
@@ -264,6 +279,13 @@ impl Api {
             raft_term,
         }
     }
+}
+
+/// Whether `view` denies `op` because `caller` is anonymous.
+fn lacks_identity(view: &ReadView, caller: &Caller, op: &Op) -> bool {
+    *caller == Caller::ANONYMOUS
+        && view.state.auth_enabled()
+        && view.state.permit(caller, op) == Err(ApplyError::UserEmpty)
 }
 
 /// Whether `op` adds a user with an empty name. Such an operation fails with `UserEmpty` for any caller.

@@ -1,6 +1,8 @@
-//! The `RangeStream` RPC, which returns a key range in chunks. All chunks are read from the same immutable state, so
-//! together they equal the response of `Range` despite concurrent writes. Values are read one chunk at a time, when the
-//! client is ready for more.
+//! The `RangeStream` RPC, which returns a key range in chunks. All chunks are read at the same revision, so together
+//! they equal the response of `Range` despite concurrent writes.
+//!
+//! Values are read one chunk at a time, when the client is ready for more. The stream keeps no view between two chunks,
+//! because a client that stops reading would keep the store from reusing space.
 
 use super::Api;
 use super::call::CallContext;
@@ -8,12 +10,11 @@ use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
-use crate::node::ReadView;
+use crate::node::{Node, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::state::{Caller, KeyAndRangeEnd, KeyValue, Range, RangeResult};
 use crate::wire::request;
 use crate::wire::response::{self, key_value};
-use std::sync::Arc;
 
 /// Soft limit on the size of one chunk of a `RangeStream` response, in bytes. No more keys are added to a chunk that
 /// has reached this size.
@@ -21,8 +22,11 @@ const CHUNK_BYTES_SOFT_MAX: usize = 1 << 20;
 
 /// Iterator over the remaining chunks of a `RangeStream` response.
 pub(in crate::api) struct RangeResponseChunks {
-    view: Arc<ReadView>,
-    /// Revision at which the values are read, or 0 for the latest.
+    node: Node,
+    /// The caller's permission for this range is checked again for each further chunk.
+    access: (Caller, KeyAndRangeEnd),
+    first_chunk: Option<pb::RangeResponse>,
+    /// Revision at which the values are read.
     revision: i64,
     /// Whether the client asked for keys without values.
     keys_only: bool,
@@ -47,7 +51,11 @@ impl Api {
             self.resolve_read(call, serializable, read_request).await?;
         view.state.check_not_corrupt()?;
         self.report_served(call, &view);
-        let (revision, keys_only) = (range.revision, range.keys_only);
+        let revision = match range.revision {
+            ..=0 => view.state.meta().kv_revision,
+            revision => revision,
+        };
+        let keys_only = range.keys_only;
         let keys = Range {
             keys_only: true,
             ..range
@@ -59,23 +67,36 @@ impl Api {
             more,
             count,
         };
-        Ok(RangeResponseChunks {
+        let mut chunks = RangeResponseChunks {
             last_chunk: Some(response::range_response(self.view_header(&view), end)),
-            view,
+            node: self.node.clone(),
+            access: (caller, keys.range),
+            first_chunk: None,
             revision,
             keys_only,
             keys: kvs.into_iter(),
-        })
+        };
+        chunks.first_chunk = chunks.read_chunk(&view)?;
+        Ok(chunks)
     }
 }
 
 impl RangeResponseChunks {
     fn next_chunk(&mut self) -> Result<Option<pb::RangeResponse>, ApiError> {
+        if self.first_chunk.is_some() || self.last_chunk.is_none() {
+            return Ok(self.first_chunk.take());
+        }
+        let (view, (caller, range)) = (self.node.view(), &self.access);
+        view.state.permit_open_watch(caller, range)?;
+        self.read_chunk(&view)
+    }
+
+    fn read_chunk(&mut self, view: &ReadView) -> Result<Option<pb::RangeResponse>, ApiError> {
         let (mut kvs, mut bytes) = (Vec::new(), 0);
         while bytes < CHUNK_BYTES_SOFT_MAX
             && let Some(key) = self.keys.next()
         {
-            let kv = self.with_value(key)?;
+            let kv = self.with_value(key, view)?;
             bytes += kv.key.len() + kv.value.len();
             kvs.push(key_value(kv));
         }
@@ -91,7 +112,7 @@ impl RangeResponseChunks {
             .map(|end| pb::RangeResponse { kvs, ..end }))
     }
 
-    fn with_value(&self, key: KeyValue) -> Result<KeyValue, ApiError> {
+    fn with_value(&self, key: KeyValue, view: &ReadView) -> Result<KeyValue, ApiError> {
         if self.keys_only {
             return Ok(key);
         }
@@ -101,7 +122,6 @@ impl RangeResponseChunks {
             ..Range::default()
         };
         // The permission for the whole range was already checked on this view, and it covers each key in the range.
-        let view = &self.view;
         let found = view
             .state
             .range(&Caller::INTERNAL, &single_key, &view.values)?;

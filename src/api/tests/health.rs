@@ -61,7 +61,7 @@ fn grpc_health_reports_not_serving_during_defragmentation() {
 
 /// Fetches `/metrics` from the member with index `at`, and returns the value of one metric. `name` must include the
 /// metric's labels, if it has any.
-async fn metric(at: usize, name: &str) -> f64 {
+pub(super) async fn metric(at: usize, name: &str) -> f64 {
     let (status, text) = http_get(at, "/metrics").await;
     assert_eq!(status, 200);
     let value = text.lines().find_map(|line| {

@@ -1,5 +1,6 @@
 //! Tests of leases: any member accepts renewals, and the current leader revokes expired leases.
 
+use super::health::metric;
 use super::test_cluster::{TestClient, TestCluster, error_code_and_text, simulate};
 use crate::pb::etcdserverpb as pb;
 use pb::kv_client::KvClient;
@@ -103,4 +104,29 @@ fn lease_expires_despite_leader_changes() {
             assert_eq!(root.time_to_live(7).await.ttl, -1);
         });
     }
+}
+
+#[test]
+fn anonymous_writes_add_no_log_entries() {
+    simulate(1, None, |cluster: TestCluster| async move {
+        cluster.enable_auth().await;
+        let anonymous = cluster.client(0);
+        let applied = async || metric(0, "etcd_server_proposals_applied_total").await;
+        sleep(Duration::from_secs(1)).await;
+        let before = applied().await;
+        let renewals = tokio_stream::iter([pb::LeaseKeepAliveRequest { id: 1 }; 100]);
+        let renewals = anonymous.lease().lease_keep_alive(renewals).await;
+        let results = [
+            anonymous.set("k", "v").await,
+            anonymous.grant(1, 5).await.map(drop),
+            renewals.unwrap().into_inner().message().await.map(drop),
+        ];
+        for result in &results {
+            assert_eq!(
+                error_code_and_text(result),
+                Some((3, "etcdserver: user name is empty"))
+            );
+        }
+        assert_eq!(applied().await - before, 0.0);
+    });
 }

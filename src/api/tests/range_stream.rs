@@ -125,3 +125,46 @@ fn range_stream_rejects_invalid_requests() {
         }
     });
 }
+
+#[test]
+fn unread_range_stream_ends_after_a_compaction_or_the_loss_of_its_permission() {
+    simulate(1, None, |cluster| async move {
+        let root = cluster.enable_auth().await;
+        // The range is larger than the buffers between the member and the client.
+        for key in 0..16 {
+            root.set(&format!("k{key:02}"), &"v".repeat(1_000_000))
+                .await
+                .unwrap();
+        }
+        let error_of = async |mut chunks: Streaming<pb::RangeStreamResponse>| loop {
+            match chunks.message().await {
+                Ok(chunk) => assert!(chunk.is_some(), "the stream was sent to its end"),
+                Err(status) => return status.message().to_owned(),
+            }
+        };
+        let unread = open(&root, &everything()).await.unwrap();
+        root.set("k15", "late").await.unwrap();
+        let compaction = pb::CompactionRequest {
+            revision: 18,
+            physical: true,
+        };
+        let mut kv = KvClient::new(root.channel.clone());
+        kv.compact(root.build_request(compaction)).await.unwrap();
+        assert_eq!(
+            error_of(unread).await,
+            "etcdserver: mvcc: required revision has been compacted"
+        );
+
+        let unread = open(&root, &everything()).await.unwrap();
+        let change = pb::AuthUserChangePasswordRequest {
+            name: "root".into(),
+            password: "new".into(),
+            ..Default::default()
+        };
+        let mut auth = pb::auth_client::AuthClient::new(root.channel.clone());
+        auth.user_change_password(root.build_request(change))
+            .await
+            .unwrap();
+        assert_eq!(error_of(unread).await, "etcdserver: invalid auth token");
+    });
+}

@@ -1,5 +1,6 @@
 //! Tests of watches: the events that they deliver and the conditions that end them.
 
+use super::health::metric;
 use super::test_cluster::{TestClient, TestCluster, error_code_and_text, simulate};
 use crate::pb::authpb::{Permission, permission};
 use crate::pb::etcdserverpb as pb;
@@ -343,5 +344,28 @@ fn requests_with_require_leader_fail_when_the_member_has_no_leader() {
         cluster.heal(2);
         plain_watcher.assert_no_response().await;
         requires_leader.get("foo", false).await.unwrap();
+    });
+}
+
+#[test]
+fn unread_stream_queues_few_events_and_loses_none() {
+    simulate(1, None, |cluster| async move {
+        let root = cluster.enable_auth().await;
+        let mut stream = WatchStreamClient::open(&root).await;
+        for _ in 0..100 {
+            let create = pb::WatchCreateRequest {
+                prev_kv: false,
+                ..prefix("k", "l")
+            };
+            stream.create(create).await;
+        }
+        // The events of one put fill the buffers between the member and the client.
+        for _ in 0..2 {
+            root.set("k", &"v".repeat(100_000)).await.unwrap();
+        }
+        let queued = metric(0, "etcd_debugging_mvcc_pending_events_total").await;
+        assert!(queued <= 1.0, "{queued}");
+        assert_eq!(stream.changes(200).await.len(), 200);
+        stream.assert_no_response().await;
     });
 }

@@ -71,11 +71,8 @@ impl OutgoingSnapshot {
     /// returns `None` if `number` is beyond the last part.
     ///
     /// # Errors
-    /// Returns a [`StorageError`] if the store cannot be read.
-    pub(in crate::node) fn part(
-        &self,
-        number: u64,
-    ) -> Result<Option<pb::SnapshotPart>, StorageError> {
+    /// Returns an error if the store cannot be read. The member then stops, because every later transfer would fail too.
+    pub(in crate::node) fn part(&self, number: u64) -> std::io::Result<Option<pb::SnapshotPart>> {
         let at = number
             .checked_sub(1)
             .and_then(|at| usize::try_from(at).ok());
@@ -84,7 +81,8 @@ impl OutgoingSnapshot {
         else {
             return Ok(None);
         };
-        let (rows, next) = self.snapshot.rows(&position, self.part_bytes)?;
+        let rows = self.snapshot.rows(&position, self.part_bytes);
+        let (rows, next) = rows.map_err(|failure| self.snapshot.report_failure(failure))?;
         let checksum = checksum(previous_checksum, &rows);
         let last = next.is_none();
         if let Some(next) = next {

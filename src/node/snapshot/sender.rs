@@ -7,7 +7,6 @@ use crate::node::snapshot::offers::OutgoingSnapshot;
 use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{Channel, blocking};
-use crate::storage::StorageError;
 use crate::window::{self, ServerDelayPoint};
 use bytes::Bytes;
 use prost::Message as _;
@@ -22,8 +21,8 @@ const OUT_OF_ORDER_REQUESTS_MAX: u32 = 8;
 pub(in crate::node) enum SnapshotTransferError {
     #[error("{}", .0.message())]
     Call(#[from] tonic::Status),
-    #[error(transparent)]
-    Storage(#[from] StorageError),
+    #[error("this member cannot read its own store: {0}")]
+    Storage(#[from] std::io::Error),
     #[error("the receiving member rejected the raft snapshot")]
     Refused,
     #[error("the receiver requested snapshot part {0}, which does not exist")]

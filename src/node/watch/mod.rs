@@ -3,23 +3,35 @@
 //! changes. Watch streams fetch the changes at their own pace. A slow watch never blocks the event loop: if its queue
 //! overflows, it reads the missed changes from the store.
 //!
-//! After each auth change, the permission of every watch is checked again, before any later key change is queued. No
-//! later event therefore reaches a caller who has lost the permission.
+//! After each auth change, the watches of the users that it affects are checked again, before any later key change is
+//! queued. No later event therefore reaches a caller who has lost the permission.
 
 mod queue;
+mod range_index;
 
 pub use queue::WatchUpdate;
 
 use super::ReadView;
 use crate::planted::{Bug, planted};
 use crate::platform::WatchChannelSender;
-use crate::state::{ApplyError, Caller, KeyAndRangeEnd, KvRecord, KvRevision, State, StoreWrite};
-use bytes::Bytes;
+use crate::state::{
+    ApplyError, Caller, CallerIdentity, KeyAndRangeEnd, KvRecord, KvRevision, State, StoreWrite,
+    UserName,
+};
 use queue::WatchQueue;
+use range_index::RangeIndex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
+
+/// Size of the changes that may be queued for the watches of one stream, and for those of all streams. A watch without
+/// room reads its changes from the store. Simulations must reach these limits with few writes.
+const STREAM_BYTES_MAX: usize = if cfg!(simulated) { 2 << 10 } else { 4 << 20 };
+const MEMBER_BYTES_MAX: usize = if cfg!(simulated) { 4 << 10 } else { 128 << 20 };
+
+/// Size of the changes that a stream may queue even if other streams have used up [`MEMBER_BYTES_MAX`].
+const STREAM_BYTES_RESERVED: usize = if cfg!(simulated) { 1 << 8 } else { 16 << 10 };
 
 /// Effects of one applied log entry that are relevant to watches.
 pub(super) struct AppliedEntryEffects {
@@ -54,10 +66,12 @@ struct WatchRegistry {
     /// The id that the next watch stream or watch will get. Ids are never reused.
     next_id: u64,
     watches: BTreeMap<u64, RegisteredWatch>,
-    /// Ids of single-key watches, by key.
-    by_key: BTreeMap<Bytes, BTreeSet<u64>>,
-    /// Ids of the watches that cover a range of keys rather than a single key.
-    range_watches: BTreeSet<u64>,
+    /// The watches whose queues accept changes. It may also have others, until their next change.
+    by_range: RangeIndex,
+    /// Ids of the watches, by the name of their user. Anonymous callers have none.
+    by_user: BTreeMap<Option<UserName>, BTreeSet<u64>>,
+    /// Sum of `queued_bytes` over all streams.
+    queued_bytes: usize,
     streams: BTreeMap<u64, RegisteredWatchStream>,
 }
 
@@ -77,6 +91,8 @@ struct RegisteredWatchStream {
     /// Whether the task that serves this watch stream is woken after every change to the auth state, even if none of
     /// the stream's watches has an update.
     wakes_on_auth_change: bool,
+    /// Size of the changes that are queued for the stream's watches.
+    queued_bytes: usize,
 }
 
 /// Signals from the event loop to the task that serves one watch stream. They consist of a wake-up notification and a
@@ -97,8 +113,9 @@ impl OpenWatches {
                 view,
                 next_id: 1,
                 watches: BTreeMap::new(),
-                by_key: BTreeMap::new(),
-                range_watches: BTreeSet::new(),
+                by_range: RangeIndex::default(),
+                by_user: BTreeMap::new(),
+                queued_bytes: 0,
                 streams: BTreeMap::new(),
             }),
         }
@@ -119,20 +136,22 @@ impl OpenWatches {
         published: &WatchChannelSender<Arc<ReadView>>,
     ) {
         let mut registry = self.lock();
+        let before = std::mem::replace(&mut registry.view, Arc::clone(&view));
         if installed {
-            registry.skip_to_snapshot(&view.state, self.cancels_on_permission_loss);
+            registry.skip_to_snapshot(&before.state, &view.state, self.cancels_on_permission_loss);
         }
+        let mut checked = &before.state;
         for AppliedEntryEffects { writes, auth } in effects {
             registry.queue_changes(writes);
             if let Some(state) = auth {
                 registry.notify_auth_change();
                 if self.cancels_on_permission_loss {
                     let revision = state.meta().kv_revision;
-                    registry.cancel_unauthorised_watches(state, revision);
+                    registry.cancel_unauthorised_watches(checked, state, revision);
+                    checked = state;
                 }
             }
         }
-        let before = std::mem::replace(&mut registry.view, Arc::clone(&view));
         published.set(view);
         drop(registry);
         // Drop the old view outside the lock, because the last holder of a view frees its data.
@@ -149,6 +168,7 @@ impl OpenWatches {
             watches: BTreeSet::new(),
             ready: BTreeSet::new(),
             wakes_on_auth_change: false,
+            queued_bytes: 0,
         };
         registry.streams.insert(number, stream);
         drop(registry);
@@ -193,47 +213,61 @@ impl WatchRegistry {
             StoreWrite::Kv(at, record) => Some((*at, record)),
             _ => None,
         });
-        let keys = changes.clone().map(|(_, record)| &record.key);
-        let Some((first, last)) = keys.clone().min().zip(keys.max()) else {
-            return;
-        };
-        // An entry can change a million keys, so each key is compared only with the ranges that may contain it.
-        let may_match = |number: &&u64| self.watches[*number].range.overlaps(first, last);
-        let ranges: Vec<u64> = self
-            .range_watches
-            .iter()
-            .filter(may_match)
-            .copied()
-            .collect();
+        let mut matches = Vec::new();
         for (at, record) in changes {
-            self.changed(at, record, &ranges);
-            if planted(Bug::WatchEventDuplicated) && at.sub == 1 {
-                self.changed(at, record, &ranges);
+            self.by_range.find(&record.key, &mut matches);
+            for number in matches.drain(..) {
+                self.queue_change(number, at, record);
+                if planted(Bug::WatchEventDuplicated) && at.sub == 1 {
+                    self.queue_change(number, at, record);
+                }
             }
         }
     }
 
-    /// Queues one key change for the watches of that key, and for those of the range watches `ranges` that cover it.
-    fn changed(&mut self, at: KvRevision, record: &KvRecord, ranges: &[u64]) {
-        let single = self.by_key.get(&record.key).into_iter().flatten();
-        for number in single.chain(ranges) {
-            if let Some(watch) = self.watches.get_mut(number)
-                && watch.range.contains(&record.key)
-                && watch.queue.push(at, record)
-            {
-                mark_ready(&mut self.streams, watch.stream, *number);
-            }
+    fn queue_change(&mut self, number: u64, at: KvRevision, record: &KvRecord) {
+        let Some(watch) = self.watches.get_mut(&number) else {
+            return;
+        };
+        let Some(stream) = self.streams.get_mut(&watch.stream) else {
+            return;
+        };
+        let limit = match self.queued_bytes < MEMBER_BYTES_MAX {
+            true => STREAM_BYTES_MAX,
+            false => STREAM_BYTES_RESERVED,
+        };
+        let before = watch.queue.bytes();
+        if watch.queue.push(at, record, stream.queued_bytes < limit) {
+            let added = watch.queue.bytes() - before;
+            stream.queued_bytes += added;
+            self.queued_bytes += added;
+            stream.mark_ready(number);
+        }
+        if !watch.queue.accepts_changes() {
+            self.by_range.remove(&watch.range, number);
+        }
+    }
+
+    /// Accounts for the `bytes` that have left a queue of `stream`.
+    fn release(&mut self, stream: u64, bytes: usize) {
+        self.queued_bytes -= bytes;
+        if let Some(stream) = self.streams.get_mut(&stream) {
+            stream.queued_bytes -= bytes;
         }
     }
 
     /// Cancels each watch whose caller does not have permission to read the watched keys according to `state`. A
-    /// cancelled watch receives no events after `revision`.
-    fn cancel_unauthorised_watches(&mut self, state: &State, revision: i64) {
+    /// cancelled watch receives no events after `revision`. `checked` is a state that permits all open watches.
+    fn cancel_unauthorised_watches(&mut self, checked: &State, state: &State, revision: i64) {
         if planted(Bug::WatchSurvivesRevocation) {
             return;
         }
-        for (number, watch) in &mut self.watches {
-            if let Err(reason) = state.permit_open_watch(&watch.caller, &watch.range)
+        let users = self.by_user.iter();
+        let affected =
+            users.filter(|(user, _)| !state.has_same_watch_access(checked, user.as_ref()));
+        for number in affected.flat_map(|(_, watches)| watches) {
+            if let Some(watch) = self.watches.get_mut(number)
+                && let Err(reason) = state.permit_open_watch(&watch.caller, &watch.range)
                 && watch.queue.cancel(revision, reason)
             {
                 mark_ready(&mut self.streams, watch.stream, *number);
@@ -250,14 +284,14 @@ impl WatchRegistry {
 
     /// Makes all watches read their missed changes from the store. Called after a raft snapshot has been installed. The
     /// snapshot skips over a range of revisions, so the key changes in that range were never queued for the watches.
-    fn skip_to_snapshot(&mut self, state: &State, rechecks: bool) {
-        let seen = self.view.state.meta().kv_revision;
+    fn skip_to_snapshot(&mut self, before: &State, state: &State, rechecks: bool) {
+        let seen = before.meta().kv_revision;
         self.notify_auth_change();
         if rechecks {
-            self.cancel_unauthorised_watches(state, seen);
+            self.cancel_unauthorised_watches(before, state, seen);
         }
         let hides_auth_changes = rechecks
-            && state.auth_revision() != self.view.state.auth_revision()
+            && state.auth_revision() != before.auth_revision()
             && !planted(Bug::WatchSurvivesSnapshot);
         for (number, watch) in &mut self.watches {
             if let Some(stream) = self.streams.get(&watch.stream)
@@ -278,11 +312,13 @@ impl WatchRegistry {
         let Some(watch) = self.watches.remove(&number) else {
             return;
         };
-        self.range_watches.remove(&number);
-        if let Some(others) = self.by_key.get_mut(&watch.range.key) {
+        self.by_range.remove(&watch.range, number);
+        self.release(watch.stream, watch.queue.bytes());
+        let user = user_of(&watch.caller);
+        if let Some(others) = self.by_user.get_mut(&user) {
             others.remove(&number);
             if others.is_empty() {
-                self.by_key.remove(&watch.range.key);
+                self.by_user.remove(&user);
             }
         }
         if let Some(stream) = self.streams.get_mut(&watch.stream) {
@@ -294,8 +330,21 @@ impl WatchRegistry {
 
 fn mark_ready(streams: &mut BTreeMap<u64, RegisteredWatchStream>, stream: u64, watch: u64) {
     if let Some(stream) = streams.get_mut(&stream) {
-        stream.ready.insert(watch);
-        stream.signals.wake.notify_one();
+        stream.mark_ready(watch);
+    }
+}
+
+impl RegisteredWatchStream {
+    fn mark_ready(&mut self, watch: u64) {
+        self.ready.insert(watch);
+        self.signals.wake.notify_one();
+    }
+}
+
+fn user_of(caller: &Caller) -> Option<UserName> {
+    match &caller.identity {
+        CallerIdentity::User(name, _) => Some(name.clone()),
+        CallerIdentity::Anonymous | CallerIdentity::Internal => None,
     }
 }
 
@@ -331,12 +380,9 @@ impl WatchStream {
             queue.fall_behind(start);
             mark_ready(&mut registry.streams, self.id, number);
         }
-        if range.is_single() {
-            let key = range.key.clone();
-            registry.by_key.entry(key).or_default().insert(number);
-        } else {
-            registry.range_watches.insert(number);
-        }
+        registry.by_range.insert(&range, number);
+        let of_user = registry.by_user.entry(user_of(&caller));
+        of_user.or_default().insert(number);
         let watch = RegisteredWatch {
             stream: self.id,
             caller,
@@ -384,8 +430,10 @@ impl WatchStream {
         let stream = registry.streams.get_mut(&self.id)?;
         let number = stream.ready.pop_first()?;
         let view = Arc::clone(&registry.view);
-        let watch = registry.watches.get_mut(&number)?;
-        Some((number, watch.queue.take(view)))
+        let queue = &mut registry.watches.get_mut(&number)?.queue;
+        let (bytes, update) = (queue.bytes(), queue.take(view));
+        registry.release(self.id, bytes);
+        Some((number, update))
     }
 
     /// Switches a lagging watch back to receiving queued events. Call this after the watch has read all changes before
@@ -396,15 +444,22 @@ impl WatchStream {
     /// value is the newest read view (an immutable snapshot of the member's data). The watch must continue to read its
     /// missed changes from that read view.
     pub fn caught_up(&self, watch: u64, revision: i64) -> Result<(), Arc<ReadView>> {
-        let mut registry = self.watches.lock();
+        let registry = &mut *self.watches.lock();
         let view = Arc::clone(&registry.view);
         if view.state.meta().kv_revision >= revision {
             return Err(view);
         }
-        if let Some(watch) = registry.watches.get_mut(&watch) {
-            watch.queue.resume();
+        if let Some(RegisteredWatch { queue, range, .. }) = registry.watches.get_mut(&watch) {
+            queue.resume();
+            registry.by_range.insert(range, watch);
         }
         Ok(())
+    }
+
+    /// If the watch has been cancelled, returns the last revision that it may deliver, and the reason.
+    pub(crate) fn cancellation(&self, watch: u64) -> Option<(i64, ApplyError)> {
+        let registry = self.watches.lock();
+        registry.watches.get(&watch)?.queue.cancellation()
     }
 
     /// Returns the revision to send in a progress notification. Returns `None` if any watch of this stream has an

@@ -10,8 +10,11 @@ use std::sync::Arc;
 /// makes few writes and should still reach the limit.
 const CHANGES_MAX: usize = if cfg!(simulated) { 4 } else { 1024 };
 
-/// Maximum total size of the keys and values queued for one watch, in bytes.
+/// Maximum total size of the changes queued for one watch, in bytes.
 const BYTES_MAX: usize = 1 << 20;
+
+/// Memory of a queued change apart from its key and value.
+const CHANGE_BYTES: usize = size_of::<(KvRevision, KvRecord)>();
 
 /// Pending update of one watch: its queued changes, and whether it has fallen behind or been cancelled.
 pub struct WatchUpdate {
@@ -51,23 +54,19 @@ impl WatchQueue {
         self.from = revision;
     }
 
-    /// Adds a key change to the queue of this watch. If the queue is full, the change is not queued. The watch is then
-    /// marked as lagging, and will read the change from the store. Returns true if, as a result, the watch has an
-    /// update for its stream to fetch.
-    pub(super) fn push(&mut self, at: KvRevision, record: &KvRecord) -> bool {
-        if self.ended.is_some()
-            || self.behind.is_some()
-            || self.is_reading_store
-            || at.main < self.from
-        {
+    /// Adds a key change to the queue of this watch. If the queue is full, or its stream has no room, the change is
+    /// not queued. The watch is then marked as lagging, and will read the change from the store. Returns true if, as a
+    /// result, the watch has an update for its stream to fetch.
+    pub(super) fn push(&mut self, at: KvRevision, record: &KvRecord, has_room: bool) -> bool {
+        if !self.accepts_changes() || at.main < self.from {
             return false;
         }
-        let bytes = record.key.len() + record.value.len();
+        let bytes = CHANGE_BYTES + record.key.len() + record.value.len();
         let full = self.changes.len() >= CHANGES_MAX || self.bytes + bytes > BYTES_MAX;
         if full && planted(Bug::WatchEventStarved) {
             return false;
         }
-        if full && !self.changes.is_empty() {
+        if !has_room || full && !self.changes.is_empty() {
             self.fall_behind(at.main);
         } else {
             self.bytes += bytes;
@@ -102,6 +101,19 @@ impl WatchQueue {
 
     pub(super) fn has_ended(&self) -> bool {
         self.ended.is_some()
+    }
+
+    pub(super) fn cancellation(&self) -> Option<(i64, ApplyError)> {
+        self.ended.clone()
+    }
+
+    pub(super) fn accepts_changes(&self) -> bool {
+        !self.has_ended() && !self.is_behind()
+    }
+
+    /// Returns the size of all changes that were queued since the last [`WatchQueue::take`].
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Returns the number of queued changes.

@@ -179,6 +179,20 @@ impl AuthStore {
         Ok(self.access_of(name))
     }
 
+    /// Compares all that `long_running_access` reads for `user`.
+    pub(in crate::state) fn has_same_long_running_access(
+        &self,
+        other: &Self,
+        user: Option<&UserName>,
+    ) -> bool {
+        let epoch = |auth: &Self, name| auth.users.get(name).map(|user| auth.epoch(user));
+        self.enabled == other.enabled
+            && user.is_none_or(|name| {
+                epoch(self, name) == epoch(other, name)
+                    && self.permissions.of(name) == other.permissions.of(name)
+            })
+    }
+
     /// Checks that the caller of a long-running request, such as a wait for a lock, is still authenticated. Returns a
     /// `Caller` to use for the further operations of that request.
     ///

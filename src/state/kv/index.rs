@@ -291,6 +291,39 @@ impl KvIndex {
         self.newest.count(&interval, read.last(), &was_alive)
     }
 
+    /// See [`crate::state::State::changes_since`]. Subtrees that have not changed since `from` are skipped.
+    pub(in crate::state) fn changes_since(
+        &self,
+        range: &KeyAndRangeEnd,
+        from: i64,
+        limit: usize,
+    ) -> Option<Vec<KvRevision>> {
+        let (interval, mut changes) = (range.interval(), Vec::new());
+        if interval.is_empty() {
+            return Some(changes);
+        }
+        let first = KvRevision { main: from, sub: 0 };
+        self.newest.visit_changed(&interval, from, |_, latest| {
+            let older = self
+                .older
+                .range((latest.id, first)..=(latest.id, latest.at));
+            let deleted = self.bulk_deleted.deleted_after(latest.id, from);
+            let all = older
+                .map(|((_, at), _)| *at)
+                .chain(deleted.map(|old| old.at))
+                .chain([latest.at]);
+            changes.extend(all.filter(|at| *at >= first).take(limit + 1));
+            match changes.len() > limit {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        });
+        (changes.len() <= limit).then(|| {
+            changes.sort_unstable();
+            changes
+        })
+    }
+
     /// Returns the version of a key that was current at the revision `read`, or `None` if the key did not exist then.
     /// The argument `latest` is the key's latest version, and identifies the key.
     fn alive_at(&self, latest: &LatestKeyVersion, read: ReadRevision) -> Option<LiveKeyMetadata> {

@@ -102,6 +102,19 @@ impl KvIndexWithReferenceModel {
             KeyAndRangeEnd { key, range_end },
         ];
         for range in &ranges {
+            let from = past.max(self.index.compact_revision + 1);
+            let changes = self
+                .versions
+                .iter()
+                .filter(|(at, record)| at.main >= from && range.contains(&record.key));
+            let changes: Vec<KvRevision> = changes.map(|(at, _)| *at).collect();
+            if let Some(too_few) = changes.len().checked_sub(1) {
+                assert_eq!(self.index.changes_since(range, from, too_few), None);
+            }
+            assert_eq!(
+                self.index.changes_since(range, from, changes.len()),
+                Some(changes)
+            );
             for (read, revision) in [
                 (ReadRevision::Newest, newest),
                 (ReadRevision::Revision(past), past),

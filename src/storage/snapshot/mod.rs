@@ -199,6 +199,14 @@ impl Storage {
 }
 
 impl StoreSnapshot {
+    /// Reports the read error `failure` to the member, which then stops so that it cannot serve corrupt data. Returns
+    /// the same failure as an I/O error.
+    pub(crate) fn report_failure(&self, failure: StorageError) -> std::io::Error {
+        let error = std::io::Error::other(failure.to_string());
+        self.health.report(failure);
+        error
+    }
+
     /// Reads the snapshot's replicated state, except for the key versions in the `kv` table.
     fn without_versions(&self) -> Result<PersistedStateRecords, StorageError> {
         self.health.guard(|| {

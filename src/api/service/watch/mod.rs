@@ -30,6 +30,12 @@ const NO_WATCH: i64 = -1;
 /// Maximum number of ids that a stream keeps of watches that the server has ended. Many clients never cancel these.
 const ENDED_IDS_MAX: usize = 10_000;
 
+/// Largest number of missed changes that a watch looks up in the key index. With more, it scans the store's rows.
+const INDEXED_CHANGES_MAX: usize = if cfg!(simulated) { 4 } else { 10_000 };
+
+/// How often a lagging watch tries in one turn to reach the newest revision. By its next turn, there may be a newer one.
+const CATCH_UP_ATTEMPTS: usize = 4;
+
 /// Serves one client's watch stream. It holds the server-side state of the stream, including all watches that are open
 /// on the stream.
 pub(in crate::api) struct WatchStreamHandler<M, B> {
@@ -52,9 +58,8 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     /// Ids of the watches that the server has ended. As in etcd, such an id is in use until the client cancels it.
     ended_ids: BTreeSet<i64>,
     next_id: i64,
-    /// Watches that are behind the current revision and must read past events from the store. Each item holds the id of
-    /// a watch and the next revision to read for that watch.
-    lagging: VecDeque<(i64, i64)>,
+    /// Watches that are behind the current revision and must read past events from the store. They take turns.
+    lagging: VecDeque<LaggingWatch>,
     ready: VecDeque<WatchResponseWithCancelReason>,
     /// Whether the client is still waiting for a progress notification that it requested. Such a notification covers
     /// all watches on the stream.
@@ -64,8 +69,19 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     token_validity: TokenValidity,
 }
 
+struct LaggingWatch {
+    /// The server's number of the watch, which may have been closed since.
+    number: u64,
+    /// The next revision to read.
+    from: i64,
+    /// Whether the watch has missed more than [`INDEXED_CHANGES_MAX`] changes.
+    scans_rows: bool,
+}
+
 struct ActiveWatch {
     number: u64,
+    /// Whether the watch has an item in `lagging`.
+    is_lagging: bool,
     range: KeyAndRangeEnd,
     options: WatchOptions,
     /// Start revision that the client requested, or 0 to start at the current revision.
@@ -166,8 +182,12 @@ where
                 }
             } else if let Some((number, update)) = self.stream.news() {
                 self.handle_update(number, update)?;
-            } else if let Some((id, from)) = self.lagging.pop_front() {
-                self.catch_up_from_store(id, from)?;
+            } else if let Some(lagging) = self.lagging.pop_front() {
+                self.take_turn(lagging)?;
+                // A batch without events never waits for the client, and must not keep other tasks from running.
+                if self.ready.is_empty() && !self.lagging.is_empty() {
+                    tokio::task::yield_now().await;
+                }
             } else if self.progress_wanted && self.send_progress(NO_WATCH) {
                 self.progress_wanted = false;
             } else {
@@ -253,6 +273,7 @@ where
         };
         let watch = ActiveWatch {
             number,
+            is_lagging: false,
             range,
             options: WatchOptions::of(&message),
             start_revision: start,
@@ -333,7 +354,6 @@ where
         };
         self.ids.remove(&watch.number);
         self.stream.close(watch.number);
-        self.lagging.retain(|(behind, _)| *behind != id);
         true
     }
 
@@ -355,10 +375,16 @@ where
         let responses = event_responses(&header, id, changes, &watch.options, &view)?;
         watch.has_sent_events |= !responses.is_empty();
         watch.pending_cancellation = ended;
+        watch.is_lagging |= behind.is_some();
+        let is_lagging = watch.is_lagging;
         self.deliver(responses);
         if let Some(from) = behind {
-            self.lagging.push_back((id, from));
-        } else if !self.lagging.iter().any(|(behind, _)| *behind == id) {
+            self.lagging.push_back(LaggingWatch {
+                number,
+                from,
+                scans_rows: false,
+            });
+        } else if !is_lagging {
             self.cancel_if_pending(id, &view);
         }
         Ok(())
@@ -373,20 +399,36 @@ where
         self.ready.extend(responses);
     }
 
-    /// Advances watch `id`, which is behind the current revision. `from` is the next revision that the watch needs.
+    /// Advances a lagging watch until it has caught up or read a full batch. If it is still behind, it is queued again.
+    fn take_turn(&mut self, mut lagging: LaggingWatch) -> Result<(), ApiError> {
+        for _ in 0..CATCH_UP_ATTEMPTS {
+            match self.catch_up_from_store(&mut lagging)? {
+                None => return Ok(()),
+                Some(newest) if lagging.from <= newest => break,
+                Some(_) => {}
+            }
+        }
+        self.lagging.push_back(lagging);
+        Ok(())
+    }
+
+    /// Advances a watch that is behind the current revision. If it read from the store, returns the store's revision.
     ///
     /// - If stored events remain, the next batch of them is read from the store and queued for sending.
     /// - If the watch has caught up, it is switched to receiving new events as they happen.
-    /// - If `from` has been compacted, the watch is cancelled.
-    fn catch_up_from_store(&mut self, id: i64, from: i64) -> Result<(), ApiError> {
-        let Some(watch) = self.watches.get_mut(&id) else {
-            return Ok(());
+    /// - If its next revision has been compacted, the watch is cancelled.
+    fn catch_up_from_store(&mut self, lagging: &mut LaggingWatch) -> Result<Option<i64>, ApiError> {
+        let id = self.ids.get(&lagging.number).copied();
+        let Some((id, watch)) = id.and_then(|id| Some((id, self.watches.get_mut(&id)?))) else {
+            return Ok(None);
         };
+        let from = lagging.from;
         let view = match self.stream.caught_up(watch.number, from) {
             Ok(()) => {
+                watch.is_lagging = false;
                 let view = self.stream.view();
                 self.cancel_if_pending(id, &view);
-                return Ok(());
+                return Ok(None);
             }
             Err(view) => view,
         };
@@ -396,24 +438,37 @@ where
             self.end(id);
             self.ready
                 .push_back(responses::compacted(header, id, compacted));
-            return Ok(());
+            return Ok(None);
         }
         let newest = view.state.meta().kv_revision;
+        // The view may include a revocation that is newer than the watch's last update, and writes that follow it.
+        watch.pending_cancellation = self.stream.cancellation(watch.number);
         let last = watch
             .pending_cancellation
             .as_ref()
             .map_or(newest, |(last, _)| *last);
         if from > last {
             self.cancel_if_pending(id, &view);
-            return Ok(());
+            return Ok(None);
         }
-        let wanted = |key: &[u8]| watch.range.contains(key);
-        let (changes, next) = view.values.changes(from, last.min(newest), wanted)?;
+        let indexed = match lagging.scans_rows {
+            true => None,
+            false => view
+                .state
+                .changes_since(&watch.range, from, INDEXED_CHANGES_MAX),
+        };
+        lagging.scans_rows = indexed.is_none();
+        let (changes, next) = match indexed {
+            Some(revisions) => view.values.changes_at(&revisions, last.min(newest))?,
+            None => view
+                .values
+                .changes(from, last.min(newest), |key| watch.range.contains(key))?,
+        };
         let responses = event_responses(&header, id, changes, &watch.options, &view)?;
         watch.has_sent_events |= !responses.is_empty();
         self.deliver(responses);
-        self.lagging.push_back((id, next));
-        Ok(())
+        lagging.from = next;
+        Ok(Some(newest))
     }
 
     /// Cancels watch `id` if the server has marked it for cancellation (`pending_cancellation`), for example because

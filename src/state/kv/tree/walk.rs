@@ -9,6 +9,8 @@ use std::ops::ControlFlow;
 struct KeyScanBounds<'k> {
     start: Option<&'k [u8]>,
     end: Option<&'k [u8]>,
+    /// The scan skips the subtrees that have not changed since this revision.
+    since: i64,
 }
 
 impl<'k> KeyScanBounds<'k> {
@@ -19,6 +21,7 @@ impl<'k> KeyScanBounds<'k> {
                 KeyUpperBound::Before(end) => Some(end),
                 KeyUpperBound::Open => None,
             },
+            since: 0,
         }
     }
 
@@ -29,6 +32,7 @@ impl<'k> KeyScanBounds<'k> {
         KeyScanBounds {
             start: self.start.filter(|_| index == first),
             end: self.end.filter(|_| index == last),
+            since: self.since,
         }
     }
 }
@@ -57,6 +61,25 @@ impl KeyTree {
         mut visit: impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) {
         let _ = self.root.visit(KeyScanBounds::of(range), &mut visit);
+    }
+
+    /// Like [`KeyTree::visit`], for the keys whose latest version is from the revision `since` or a later one.
+    pub(in crate::state) fn visit_changed(
+        &self,
+        range: &KeyRange,
+        since: i64,
+        mut visit: impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
+    ) {
+        let bounds = KeyScanBounds {
+            since,
+            ..KeyScanBounds::of(range)
+        };
+        let _ = self
+            .root
+            .visit(bounds, &mut |key, latest| match latest.at.main >= since {
+                true => visit(key, latest),
+                false => ControlFlow::Continue(()),
+            });
     }
 
     /// Calls `visit` for every key, in order.
@@ -111,6 +134,9 @@ impl Subtree {
         bounds: KeyScanBounds<'_>,
         visit: &mut impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
+        if self.stats.last_changed < bounds.since {
+            return ControlFlow::Continue(());
+        }
         match &*self.node {
             KeyTreeNode::Leaf { keys, latest } => {
                 let (first, past_last) = keys.index_range(bounds);
@@ -171,7 +197,10 @@ impl Subtree {
         if self.stats.tombstones == 0 {
             return ControlFlow::Continue(());
         }
-        let bounds = KeyScanBounds { start, end: None };
+        let bounds = KeyScanBounds {
+            start,
+            ..KeyScanBounds::default()
+        };
         let KeyTreeNode::Branch {
             separators,
             children,

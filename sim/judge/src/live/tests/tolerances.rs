@@ -5,7 +5,7 @@ use super::script::{
     ANONYMOUS, DENIED, HistoryBuilder, INVALID_TOKEN, events, get, grant, put, revoke_alices_role,
     watch,
 };
-use crate::live::ToleratedServerBehaviour;
+use crate::live::{RuleSet, ToleratedServerBehaviour};
 use crate::record::HistoryEventKind;
 use serde_json::json;
 
@@ -41,10 +41,16 @@ fn jwt_may_be_rejected_only_after_an_auth_change_or_its_expiry() {
         ahead_us: 1_000_000,
         drift_ppm: 0,
     });
-    rejected(&script, INVALID_TOKEN).assert_findings(&[]);
-    script
-        .ok("alice", &get("a"), &json!({"revision": 2}))
-        .assert_findings(&["token/invalid-accepted"]);
+    // Only histories of etcd have JWTs.
+    assert!(
+        rejected(&script, INVALID_TOKEN)
+            .report(RuleSet::Etcd)
+            .findings
+            .is_empty()
+    );
+    script.ok("alice", &get("a"), &json!({"revision": 2}));
+    let findings = script.report(RuleSet::Etcd).findings;
+    assert_eq!(findings[0].signature, "token/invalid-accepted");
 }
 
 #[test]

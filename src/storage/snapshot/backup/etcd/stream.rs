@@ -56,7 +56,7 @@ impl BackupStream {
     /// Returns an error if the store cannot be read. The member then stops.
     pub(crate) fn new(snapshot: StoreSnapshot) -> io::Result<BackupStream> {
         let image = snapshot.without_versions();
-        let others = buckets(image.map_err(|failure| report_failure(&snapshot, failure))?);
+        let others = buckets(image.map_err(|failure| snapshot.report_failure(failure))?);
         let source = BackupSource {
             snapshot,
             other_buckets: others,
@@ -145,13 +145,13 @@ impl BackupWriter {
                 .rows_with_zeroed_blobs(&self.cursor, ROWS_BYTES_SOFT_MAX),
             false => source.snapshot.rows(&self.cursor, ROWS_BYTES_SOFT_MAX),
         };
-        let (rows, next) = read.map_err(|failure| report_failure(&source.snapshot, failure))?;
+        let (rows, next) = read.map_err(|failure| source.snapshot.report_failure(failure))?;
         for stored in rows
             .iter()
             .take_while(|row| row.table == SnapshotRowTable::Kv)
         {
             let (key, value) = to_etcd_row(&stored.key, &stored.value)
-                .map_err(|failure| report_failure(&source.snapshot, failure))?;
+                .map_err(|failure| source.snapshot.report_failure(failure))?;
             self.versions.row(&key, &value, &mut self.pages);
         }
         if let Some(next) = next.filter(SnapshotCursor::is_in_kv_table) {
@@ -181,12 +181,4 @@ fn to_etcd_row(key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, Vec<u8>), StorageE
     let (main, sub) = key;
     let version = decode_kv(verify_checksum(KV, &key, stored)?)?;
     Ok(encode_row(KvRevision { main, sub }, version))
-}
-
-/// Reports the read error `failure` to the member, which then stops so that it cannot serve corrupt data. Returns the
-/// same failure as an I/O error.
-fn report_failure(snapshot: &StoreSnapshot, failure: StorageError) -> io::Error {
-    let error = io::Error::other(failure.to_string());
-    snapshot.health.report(failure);
-    error
 }
