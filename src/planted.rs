@@ -468,11 +468,31 @@ pub enum Bug {
     /// The mirror copies the deletions that the expiry of a lease causes in the source, although a client renews that
     /// lease in the destination. Detected by property P31 (writes in the mirror's destination).
     MirrorCopiesLeaseExpiry,
+    /// A write without credentials becomes a log entry, and is denied only there. Detected by property P32.
+    AnonymousWritesProposed,
+    /// A keep-alive stream queues all its renewals at once, before its client is identified. Detected by property P32.
+    RenewalsUnlimited,
+    /// Each lagging watch scans all missed changes, and does not yield. Detected by property P32.
+    WatchScanBlocks,
+    /// Only each single watch has a limit on its queued events. Detected by property P32.
+    WatchQueuesUnlimited,
+    /// A RangeStream keeps its read transaction while its client does not read. Detected by property P32.
+    UnreadStreamPinsStoreA,
+    /// A backup has no idle timeout. Detected by property P32.
+    UnreadStreamPinsStoreB,
+    /// One client can use up a limit of the member. Detected by property P32.
+    LimitsNotShared,
+    /// The logins of one connection can fill the queue of password checks. Detected by property P32.
+    LoginsShareOneQueue,
+    /// All large writes of one user enter the log at once, ahead of the writes of others. Detected by property P32.
+    LargeWritesShareOneQueue,
+    /// A full token table rejects the logins of root. Detected by property P1.
+    RootLockedOut,
 }
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 139] = [
+    pub const ALL: [Bug; 149] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -612,6 +632,16 @@ impl Bug {
         Bug::MirrorFalseZero,
         Bug::MirrorRevertsMovedClients,
         Bug::MirrorCopiesLeaseExpiry,
+        Bug::AnonymousWritesProposed,
+        Bug::RenewalsUnlimited,
+        Bug::WatchScanBlocks,
+        Bug::WatchQueuesUnlimited,
+        Bug::UnreadStreamPinsStoreA,
+        Bug::UnreadStreamPinsStoreB,
+        Bug::LimitsNotShared,
+        Bug::LoginsShareOneQueue,
+        Bug::LargeWritesShareOneQueue,
+        Bug::RootLockedOut,
     ];
 
     /// Returns the bug's name, as used on the command line and in reports. An example is `root-unprotected`. If a bug
@@ -758,6 +788,16 @@ impl Bug {
             Bug::MirrorFalseZero => "mirror-false-zero",
             Bug::MirrorRevertsMovedClients => "mirror-reverts-moved-clients",
             Bug::MirrorCopiesLeaseExpiry => "mirror-copies-lease-expiry",
+            Bug::AnonymousWritesProposed => "anonymous-writes-proposed",
+            Bug::RenewalsUnlimited => "renewals-unlimited",
+            Bug::WatchScanBlocks => "watch-scan-blocks",
+            Bug::WatchQueuesUnlimited => "watch-queues-unlimited",
+            Bug::UnreadStreamPinsStoreA => "unread-stream-pins-store/a",
+            Bug::UnreadStreamPinsStoreB => "unread-stream-pins-store/b",
+            Bug::LimitsNotShared => "limits-not-shared",
+            Bug::LoginsShareOneQueue => "logins-share-one-queue",
+            Bug::LargeWritesShareOneQueue => "large-writes-share-one-queue",
+            Bug::RootLockedOut => "root-locked-out",
         }
     }
 
@@ -888,6 +928,16 @@ impl Bug {
             Bug::EmptyKeyDeleted => &["P28"],
             Bug::MirrorFalseZero => &["P30"],
             Bug::MirrorRevertsMovedClients | Bug::MirrorCopiesLeaseExpiry => &["P31"],
+            Bug::AnonymousWritesProposed
+            | Bug::RenewalsUnlimited
+            | Bug::WatchScanBlocks
+            | Bug::WatchQueuesUnlimited
+            | Bug::UnreadStreamPinsStoreA
+            | Bug::UnreadStreamPinsStoreB
+            | Bug::LimitsNotShared
+            | Bug::LoginsShareOneQueue
+            | Bug::LargeWritesShareOneQueue => &["P32"],
+            Bug::RootLockedOut => &["P1"],
         }
     }
 

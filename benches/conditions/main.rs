@@ -1,6 +1,6 @@
 //! Measures Gatehouse and the `etcd` in `PATH` on slow networks and during maintenance: `cargo bench-real --bench
 //! conditions -- [leases] [large-put] [forming] [throughput] [compaction] [defragment] [delete] [delete-3] [revoke]`.
-//! The results are in `docs/performance.md`.
+//! `greedy` selects the rows with a greedy client, which can also be named one by one. The results are in `docs/performance.md`.
 
 #![cfg_attr(
     not(simulated),
@@ -23,9 +23,14 @@ mod client;
 #[cfg(not(simulated))]
 mod compaction;
 #[cfg(not(simulated))]
+#[path = "../beside_etcd/cpu.rs"]
+mod cpu;
+#[cfg(not(simulated))]
 mod defragmentation;
 #[cfg(not(simulated))]
 mod deletion;
+#[cfg(not(simulated))]
+mod greedy;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/harness.rs"]
 #[expect(
@@ -69,7 +74,12 @@ fn main() {
         "revoke",
     ];
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let is_named = |row: &&str| args.iter().any(|arg| arg == row);
+    let rows = [&rows[..], &greedy::ROWS].concat();
+    let is_named = |row: &&str| {
+        args.iter()
+            .any(|arg| arg == row || arg == "greedy" && greedy::ROWS.contains(row))
+    };
+    rlimit::increase_nofile_limit(u64::MAX).unwrap();
     let all = !rows.iter().any(is_named);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     for row in rows.into_iter().filter(|row| all || is_named(row)) {
@@ -83,7 +93,8 @@ fn main() {
                 "defragment" => runtime.block_on(defragmentation::measure(program)),
                 "delete" => runtime.block_on(deletion::measure(program, DeleteRange, 1)),
                 "delete-3" => runtime.block_on(deletion::measure(program, DeleteRange, 3)),
-                _ => runtime.block_on(deletion::measure(program, LeaseRevoke, 1)),
+                "revoke" => runtime.block_on(deletion::measure(program, LeaseRevoke, 1)),
+                _ => runtime.block_on(greedy::measure(program, row)),
             };
             let result = result.unwrap_or_else(|| "the cluster does not form".to_owned());
             println!("{row:<11} {server:<10} {result}");

@@ -242,6 +242,11 @@ fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usiz
             "the scenario needs certificates or signing keys that only simulated members have",
         );
     }
+    if plan.greedy.is_some() {
+        return unsupported(
+            "the scenario has greedy clients, which need the lowered limits of simulated members",
+        );
+    }
     if plan.mirror.is_some() {
         return unsupported("the scenario runs a mirror between two simulated clusters");
     }

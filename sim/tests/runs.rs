@@ -378,11 +378,13 @@ name = "full"
 setup = [
   { do = "user-add", user = "root", password = "root-1" },
   { do = "grant-role", user = "root", role = "root" },
+  { do = "user-add", user = "admin", password = "admin-1" },
+  { do = "grant-role", user = "admin", role = "root" },
   { do = "user-add", user = "alice", password = "alice-1" },
   { do = "auth-enable" },
 ]
 tokens = { per_user_max = 3, total_max = 4 }
-liveness = { user = "root", password = "root-1" }
+liveness = { user = "admin", password = "admin-1" }
 client = [{ name = "alice", steps = [{ do = "login", user = "alice", password = "alice-1", repeat = 3 }] }]
 "#;
     let run = run_plan(plan, false);

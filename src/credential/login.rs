@@ -19,7 +19,8 @@ use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::{
-    ApplyError, ApplyResponse, Authenticate, Caller, Command, LoginRecord, Op, TokenKind, UserName,
+    ApplyError, ApplyResponse, Authenticate, Caller, Command, LoginRecord, Op, ROOT, TokenKind,
+    UserName,
 };
 use crate::window::{self, ServerDelayPoint};
 use std::sync::Arc;
@@ -106,6 +107,8 @@ impl PendingLogin<'_> {
         if record.as_ref().is_some_and(|record| record.no_password) {
             return Err(self.reject(&view, ApplyError::NoPasswordUser));
         }
+        // The comparison can wait for seconds, and a view keeps the store from reusing space.
+        drop(view);
         let hash = record
             .as_ref()
             .map(|record| &record.password)
@@ -148,6 +151,11 @@ impl PendingLogin<'_> {
         .await;
         let prefix = SimpleTokenSecret::generate();
         let request_id = self.node.next_request_id();
+        let mut limits = self.node.config().token_limits;
+        // Other users must not be able to lock root out. The limit for one user still applies.
+        if self.user.as_str() == ROOT && !planted(Bug::RootLockedOut) {
+            limits.total = 0;
+        }
         let op = Op::Authenticate(Authenticate {
             user: self.user.clone(),
             epoch,
@@ -156,7 +164,7 @@ impl PendingLogin<'_> {
                 None => TokenKind::Simple,
             },
             prefix_hash: prefix.hash(),
-            limits: self.node.config().token_limits,
+            limits,
         });
         let command = Command {
             request_id,

@@ -5,14 +5,17 @@
 
 #[cfg(simulated)]
 use super::bcrypt_cache as algorithm;
-use crate::platform::{WorkerPool, WorkerPoolError};
+use crate::planted::{Bug, planted};
+use crate::platform::{
+    ConnectionId, OwnerSemaphores, WAITING_PER_WORKER_MAX, WorkerPool, WorkerPoolError,
+};
 use crate::state::PasswordHash;
 #[cfg(not(simulated))]
 use bcrypt as algorithm;
 use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 /// Maximum length of a password, in bytes. The limit exists because bcrypt ignores everything after the first 72 bytes.
 /// As in etcd, an attempt to set a longer password fails. A login with a longer password always fails too.
@@ -81,6 +84,7 @@ impl PasswordHashingError {
 #[derive(Clone)]
 pub(crate) struct PasswordHasher {
     shared: Arc<PasswordHasherInner>,
+    connection: ConnectionId,
 }
 
 struct PasswordHasherInner {
@@ -88,6 +92,10 @@ struct PasswordHasherInner {
     /// missing or invalid hash during a password check.
     cost: u32,
     workers: WorkerPool,
+    /// Limits the jobs of one connection.
+    jobs: OwnerSemaphores<ConnectionId>,
+    /// Admits one job for each worker from a connection to the pool's queue. The others wait here.
+    turns: OwnerSemaphores<ConnectionId>,
     /// Dummy bcrypt hash that is used when a user has no valid password hash. Checking the password against it takes as
     /// long as a real check, so the timing reveals nothing about the user. The hash has the configured cost, and no
     /// known password matches it.
@@ -102,13 +110,39 @@ impl PasswordHasher {
         let cost = if cfg!(simulated) { LOWEST_COST } else { cost };
         // 22 characters of salt and 31 of digest, in bcrypt's own alphabet.
         let decoy = format!("$2b${cost:02}$gatehousegatehousegatenosuchpasswordnosuchpasswordnoO");
+        let workers = workers.max(1);
         PasswordHasher {
+            connection: ConnectionId::default(),
             shared: Arc::new(PasswordHasherInner {
                 cost,
                 workers: WorkerPool::new(workers),
+                jobs: OwnerSemaphores::new(workers.saturating_mul(1 + WAITING_PER_WORKER_MAX)),
+                turns: OwnerSemaphores::new(workers),
                 dummy_hash: decoy,
             }),
         }
+    }
+
+    /// Returns a hasher whose jobs take turns with those of other connections.
+    pub(crate) fn for_connection(&self, connection: ConnectionId) -> PasswordHasher {
+        let shared = Arc::clone(&self.shared);
+        PasswordHasher { shared, connection }
+    }
+
+    async fn run<T: Send + 'static>(
+        &self,
+        deadline: Instant,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, WorkerPoolError> {
+        if planted(Bug::LoginsShareOneQueue) {
+            return self.shared.workers.run(deadline, job).await;
+        }
+        let admitted = self.shared.jobs.of(self.connection).try_acquire_owned();
+        let _admitted = admitted.map_err(|_| WorkerPoolError::TooMany)?;
+        let turn = self.shared.turns.of(self.connection).acquire_owned();
+        let turn = timeout(deadline.saturating_duration_since(Instant::now()), turn).await;
+        let _turn = turn.map_err(|_| WorkerPoolError::Timeout)?;
+        self.shared.workers.run(deadline, job).await
     }
 
     /// Computes the bcrypt hash of `password`, which is stored in place of the password.
@@ -126,8 +160,6 @@ impl PasswordHasher {
         }
         let cost = self.shared.cost;
         let hash = self
-            .shared
-            .workers
             .run(deadline, move || algorithm::hash(password.bytes(), cost))
             .await?;
         let hash = hash.map_err(|error| PasswordHashingError::Worker(error.to_string()))?;
@@ -153,8 +185,6 @@ impl PasswordHasher {
         let possible = stored.is_some() && !password.is_too_long();
         let against = stored.unwrap_or_else(|| self.shared.dummy_hash.clone());
         let equal = self
-            .shared
-            .workers
             .run(deadline, move || {
                 algorithm::verify(password.bytes(), &against)
             })

@@ -20,6 +20,7 @@ mod random;
 mod read_ahead;
 #[cfg(simulated)]
 mod seeded_rng;
+mod shared_limit;
 #[cfg(not(simulated))]
 mod thread_priority;
 mod time;
@@ -45,7 +46,7 @@ pub use time::SimClock;
 #[cfg(simulated)]
 #[doc(hidden)]
 pub use self::{
-    cost::{limit_bandwidth, set_connect_time, set_row_costs},
+    cost::{limit_bandwidth, scale_limits, set_connect_time, set_read_cost, set_row_costs},
     net::TlsPemData,
     seeded_rng::rekey_generators,
 };
@@ -84,15 +85,17 @@ pub use watched_value::{WatchChannelReceiver, WatchChannelSender, watched};
 #[doc(hidden)]
 pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
 
-pub(crate) use cost::charge_rows;
+pub(crate) use cost::{charge_reads, charge_rows, scaled, wait_for_reads};
 pub(crate) use disk::{AppendFile, ReplacedFileSpace};
 pub(crate) use hangup::HangupSignal;
 pub(crate) use memory::{drop_in_background, release_memory};
-pub(crate) use net::ClientAddress;
+pub(crate) use net::{ClientAddress, ConnectionId, ConnectionLimit};
 pub(crate) use net::{bind_unix, within_deadline};
+pub(crate) use shared_limit::{OwnerSemaphores, Share, SharedLimit};
 #[cfg(all(test, simulated))]
 pub(crate) use tests::simulate;
 pub(crate) use time::SingleTimerSleep;
+pub(crate) use workers::WAITING_PER_WORKER_MAX;
 
 #[doc(hidden)]
 pub use crate::deprecated::platform::*;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 
 /// Maximum number of callers that may wait, per worker in the pool. A worker finishes about a dozen jobs per second.
 /// With a longer queue, the last caller would reach the request timeout of seven seconds before its job had finished.
-const WAITING_PER_WORKER_MAX: usize = 64;
+pub(crate) const WAITING_PER_WORKER_MAX: usize = 64;
 
 #[derive(Clone, Copy)]
 enum ThreadPriority {

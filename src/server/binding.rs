@@ -3,7 +3,7 @@
 
 use super::parts::ServerError;
 use crate::config::{HttpAddress, UnixSocket};
-use crate::platform::{Listener, bind, bind_unix};
+use crate::platform::{ConnectionLimit, Listener, bind, bind_unix};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
@@ -41,17 +41,19 @@ pub(super) async fn listen_mixed(
     secure: &[SocketAddr],
     plain: &[SocketAddr],
     unix: &[UnixSocket],
+    limit: Option<&ConnectionLimit>,
 ) -> Result<ListenerList, ServerError> {
     let with_tls = |secure| move |&address: &SocketAddr| HttpAddress { address, secure };
     let addresses = secure.iter().map(with_tls(true));
     let addresses: Vec<_> = addresses.chain(plain.iter().map(with_tls(false))).collect();
-    listen(&addresses, unix).await
+    listen(&addresses, unix, limit).await
 }
 
 /// Binds a listener to each address in `tcp` and to each Unix socket in `unix`.
 pub(super) async fn listen(
     tcp: &[HttpAddress],
     unix: &[UnixSocket],
+    limit: Option<&ConnectionLimit>,
 ) -> Result<ListenerList, ServerError> {
     let mut listeners = Vec::new();
     for (address, secure) in distinct_sockets(tcp, unix) {
@@ -59,7 +61,10 @@ pub(super) async fn listen(
             BindAddress::Tcp(address) => bind(address).await,
             BindAddress::Unix(path) => bind_unix(path).await,
         };
-        let listener = listener.map_err(ServerError::Listen)?;
+        let mut listener = listener.map_err(ServerError::Listen)?;
+        if let Some(limit) = limit {
+            listener.limit_connections(limit);
+        }
         // Log the addresses that an operator cannot see elsewhere: a port that the system chose, or a Unix socket,
         // which the startup message omits.
         if !matches!(address, BindAddress::Tcp(address) if address.port() != 0) {

@@ -6,7 +6,8 @@ use crate::api::ApiRouters;
 use crate::config::{ClientConnectionConfig, Config, OptionalMemberConfig};
 use crate::node::{PeerService, PeerTimeouts};
 use crate::platform::{
-    Keepalive, Listener, RequestRouter, ServeOptions, ServerTls, WatchChannelReceiver, serve,
+    ConnectionLimit, Keepalive, Listener, RequestRouter, ServeOptions, ServerTls,
+    WatchChannelReceiver, serve,
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -26,10 +27,12 @@ impl Listeners {
     ) -> Result<Listeners, ServerError> {
         let (rules, unix) = (&extras.http, &extras.listen_unix);
         let plain = &extras.listen_client_plain;
+        let limit = ConnectionLimit::of_process();
+        let limit = Some(&limit);
         Ok(Listeners {
-            clients: listen_mixed(&config.listen_client, plain, &unix.clients).await?,
-            http: listen(&rules.listen_client, &unix.http).await?,
-            metrics: listen(&rules.listen_metrics, &unix.metrics).await?,
+            clients: listen_mixed(&config.listen_client, plain, &unix.clients, limit).await?,
+            http: listen(&rules.listen_client, &unix.http, limit).await?,
+            metrics: listen(&rules.listen_metrics, &unix.metrics, limit).await?,
         })
     }
 

@@ -93,7 +93,7 @@ async fn run_member(
 ) -> Result<(), ServerError> {
     // Bind the ports first: a second server with the same flags must fail before it touches the disk.
     let (plain, unix) = (&extras.listen_peer_plain, &extras.listen_unix.peers);
-    let peer_listeners = listen_mixed(&config.listen_peer, plain, unix).await?;
+    let peer_listeners = listen_mixed(&config.listen_peer, plain, unix, None).await?;
     let ports = (peer_listeners, Listeners::open(&config, &extras).await?);
     let credentials = CredentialVerifiers {
         passwords: PasswordHasher::new(config.bcrypt_cost, config.password_workers),

@@ -258,6 +258,11 @@ impl State {
         self.auth.long_running_access(caller)?.read(range)
     }
 
+    /// Whether auth is disabled, or `caller` is an existing user whose credentials have not changed since its login.
+    pub(crate) fn has_valid_identity(&self, caller: &Caller) -> bool {
+        self.auth.long_running_access(caller).is_ok()
+    }
+
     /// Whether [`State::permit_open_watch`] gives the same results in `other` for all callers with the name `user`.
     /// `None` stands for anonymous callers.
     pub(crate) fn has_same_watch_access(&self, other: &State, user: Option<&UserName>) -> bool {

@@ -16,6 +16,9 @@ const ENTRY_OVERHEAD_BYTES: u64 = 32;
 /// header, the list of tables, the metadata and the members.
 const EMPTY_STORE_BYTES: u64 = 4 * 4096;
 
+/// Space by which the files can exceed their contents, because they grow in steps.
+const SLACK_BYTES: u64 = 1 << 20;
+
 /// The number of key versions in a store and the size of its raft log. They are used to estimate how much of the
 /// store's space is in use.
 #[derive(Clone, Copy, Debug, Default)]
@@ -25,6 +28,8 @@ pub(crate) struct StoreSpaceEstimateInputs {
     pub(crate) log_entries: u64,
     /// Total size in bytes of the data in all entries of the raft log.
     pub(crate) log_bytes: u64,
+    /// The result of [`Storage::unreclaimable_bytes`] after the last defragmentation.
+    pub(crate) unreclaimable_bytes: u64,
 }
 
 impl Storage {
@@ -40,6 +45,17 @@ impl Storage {
         // The raft log holds a second copy of the newest keys. That copy is not fragmentation, so it counts as in use.
         // If the log is larger than all keys together, it mostly holds compacted versions, so the excess does not
         // count.
-        (size, size.min(EMPTY_STORE_BYTES + keys + log.min(keys)))
+        let in_use = EMPTY_STORE_BYTES + keys + log.min(keys) + contents.unreclaimable_bytes;
+        (size, size.min(in_use))
+    }
+
+    /// Returns the space that a defragmentation has just failed to free, mostly that of the raft log. It counts as in
+    /// use from now on, because another defragmentation would not free it either.
+    pub(crate) fn unreclaimable_bytes(&self, mut contents: StoreSpaceEstimateInputs) -> u64 {
+        contents.unreclaimable_bytes = 0;
+        let (size, in_use) = self.size_and_use(contents);
+        // Any more than this is held by a running backup, and can be freed afterwards.
+        let log = contents.log_bytes + contents.log_entries * ENTRY_OVERHEAD_BYTES;
+        (size - in_use).min(log + in_use + SLACK_BYTES)
     }
 }

@@ -1,5 +1,5 @@
-//! Tests of watches that read from the store while it changes. The simulator cannot cover this, because reading takes
-//! no time there.
+//! Tests of watches that read from the store while it changes. The simulator cannot cover this, because no other
+//! task runs there between the steps of one read.
 
 use crate::client::{GrpcTestClient, block_on};
 use crate::harness::GatehouseCluster;

@@ -162,6 +162,12 @@ mod space;
 #[cfg(not(simulated))]
 mod compaction;
 
+/// Tests of the limits on one client.
+#[cfg(not(simulated))]
+mod client_limits;
+/// Tests of damage in values that no client reads.
+#[cfg(not(simulated))]
+mod damaged_values;
 /// Tests of watches that read past events from the store.
 #[cfg(not(simulated))]
 mod lagging_watches;

@@ -161,11 +161,20 @@ fn revoking_the_backup_role_aborts_running_snapshot_streams() {
             let chunks = holder.snapshot_chunks().await.unwrap();
             streams.push((holder, chunks));
         }
-        assert!(root.snapshot().await.is_err(), "all slots are in use");
+        let holder = streams[0].0.clone();
+        let too_many = Some((2, "etcdserver: too many requests".to_owned()));
+        assert_eq!(grpc_error(holder.snapshot().await), too_many);
+        root.snapshot().await.unwrap();
         let (name, role) = ("backup".to_owned(), "gatehouse:backup".to_owned());
         let revoke = pb::AuthUserRevokeRoleRequest { name, role };
         root.user_revoke_role(revoke).await.unwrap();
-        let has_free_slot = async { while root.snapshot().await.is_err() {} };
+        let (user, role) = ("backup".to_owned(), "gatehouse:backup".to_owned());
+        let grant = pb::AuthUserGrantRoleRequest { user, role };
+        root.user_grant_role(grant).await.unwrap();
+        let holder = GrpcTestClient::anonymous(&address)
+            .logged_in("backup", "pw")
+            .await;
+        let has_free_slot = async { while holder.snapshot().await.is_err() {} };
         let waited = tokio::time::timeout(crate::harness::WAIT_TIMEOUT, has_free_slot).await;
         waited.expect("the revocation frees the slots");
         for (_, mut chunks) in streams {

@@ -138,6 +138,29 @@ fn status_rpc_reports_high_fragmentation_only_after_a_compaction() {
     }
 }
 
+#[test]
+fn size_in_use_is_close_to_the_size_after_a_defragmentation() {
+    for (value_bytes, puts) in [(100_000, 400), (500, 3_000)] {
+        let cluster = GatehouseCluster::start_in_memory(&[]);
+        let client = GrpcTestClient::anonymous(&cluster.addresses());
+        let status = block_on(async {
+            for put in 0..puts {
+                client
+                    .set(&format!("{}", put % 30), &"v".repeat(value_bytes))
+                    .await
+                    .unwrap();
+            }
+            client.set_and_compact("other").await;
+            client.defragment(pb::DefragmentRequest {}).await.unwrap();
+            client.status(pb::StatusRequest {}).await.unwrap()
+        });
+        assert!(
+            10 * status.db_size_in_use > 9 * status.db_size,
+            "{status:?}"
+        );
+    }
+}
+
 /// The test simulates a full disk by limiting the member's file size with `ulimit -f`.
 #[test]
 fn member_exits_on_full_disk_and_keeps_acknowledged_writes() {

@@ -32,7 +32,7 @@ pub(super) struct SetupAndLivenessResults {
     pub(super) liveness: Result<(), liveness::LivenessFailure>,
     /// First violation of the promises about loading JWT keys, in any phase.
     pub(super) jwt_key_violation: Option<String>,
-    /// First violation that the plan's extra checks, or the checks of its mirror, found at the end of the run.
+    /// First violation that the plan's extra checks, or those of its mirror or greedy clients, found at the end of the run.
     pub(super) extra_checks: Result<(), Verdict>,
     pub(super) key_log_lines: ExpectedKeyLogLines,
 }

@@ -16,10 +16,12 @@ mod expectations;
 mod extra_checks;
 mod failures;
 mod faults;
+mod greedy;
 mod health;
 mod liveness;
 pub mod log_lines;
 mod mirror;
+mod plain_cluster;
 mod recorder;
 mod watchdog;
 
@@ -322,12 +324,17 @@ async fn run_phases(
     etcd: Option<Arc<EtcdMembers>>,
 ) -> SetupAndLivenessResults {
     recorder.branch_at_start();
-    if let Some(spec) = &plan.mirror {
+    let own_checks = match (&plan.mirror, &plan.greedy) {
+        (Some(spec), _) => Some(mirror::run(&plan, spec, seed, recorder.clone()).await),
+        (_, Some(spec)) => Some(greedy::run(&plan, spec, recorder.clone()).await),
+        (None, None) => None,
+    };
+    if let Some(extra_checks) = own_checks {
         return SetupAndLivenessResults {
             setup: Ok(()),
             liveness: Ok(()),
             jwt_key_violation: None,
-            extra_checks: mirror::run(&plan, spec, seed, recorder).await,
+            extra_checks,
             key_log_lines: ExpectedKeyLogLines::default(),
         };
     }

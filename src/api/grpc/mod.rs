@@ -4,8 +4,11 @@
 mod call_metrics;
 mod health;
 mod interruptible;
+mod request_memory;
 mod status;
+mod token;
 
+pub(super) use request_memory::RequestMemory;
 pub(super) use status::http_status;
 
 use super::service::Api;
@@ -16,14 +19,16 @@ use super::service::watch::{WatchCancelReason, WatchResponseWithCancelReason, Wa
 use crate::audit::ClientAddressAndProtocol;
 use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
-use crate::platform::{ClientAddress, CommonName, RequestRouter};
+use crate::platform::{ClientAddress, CommonName, ConnectionId, RequestRouter};
 use crate::state::RpcAuthorisationRequirement;
 use call_metrics::{ResponseStream, record_end, record_requests, record_start, record_stream_end};
 use futures_util::future::pending;
 use futures_util::stream::{self, TryStreamExt as _, try_unfold, unfold};
 use health::HealthService;
 use interruptible::interruptible_stream;
+use request_memory::{CallMemory, ReservingService, decoded_overhead};
 use std::sync::Arc;
+use token::{token_header, token_text};
 use tonic::{Request, Response, Status, Streaming};
 use tonic_health::pb::health_server::HealthServer;
 
@@ -31,10 +36,6 @@ use tonic_health::pb::health_server::HealthServer;
 /// `max_request_bytes` limits the size of the raft log entry that a request produces, not the size of the gRPC message.
 /// etcd allows the same margin.
 const WIRE_OVERHEAD_BYTES: usize = 512 * 1024;
-
-/// gRPC metadata keys that may hold the auth token, in order of precedence. etcd's own clients use `token`, and HTTP
-/// clients use `authorization`.
-const TOKEN_KEYS: [&str; 2] = ["token", "authorization"];
 
 /// Metadata key that a client sets to `true` to have its calls rejected by a member that has no leader.
 const LEADER_KEY: &str = "hasleader";
@@ -51,43 +52,55 @@ pub(super) fn router(api: Arc<Api>) -> RequestRouter {
     let election = v3electionpb::election_server::ElectionServer::new(election);
     let cluster = pb::cluster_server::ClusterServer::new(ClusterService(Arc::clone(&api)));
     let health = HealthServer::new(HealthService(Arc::clone(&api)));
-    let maintenance = pb::maintenance_server::MaintenanceServer::new(MaintenanceService(api));
+    let maintenance =
+        pb::maintenance_server::MaintenanceServer::new(MaintenanceService(Arc::clone(&api)));
+    macro_rules! limited {
+        ($service:ident) => {
+            ReservingService {
+                service: $service.max_decoding_message_size(message_bytes_max),
+                api: Arc::clone(&api),
+                message_bytes_max,
+            }
+        };
+    }
     RequestRouter::default()
-        .with_service(kv.max_decoding_message_size(message_bytes_max))
-        .with_service(watch.max_decoding_message_size(message_bytes_max))
-        .with_service(lease.max_decoding_message_size(message_bytes_max))
-        .with_service(lock.max_decoding_message_size(message_bytes_max))
-        .with_service(election.max_decoding_message_size(message_bytes_max))
-        .with_service(auth.max_decoding_message_size(message_bytes_max))
-        .with_service(cluster.max_decoding_message_size(message_bytes_max))
-        .with_service(maintenance.max_decoding_message_size(message_bytes_max))
-        .with_service(health)
+        .with_service(limited!(kv))
+        .with_service(limited!(watch))
+        .with_service(limited!(lease))
+        .with_service(limited!(lock))
+        .with_service(limited!(election))
+        .with_service(limited!(auth))
+        .with_service(limited!(cluster))
+        .with_service(limited!(maintenance))
+        .with_service(limited!(health))
 }
 
 /// Extracts the request id, the credentials and the require-leader flag from a request.
 fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
     let metadata = request.metadata();
     let text = |key: &str| metadata.get(key).and_then(|value| value.to_str().ok());
-    // The first key that is present is used, so a non-text value counts as an invalid token, not as a missing one.
-    let token = TOKEN_KEYS
-        .into_iter()
-        .find(|key| metadata.contains_key(*key))
-        .map(|key| {
-            let value = text(key).unwrap_or_default();
-            match value.split_once(' ') {
-                Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
-                    token.trim_start()
-                }
-                _ => value,
-            }
-            .to_owned()
-        });
+    let token = token_header(metadata.as_ref()).map(|value| token_text(value).to_owned());
+    let memory = request.extensions().get::<CallMemory>();
     CallMetadata {
+        request_bytes: memory.map_or(0, CallMemory::bytes),
+        memory: memory.map(CallMemory::guard),
         id: text("x-request-id").map(ToOwned::to_owned),
         token,
         certificate: request.extensions().get::<CommonName>().cloned(),
         needs_leader: text(LEADER_KEY) == Some("true"),
         origin: call_origin(request.extensions()),
+        connection: ConnectionId::of(request.extensions()),
+    }
+}
+
+/// Reserves the memory that `request` has gained by being decoded.
+fn reserve_decoded<M: 'static>(request: &Request<M>) -> Result<(), Status> {
+    match (
+        decoded_overhead(request.get_ref()),
+        request.extensions().get::<CallMemory>(),
+    ) {
+        (bytes @ 1.., Some(memory)) => memory.add(bytes),
+        _ => Ok(()),
     }
 }
 
@@ -148,6 +161,9 @@ macro_rules! unary_service {
                 // Fails to compile unless the `RpcAuthorisationRequirement` table defines who may call this RPC.
                 const _: RpcAuthorisationRequirement = RpcAuthorisationRequirement::of($rpc);
                 let handling = record_start(&self.0, method!($pb::$server, $rpc), &request);
+                if let Err(status) = reserve_decoded(&request) {
+                    return record_end(handling, Err(status));
+                }
                 let call = self.0.begin($rpc, call_metadata(&request));
                 let answer = match self.0.admit(&call).await {
                     Ok(()) => self.0.$call(&call, request.into_inner()).await,
@@ -210,6 +226,7 @@ impl pb::watch_server::Watch for WatchService {
             let call = open_stream(&self.0, "Watch", presented.clone()).await?;
             call.audit().discard();
             let method = method!(pb::watch_server, "Watch");
+            let memory = request.extensions().get::<CallMemory>().cloned();
             let messages = record_requests(&self.0, method, request.into_inner());
             let messages = unfold(Some(messages), |messages| async move {
                 let Some(mut messages) = messages else {
@@ -224,9 +241,13 @@ impl pb::watch_server::Watch for WatchService {
             });
             let begin = move |api: &Api| api.begin("Watch", presented.clone());
             let session = WatchStreamHandler::new(Arc::clone(&self.0), Box::pin(messages), begin);
-            let answers = try_unfold(session, |mut session| async move {
-                let answer = session.next().await.map_err(failure_to_status)?;
-                Ok(answer.map(|answer| (to_watch_response(answer), session)))
+            let answers = try_unfold((session, memory), |(mut session, memory)| async move {
+                match session.next().await.map_err(failure_to_status)? {
+                    Some(answer) => Ok(Some((to_watch_response(answer), (session, memory)))),
+                    None => memory
+                        .and_then(|memory| memory.rejection())
+                        .map_or(Ok(None), Err),
+                }
             });
             let answers = interruptible_stream(&self.0, call.needs_leader(), Box::pin(answers));
             Ok(Response::new(answers))

@@ -7,8 +7,12 @@
 use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
+use super::limits::{SMALL_REQUEST_BYTES_MAX, acquire};
+use super::owner::Owner;
+use crate::credential::simple_token;
 use crate::node::NodeError;
-use crate::state::MemberRole;
+use crate::platform::{CommonName, ConnectionId, Share};
+use crate::state::{ApplyError, MemberRole};
 use std::future::pending;
 use tokio::time::sleep;
 
@@ -37,6 +41,47 @@ impl Api {
             return Err(ApiError::Learner);
         }
         Ok(())
+    }
+
+    /// Reserves memory for a request of `bytes`, unless it is small.
+    ///
+    /// The credentials only select the limit and the owner. They are looked up on the local state and authorise nothing.
+    pub(in crate::api) fn reserve_request(
+        &self,
+        (token, certificate): (Option<&str>, Option<&CommonName>),
+        connection: ConnectionId,
+        bytes: usize,
+    ) -> Result<Option<Share<Owner>>, ApiError> {
+        if bytes <= SMALL_REQUEST_BYTES_MAX {
+            return Ok(None);
+        }
+        let state = &self.node.view().state;
+        let mut may_be_new = token.is_none();
+        let user = match (token, &self.jwt) {
+            (Some(token), Some(jwt)) => {
+                let verified = jwt.verify(token, self.clock.unix_seconds());
+                may_be_new = verified.is_ok();
+                verified.ok().map(|(claims, _)| claims.user)
+            }
+            (Some(token), None) => simple_token::parse(token).and_then(|id| {
+                may_be_new = id.index > state.meta().applied_index;
+                Some(state.token(&id)?.user.clone())
+            }),
+            (None, _) => certificate
+                .filter(|_| self.node.config().certificate_names)
+                .map(|name| name.0.as_str().into()),
+        };
+        let user = user.filter(|user| state.login_record(user).is_some());
+        let is_anonymous = user.is_none() && state.auth_enabled();
+        let limit = match is_anonymous {
+            true => &self.limits.anonymous_request_bytes,
+            false => &self.limits.request_bytes,
+        };
+        match acquire(limit, Owner::new(user, connection), bytes) {
+            // This error makes a client whose token has expired log in again.
+            Err(_) if is_anonymous && !may_be_new => Err(ApplyError::InvalidAuthToken.into()),
+            share => Ok(Some(share?)),
+        }
     }
 
     /// Waits until a long-lived call must be interrupted, and returns the reason. That happens when the member shuts

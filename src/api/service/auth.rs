@@ -186,7 +186,7 @@ impl Api {
             .identify((Some(&user), CredentialKind::Password));
         let attempt = PendingLogin {
             node: &self.node,
-            passwords: &self.passwords,
+            passwords: &self.passwords.for_connection(call.connection()),
             jwt: self.jwt.as_ref(),
             clock: &self.clock,
             audit: call.audit(),
@@ -318,7 +318,8 @@ impl Api {
         call: &CallContext,
         password: PlainPassword,
     ) -> Result<PasswordHash, ApiError> {
-        Ok(self.passwords.hash(password, call.deadline()).await?)
+        let passwords = self.passwords.for_connection(call.connection());
+        Ok(passwords.hash(password, call.deadline()).await?)
     }
 
     /// Decodes the base64 password hash that a client sent instead of a password.

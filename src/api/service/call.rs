@@ -2,11 +2,12 @@
 //! logged, because some contain passwords.
 
 use super::error::ApiError;
+use super::owner::Owner;
 use super::token_validity::TokenValidity;
 use crate::audit::{AuditLog, CallAuditRecorder, ClientAddressAndProtocol};
-use crate::platform::CommonName;
+use crate::platform::{CommonName, ConnectionId};
 use crate::state::UserName;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{debug, error};
@@ -28,6 +29,11 @@ pub(in crate::api) struct CallMetadata {
     /// Whether the client wants the call rejected if this member has no leader.
     pub(in crate::api) needs_leader: bool,
     pub(in crate::api) origin: ClientAddressAndProtocol,
+    pub(in crate::api) connection: ConnectionId,
+    /// Size of the request's message.
+    pub(in crate::api) request_bytes: usize,
+    /// Keeps the memory of the request reserved.
+    pub(in crate::api) memory: Option<Arc<dyn Send + Sync>>,
 }
 
 /// Context of one client call, including its RPC name, credentials and deadline. The type does not implement `Debug`,
@@ -51,6 +57,9 @@ pub(in crate::api) struct CallContext {
     /// The conditions under which a long-running call may continue. They are set once its JWT has been verified.
     token_validity: OnceLock<TokenValidity>,
     audit: CallAuditRecorder,
+    connection: ConnectionId,
+    pub(super) request_bytes: usize,
+    _memory: Option<Arc<dyn Send + Sync>>,
 }
 
 impl CallContext {
@@ -108,6 +117,15 @@ impl CallContext {
         self.user.get()
     }
 
+    pub(super) fn connection(&self) -> ConnectionId {
+        self.connection
+    }
+
+    /// Returns the client that the call's resources count against. Call it after the caller has been identified.
+    pub(super) fn owner(&self) -> Owner {
+        Owner::new(self.user.get().cloned(), self.connection)
+    }
+
     /// Returns the call's record for the audit log.
     pub(in crate::api) fn audit(&self) -> &CallAuditRecorder {
         &self.audit
@@ -146,6 +164,9 @@ impl CallContext {
             certificate: metadata.certificate,
             needs_leader: metadata.needs_leader,
             deadline: Instant::now() + timeout,
+            connection: metadata.connection,
+            request_bytes: metadata.request_bytes,
+            _memory: metadata.memory,
             user: OnceLock::new(),
             token_validity: OnceLock::new(),
             audit: audit.begin_call(rpc, metadata.origin),

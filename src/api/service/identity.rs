@@ -7,6 +7,7 @@
 use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
+use super::limits;
 use super::token_validity::TokenValidity;
 use crate::audit::CredentialKind;
 use crate::credential::jwt::JwtClaims;
@@ -16,7 +17,6 @@ use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, Caller, CallerIdentity, Credential, UserName};
 use std::sync::Arc;
-use tokio::time::Instant;
 
 /// A caller whose credential has been verified, together with the state against which it was verified. That state is an
 /// immutable view of the member at one applied index.
@@ -115,7 +115,7 @@ impl Api {
             view
         } else {
             // Catch up even if auth is disabled locally, because this member may not have applied `AuthEnable` yet.
-            match self.catch_up(awaited, call.deadline()).await? {
+            match self.catch_up(awaited, call).await? {
                 Some(newer) => newer,
                 None => return self.resolve_invalid_token(call, view),
             }
@@ -240,16 +240,14 @@ impl Api {
     async fn catch_up(
         &self,
         index: u64,
-        deadline: Instant,
+        call: &CallContext,
     ) -> Result<Option<Arc<ReadView>>, NodeError> {
         let newest = self.node.view();
         if index <= newest.state.meta().applied_index {
             return Ok(Some(newest));
         }
-        let _waiter = self
-            .token_waiters
-            .try_acquire()
-            .map_err(|_| NodeError::TooManyRequests)?;
+        let _waiter = limits::acquire(&self.limits.token_waiters, call.owner(), 1)?;
+        let deadline = call.deadline();
         if index > self.node.read_index(deadline).await? {
             return Ok(None);
         }

@@ -9,6 +9,7 @@ use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
 use crate::audit::AuditedRequestResources;
 use crate::pb::etcdserverpb as pb;
+use crate::platform::{charge_reads, wait_for_reads};
 use crate::state::{ApplyResponse as Applied, Op};
 use crate::window::{self, ServerDelayPoint};
 use crate::wire::{request, response};
@@ -29,6 +30,8 @@ impl Api {
         view.state.check_not_corrupt()?;
         self.report_served(call, &view);
         let found = self.measure_range(|| view.state.range(&caller, &range, &view.values))?;
+        charge_reads(self.node.member_id(), 1 + found.kvs.len());
+        wait_for_reads(self.node.member_id()).await;
         Ok(response::range_response(self.view_header(&view), found))
     }
 

@@ -13,8 +13,10 @@ pub(super) mod identity;
 pub(super) mod keep_alive;
 mod kv;
 mod lease;
+pub(super) mod limits;
 mod maintenance;
 mod metrics;
+pub(super) mod owner;
 mod planted_bugs;
 mod planted_identity_slot;
 mod queue;
@@ -32,30 +34,15 @@ use crate::metrics::{HealthCheckMetrics, RpcMetrics};
 use crate::node::{Node, ReadView};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
+use crate::planted::{Bug, planted};
 use crate::platform::{BackgroundPool, Clock, TrafficCounters, WatchChannelReceiver};
 use crate::state::{ApplyError, ApplyResponse, Caller, Command, Op};
 use crate::window::{self, ServerDelayPoint};
 use call::{CallContext, CallFailure, CallMetadata};
 use error::ApiError;
+use limits::ClientLimits;
 use planted_identity_slot::SharedCallerForPlantedBugs;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
-
-/// Maximum number of calls that may wait at the same time for this member to apply the login that issued their token.
-///
-/// A simple token contains the raft log index of its login. A client can forge a high index to make its calls wait, so
-/// the number of waiting calls must be bounded. The limit is far above what a lagging member of a healthy cluster
-/// needs.
-pub(super) const TOKEN_WAITERS_MAX: usize = 1024;
-
-/// Maximum number of backups (Snapshot RPCs) that a member sends at the same time. The limit exists because a backup
-/// keeps old data alive: while it runs, the store cannot reuse the space of data that has changed since the backup
-/// began.
-const BACKUPS_MAX: usize = 3;
-
-/// Maximum number of lease renewals in flight across all keep-alive streams. Further renewals wait, which leaves
-/// capacity for the member's other proposals.
-const RENEWALS_PER_MEMBER_MAX: usize = 4096;
 
 /// The components that a member needs to verify credentials: a password hasher, the JWT keys and a clock.
 pub(crate) struct CredentialVerifiers {
@@ -85,13 +72,7 @@ pub(super) struct Api {
     /// JWT signer and verifier, if the member uses JWTs instead of simple tokens.
     jwt: Option<Jwt>,
     clock: Clock,
-    /// Limits how many calls may wait for this member to apply the login that issued their auth token. Each waiting
-    /// call holds one permit.
-    token_waiters: Semaphore,
-    /// Limits how many lease renewals are in flight across all keep-alive streams. Each renewal holds one permit.
-    renewals: Semaphore,
-    /// Limits how many backups (Snapshot RPCs) this member sends at the same time. Each backup holds one permit.
-    backups: Arc<Semaphore>,
+    limits: ClientLimits,
     /// Thread pool that reads the data for backups from the store in the background.
     background: Arc<BackgroundPool>,
     /// Start time of the member, in nanoseconds since the Unix epoch.
@@ -122,6 +103,7 @@ impl Api {
     ) -> Api {
         Api {
             planted_auth_enabled_at_start: node.view().state.auth_enabled(),
+            limits: ClientLimits::new(node.config().max_request_bytes),
             node,
             passwords: credentials.passwords,
             jwt: credentials.jwt,
@@ -131,9 +113,6 @@ impl Api {
             )),
             started: credentials.clock.unix_nanos(),
             clock: credentials.clock,
-            token_waiters: Semaphore::new(TOKEN_WAITERS_MAX),
-            renewals: Semaphore::new(RENEWALS_PER_MEMBER_MAX),
-            backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             background: Arc::default(),
             health_checks: HealthCheckMetrics::default(),
             skips_reconfig_check: false,
@@ -203,11 +182,15 @@ impl Api {
             && call.token().is_some()
             && !adds_user_with_empty_name(&op);
         self.check_space(call, &view, &caller, &op).await?;
-        let lacks_identity = lacks_identity(&view, &caller, &op);
+        let lacks_identity = missing_identity(&view, &caller, &op).is_some();
         drop(view);
-        if lacks_identity {
-            self.reject_anonymous(call, &op).await?;
+        if lacks_identity && !planted(Bug::AnonymousWritesProposed) {
+            self.reject_without_identity(call, &caller, &op).await?;
         }
+        let _share = self
+            .limits
+            .admit_write(call.owner(), call.request_bytes, call.deadline())
+            .await?;
         window::pass(
             ServerDelayPoint::TokenResolvedToProposed,
             self.node.member_id(),
@@ -238,15 +221,20 @@ impl Api {
         }
     }
 
-    /// Rejects an anonymous write without a log entry, so that a client without a user cannot load the log. The
-    /// rejection is linearizable like a read. The write may go on if authentication has been disabled by then.
-    async fn reject_anonymous(&self, call: &CallContext, op: &Op) -> Result<(), ApiError> {
+    /// Rejects a write without a log entry if its caller has no valid identity, so that such a client cannot load the
+    /// log. The rejection is linearizable like a read. The write may go on if the caller is acceptable by then.
+    async fn reject_without_identity(
+        &self,
+        call: &CallContext,
+        caller: &Caller,
+        op: &Op,
+    ) -> Result<(), ApiError> {
         let view = self.node.linearizable_view(call.deadline()).await?;
-        if lacks_identity(&view, &Caller::ANONYMOUS, op) {
-            call.audit().decided_in(&view.state);
-            return Err(ApplyError::UserEmpty.into());
-        }
-        Ok(())
+        let Some(error) = missing_identity(&view, caller, op) else {
+            return Ok(());
+        };
+        call.audit().decided_in(&view.state);
+        Err(error.into())
     }
 
     /// Notifies the observer (the simulator's event hook) that a log entry is being proposed for `call`.
@@ -281,11 +269,12 @@ impl Api {
     }
 }
 
-/// Whether `view` denies `op` because `caller` is anonymous.
-fn lacks_identity(view: &ReadView, caller: &Caller, op: &Op) -> bool {
-    *caller == Caller::ANONYMOUS
-        && view.state.auth_enabled()
-        && view.state.permit(caller, op) == Err(ApplyError::UserEmpty)
+/// Returns the error with which `view` denies `op`, if `caller` is anonymous, is no user, or has a revoked credential.
+fn missing_identity(view: &ReadView, caller: &Caller, op: &Op) -> Option<ApplyError> {
+    if view.state.has_valid_identity(caller) {
+        return None;
+    }
+    view.state.permit(caller, op).err()
 }
 
 /// Whether `op` adds a user with an empty name. Such an operation fails with `UserEmpty` for any caller.

@@ -12,9 +12,12 @@ use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
 use crate::node::{Node, ReadView};
 use crate::pb::etcdserverpb as pb;
+use crate::planted::{Bug, planted};
+use crate::platform::charge_reads;
 use crate::state::{Caller, KeyAndRangeEnd, KeyValue, Range, RangeResult};
 use crate::wire::request;
 use crate::wire::response::{self, key_value};
+use std::sync::Arc;
 
 /// Soft limit on the size of one chunk of a `RangeStream` response, in bytes. No more keys are added to a chunk that
 /// has reached this size.
@@ -35,6 +38,7 @@ pub(in crate::api) struct RangeResponseChunks {
     /// Template for the last chunk of the response. It holds the fields that no earlier chunk carries: `header`,
     /// `count` and `more`.
     last_chunk: Option<pb::RangeResponse>,
+    _planted_view: Option<Arc<ReadView>>,
 }
 
 impl Api {
@@ -72,6 +76,7 @@ impl Api {
             node: self.node.clone(),
             access: (caller, keys.range),
             first_chunk: None,
+            _planted_view: planted(Bug::UnreadStreamPinsStoreA).then(|| Arc::clone(&view)),
             revision,
             keys_only,
             keys: kvs.into_iter(),
@@ -100,6 +105,7 @@ impl RangeResponseChunks {
             bytes += kv.key.len() + kv.value.len();
             kvs.push(key_value(kv));
         }
+        charge_reads(self.node.member_id(), kvs.len());
         if self.keys.len() > 0 {
             return Ok(Some(pb::RangeResponse {
                 kvs,

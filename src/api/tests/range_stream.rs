@@ -145,7 +145,7 @@ fn unread_range_stream_ends_after_a_compaction_or_the_loss_of_its_permission() {
         let unread = open(&root, &everything()).await.unwrap();
         root.set("k15", "late").await.unwrap();
         let compaction = pb::CompactionRequest {
-            revision: 18,
+            revision: 19,
             physical: true,
         };
         let mut kv = KvClient::new(root.channel.clone());

@@ -1,7 +1,7 @@
 //! Tests of tokens on lagging members, and of the limit on calls that wait for such a member to catch up.
 
 use super::test_cluster::{error_code_and_text, simulate};
-use crate::api::service::TOKEN_WAITERS_MAX;
+use crate::api::service::limits::TOKEN_WAITERS_MAX;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -68,10 +68,9 @@ fn lagging_member_rejects_calls_when_too_many_await_token_validation() {
         cluster.enable_auth().await;
         cluster.isolate(2);
         let mut calls = Vec::new();
-        // Use several connections, because each carries at most a thousand concurrent calls.
         for _ in 0..3 {
             let client = cluster.client(2).with("token", "aaaaaaaaaaaaaaaa.1000000");
-            for _ in 0..TOKEN_WAITERS_MAX / 2 {
+            for _ in 0..1_000 {
                 let client = client.clone();
                 calls.push(tokio::spawn(async move { client.get("foo", true).await }));
             }
@@ -84,9 +83,11 @@ fn lagging_member_rejects_calls_when_too_many_await_token_validation() {
                 other => panic!("{other:?}"),
             }
         }
-        assert_eq!(
-            (waited, rejected),
-            (TOKEN_WAITERS_MAX, TOKEN_WAITERS_MAX / 2)
+        assert_eq!(waited + rejected, 3_000);
+        // The connections leave room for the calls of another one.
+        assert!(
+            (1_000..TOKEN_WAITERS_MAX - 100).contains(&waited),
+            "{waited}"
         );
     });
 }

@@ -3,7 +3,10 @@
 //! A starting member can also check before it serves clients, and stops if it differs.
 //!
 //! The check compares state hashes (digests) that each member computes anyway while it applies entries. It therefore
-//! costs one small RPC per member and reads no data.
+//! costs one small RPC per member and reads no data. Damage on the disk does not change a digest, so each member also
+//! reads a part of its stored values.
+
+mod stored_values;
 
 use super::event::EventLoopInput;
 use super::{Node, NodeError, ReadView};
@@ -14,6 +17,7 @@ use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{ClientTls, WatchChannelSender, addresses_in};
 use crate::state::{Alarm, MemberRecord, MemberRole};
 use std::collections::{BTreeMap, BTreeSet};
+use stored_values::{READS_PER_CHECK, StoredValueScan};
 use tokio::time::{Instant, sleep};
 
 /// Background task that detects corruption by comparing a hash of this member's state with the hashes of its peers.
@@ -45,8 +49,9 @@ impl CorruptionChecker {
     /// fails, `verified` is not changed and the member stops.
     pub async fn run(self, verified: WatchChannelSender<bool>) {
         let CorruptionCheckConfig { at_start, every } = self.node.config().comparisons;
+        let mut values = StoredValueScan::default();
         if at_start {
-            if !self.run_startup_check().await {
+            if !values.advance(&self.node, usize::MAX).await || !self.run_startup_check().await {
                 return;
             }
             verified.set(true);
@@ -56,6 +61,7 @@ impl CorruptionChecker {
             sleep(every).await;
             was_inconclusive =
                 self.node.check_leads().is_ok() && self.run_periodic_check(was_inconclusive).await;
+            values.advance(&self.node, READS_PER_CHECK).await;
         }
     }
 

@@ -10,7 +10,7 @@ use crate::node::defragmentation::DefragmentPhase;
 use crate::node::failure::MemberError;
 use crate::planted::{Bug, planted};
 use crate::platform::{blocking, charge_rows};
-use crate::storage::{BlobMover, DefragmentedStore, StoreCopy};
+use crate::storage::{BlobMover, DefragmentedStore, StorageError, StoreCopy};
 
 impl EventLoop {
     /// Takes the next step of the running defragmentation, or starts one if a caller has requested it.
@@ -28,6 +28,11 @@ impl EventLoop {
             None => return Ok(()),
         };
         self.deferred.defragmentation.phase = match self.advance_defragmentation(phase).await? {
+            DefragmentPhase::Failed(DefragmentError::Storage(
+                damage @ StorageError::Corrupt { .. },
+            )) => {
+                return Err(damage.into());
+            }
             DefragmentPhase::Failed(cause) => {
                 tracing::error!(%cause, "defragmentation failed; the store is unchanged");
                 self.applier.disk.discard().map_err(MemberError::Disk)?;
@@ -38,6 +43,10 @@ impl EventLoop {
                 result?;
                 let bytes = self.applier.storage.size_bytes();
                 tracing::info!(bytes, "defragmented the store");
+                self.deferred.unreclaimable_bytes = self
+                    .applier
+                    .storage
+                    .unreclaimable_bytes(self.space_inputs());
                 self.end_defragmentation(true);
                 None
             }

@@ -30,7 +30,7 @@ use super::{NodeStatus, OpenWatches, ReadView};
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
-use crate::platform::{WatchChannelSender, charge_rows, drop_in_background};
+use crate::platform::{WatchChannelSender, charge_rows, drop_in_background, wait_for_reads};
 use crate::storage::StoreSpaceEstimateInputs;
 use crate::window::{self, ServerDelayPoint};
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -95,6 +95,8 @@ pub(super) struct DeferredEventLoopWork {
     /// Log index up to which old entries are to be removed from the raft log, or `None` if no truncation has been
     /// requested.
     truncate_up_to: Option<u64>,
+    /// Space that the last defragmentation could not free.
+    unreclaimable_bytes: u64,
     /// Background removal of the key versions that compactions made obsolete.
     sweeper: CompactedVersionRemover,
 }
@@ -126,6 +128,7 @@ impl EventLoop {
         let mut events = Vec::with_capacity(EVENTS_PER_WAKE_MAX);
         loop {
             self.wait(&mut events).await;
+            wait_for_reads(self.raft.raft.id).await;
             self.check_readers()?;
             for event in events.drain(..) {
                 if let EventLoopInput::Stop = event {
@@ -332,6 +335,7 @@ impl EventLoop {
             let applier = &mut self.applier;
             let installed = applier.install(&snapshot, hard_state, log, proposals, observer);
             let results = installed.await?;
+            charge_rows(self.raft.raft.id, self.applier.state.version_count()).await;
             self.deferred.sweeper.reset();
             self.publish(results).await?;
         }
@@ -526,15 +530,19 @@ impl EventLoop {
         failure.map_or(Ok(()), |failure| Err(failure.into()))
     }
 
+    fn space_inputs(&self) -> StoreSpaceEstimateInputs {
+        let (log_entries, log_bytes) = self.raft.store().entries_and_bytes();
+        StoreSpaceEstimateInputs {
+            versions: self.applier.state.version_count() as u64,
+            log_entries,
+            log_bytes,
+            unreclaimable_bytes: self.deferred.unreclaimable_bytes,
+        }
+    }
+
     fn publish_status(&self) {
         let raft = &self.raft.raft;
-        let (log_entries, log_bytes) = raft.store().entries_and_bytes();
-        let (db_size, db_size_in_use) =
-            self.applier.storage.size_and_use(StoreSpaceEstimateInputs {
-                versions: self.applier.state.version_count() as u64,
-                log_entries,
-                log_bytes,
-            });
+        let (db_size, db_size_in_use) = self.applier.storage.size_and_use(self.space_inputs());
         let now = NodeStatus {
             leader: raft.leader_id,
             term: raft.term,

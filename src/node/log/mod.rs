@@ -4,6 +4,7 @@
 //! event loop checks [`RaftLogStore::take_failure`] before it acts on raft's next output, and stops if there was a failure.
 
 use super::snapshot::offers::OutgoingSnapshots;
+use crate::platform::scaled;
 use crate::storage::{LoadedStore, RaftLogSizeTracker, Storage, StorageError};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
@@ -31,7 +32,7 @@ const CATCH_UP_ENTRIES_MAX: u64 = 5_000;
 ///
 /// The limit grows with the data because a follower that needs a truncated entry must receive all data as a snapshot. A
 /// long log avoids such snapshots, which matters more when they are large.
-const SIZE_LIMIT_MIN_BYTES: u64 = 64 << 20;
+const SIZE_LIMIT_MIN_BYTES: usize = 64 << 20;
 const SIZE_LIMIT_DIVISOR: u64 = 4;
 
 /// Maximum number of log entries that are removed in one store transaction. Without this limit, a member could stall on
@@ -207,7 +208,8 @@ impl RaftLogStore {
     /// limit, the index is chosen so that the log shrinks to half of the limit. Entries that have not been applied yet
     /// are always kept. If the log is within the limit, returns 0.
     fn first_index_within_size_limit(&self, applied: u64) -> u64 {
-        let limit_bytes = SIZE_LIMIT_MIN_BYTES.max(self.storage.kv_bytes() / SIZE_LIMIT_DIVISOR);
+        let min_bytes = scaled(SIZE_LIMIT_MIN_BYTES) as u64;
+        let limit_bytes = min_bytes.max(self.storage.kv_bytes() / SIZE_LIMIT_DIVISOR);
         if self.size.bytes() <= limit_bytes {
             return 0;
         }

@@ -182,7 +182,7 @@ fn log_can_be_truncated_on_request_even_below_the_entry_limit() {
 fn log_is_truncated_when_its_entries_exceed_the_size_limit() {
     let mut log = log();
     log.snapshot_count = 10_000;
-    let megabytes = SIZE_LIMIT_MIN_BYTES >> 20;
+    let megabytes = SIZE_LIMIT_MIN_BYTES as u64 >> 20;
     append(&mut log, entries(1..=megabytes, 1, 1 << 20));
     assert_eq!(truncate(&mut log, megabytes), None);
     append(&mut log, entries(megabytes + 1..=megabytes + 1, 1, 1 << 20));

@@ -236,8 +236,9 @@ impl WatchRegistry {
             true => STREAM_BYTES_MAX,
             false => STREAM_BYTES_RESERVED,
         };
+        let has_room = stream.queued_bytes < limit || planted(Bug::WatchQueuesUnlimited);
         let before = watch.queue.bytes();
-        if watch.queue.push(at, record, stream.queued_bytes < limit) {
+        if watch.queue.push(at, record, has_room) {
             let added = watch.queue.bytes() - before;
             stream.queued_bytes += added;
             self.queued_bytes += added;

@@ -1,16 +1,20 @@
 //! Simulates the time that work takes: TCP handshakes, sending bytes over a network link, and processing database rows.
-//! In a simulation, this work takes no virtual time unless the test plan sets a cost for it. In the real build this
-//! module compiles to nothing.
+//! In a simulation, this work takes no virtual time unless the test plan sets a cost for it. A plan can also
+//! lower the member's limits. In the real build this module compiles to nothing.
 
 #[cfg(simulated)]
 mod link;
 
 #[cfg(not(simulated))]
-pub(crate) use real::{charge_connect, charge_rows};
+pub(crate) use real::{charge_connect, charge_reads, charge_rows, scaled, wait_for_reads};
 #[cfg(simulated)]
-pub(crate) use simulated::{Socket, charge_connect, charge_rows, socket};
+pub(crate) use simulated::{
+    Socket, charge_connect, charge_reads, charge_rows, scaled, socket, wait_for_reads,
+};
 #[cfg(simulated)]
-pub use simulated::{limit_bandwidth, set_connect_time, set_row_costs};
+pub use simulated::{
+    limit_bandwidth, scale_limits, set_connect_time, set_read_cost, set_row_costs,
+};
 
 #[cfg(not(simulated))]
 mod real {
@@ -19,6 +23,17 @@ mod real {
 
     #[inline(always)]
     pub(crate) async fn charge_rows(_member_id: u64, _rows: usize) {}
+
+    #[inline(always)]
+    pub(crate) fn charge_reads(_member_id: u64, _rows: usize) {}
+
+    #[inline(always)]
+    pub(crate) async fn wait_for_reads(_member_id: u64) {}
+
+    #[inline(always)]
+    pub(crate) fn scaled(limit: usize) -> usize {
+        limit
+    }
 }
 
 #[cfg(simulated)]
@@ -29,6 +44,7 @@ mod simulated {
     use std::net::IpAddr;
     use std::time::Duration;
     use tokio::net::TcpStream;
+    use tokio::time::Instant;
 
     /// A simulated TCP stream. Its incoming data is subject to the bandwidth limit between the two hosts.
     pub(crate) type Socket = BandwidthLimitedStream<TcpStream>;
@@ -37,6 +53,9 @@ mod simulated {
         static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), SimNetworkLink>> = RefCell::default();
         static CONNECT_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
         static ROW_COSTS: RefCell<Vec<Duration>> = RefCell::default();
+        static READ_COST: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+        static READING_UNTIL: RefCell<BTreeMap<u64, Instant>> = RefCell::default();
+        static LIMIT_DIVISOR: Cell<usize> = const { Cell::new(1) };
     }
 
     /// Limits the simulated bandwidth from host `from` to host `to`. The limit applies only to the current thread's
@@ -67,6 +86,44 @@ mod simulated {
     /// to member 2, and so on. If there are more members than costs, the list repeats.
     pub fn set_row_costs(costs: Vec<Duration>) {
         ROW_COSTS.set(costs);
+    }
+
+    /// Sets the simulated CPU time of reading one row for a client. Reads occupy the processor that the member's event
+    /// loop needs too.
+    pub fn set_read_cost(cost: Duration) {
+        READ_COST.set(cost);
+    }
+
+    /// Occupies the member's processor for the time that reading `rows` rows takes, after all earlier reads.
+    pub(crate) fn charge_reads(member_id: u64, rows: usize) {
+        let rows = u32::try_from(rows).unwrap_or(u32::MAX);
+        let time = READ_COST.get().saturating_mul(rows);
+        if !time.is_zero() {
+            let now = Instant::now();
+            READING_UNTIL.with_borrow_mut(|members| {
+                let until = members.entry(member_id).or_insert(now);
+                *until = now.max(*until) + time;
+            });
+        }
+    }
+
+    /// Sleeps until the member's processor has finished the reads that were charged before this call.
+    pub(crate) async fn wait_for_reads(member_id: u64) {
+        let until = READING_UNTIL.with_borrow(|members| members.get(&member_id).copied());
+        let left = until.map(|until| until.saturating_duration_since(Instant::now()));
+        if let Some(left) = left.filter(|left| !left.is_zero()) {
+            tokio::time::sleep(left).await;
+        }
+    }
+
+    /// Divides the large limits of members that start after this call by `divisor`, so that few calls reach them.
+    pub fn scale_limits(divisor: usize) {
+        LIMIT_DIVISOR.set(divisor.max(1));
+    }
+
+    /// Returns the value that `limit` has in this simulation.
+    pub(crate) fn scaled(limit: usize) -> usize {
+        limit.div_ceil(LIMIT_DIVISOR.get())
     }
 
     pub(crate) fn socket(stream: TcpStream) -> Socket {

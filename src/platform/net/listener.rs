@@ -1,5 +1,6 @@
 //! Listeners on TCP and Unix sockets, and the sharing of one socket between TLS and plaintext clients.
 
+use super::connection_limit::{ConnectionLimit, CountedSocket};
 use super::sockets::{ListeningSocket, Socket};
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -17,7 +18,7 @@ const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An accepted connection, wrapped in a one-byte read buffer. The buffer lets the listener peek at the first byte to
 /// tell TLS from plaintext. Larger reads bypass the buffer.
-pub(super) type AcceptedStream = BufReader<Socket>;
+pub(super) type AcceptedStream = BufReader<CountedSocket<Socket>>;
 
 /// The result of an accept: the connection and the client's address.
 type AcceptResult = io::Result<(AcceptedStream, SocketAddr)>;
@@ -31,7 +32,7 @@ pub struct Listener {
 }
 
 enum ConnectionSource {
-    Socket(ListeningSocket),
+    Socket(ListeningSocket, Option<ConnectionLimit>),
     /// A channel that delivers connections from a socket that serves both TLS and plaintext clients. The channel
     /// carries only one of these two kinds.
     Shared(mpsc::Receiver<AcceptResult>),
@@ -46,7 +47,7 @@ pub async fn bind(address: SocketAddr) -> io::Result<Listener> {
     let bound = ListeningSocket::tcp(address).await;
     let (socket, address) = bound.map_err(|error| bind_error(address, &error))?;
     Ok(Listener {
-        source: ConnectionSource::Socket(socket),
+        source: ConnectionSource::Socket(socket, None),
         address,
         name: address.to_string(),
     })
@@ -60,7 +61,7 @@ pub(crate) async fn bind_unix(path: &Path) -> io::Result<Listener> {
     let bound = ListeningSocket::unix(path).await;
     let socket = bound.map_err(|error| bind_error(path.display(), &error))?;
     Ok(Listener {
-        source: ConnectionSource::Socket(socket),
+        source: ConnectionSource::Socket(socket, None),
         address: (Ipv4Addr::LOCALHOST, 0).into(),
         name: path.display().to_string(),
     })
@@ -85,6 +86,13 @@ impl Listener {
     pub(super) fn is_unix_socket(&self) -> bool {
         // A bound TCP socket never has port 0.
         self.address.port() == 0
+    }
+
+    /// Makes the listener close new connections that exceed `limit`. Call it before [`Listener::split_by_tls`].
+    pub(crate) fn limit_connections(&mut self, limit: &ConnectionLimit) {
+        if let ConnectionSource::Socket(_, own) = &mut self.source {
+            *own = Some(limit.clone());
+        }
     }
 
     /// Splits the listener into two. The first receives the clients that use TLS, and the second those that use
@@ -139,10 +147,15 @@ impl Listener {
 
     pub(super) async fn accept(&mut self) -> AcceptResult {
         match &mut self.source {
-            ConnectionSource::Socket(socket) => {
-                let (stream, peer) = socket.accept().await?;
-                Ok((BufReader::with_capacity(1, stream), peer))
-            }
+            ConnectionSource::Socket(socket, limit) => loop {
+                let (socket, peer) = socket.accept().await?;
+                let _share = match limit.as_ref().map(|limit| limit.admit(peer.ip())) {
+                    Some(None) => continue,
+                    admitted => admitted.flatten(),
+                };
+                let stream = CountedSocket { socket, _share };
+                return Ok((BufReader::with_capacity(1, stream), peer));
+            },
             ConnectionSource::Shared(connections) => match connections.recv().await {
                 Some(accepted) => accepted,
                 // The other half was dropped, because the server is stopping.

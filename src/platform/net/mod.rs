@@ -3,6 +3,7 @@
 mod abortable_stream;
 mod channel;
 mod client_address;
+mod connection_limit;
 mod deadline;
 mod dial;
 mod first_bytes;
@@ -21,7 +22,8 @@ mod tls;
 mod unsent_status;
 
 pub use channel::Channel;
-pub(crate) use client_address::ClientAddress;
+pub(crate) use client_address::{ClientAddress, ConnectionId};
+pub(crate) use connection_limit::ConnectionLimit;
 pub(crate) use deadline::within_deadline;
 pub use deadline::{grpc_timeout, with_deadline};
 pub use dial::ChannelOptions;

@@ -2,7 +2,7 @@
 //!
 //! The first bytes of a connection select the protocol: HTTP/2, or HTTP/1.1 if [`ServeOptions::http1`] is set.
 
-use super::client_address::ClientAddress;
+use super::client_address::{ClientAddress, ConnectionId};
 use super::first_bytes::{HttpVersion, StreamWithKnownHttpVersion};
 use super::idle_timeout::IdleTimeoutStream;
 use super::listener::AcceptedStream;
@@ -312,9 +312,14 @@ async fn serve_connection(
     };
     let (protocol, io) = detected.map_err(ServerConnectionError::ProtocolDetection)?;
     let io = TokioIo::new(io);
+    let id = ConnectionId::new();
+    let identify = move |mut request: http::Request<hyper::body::Incoming>| {
+        request.extensions_mut().insert(id);
+        request
+    };
     match protocol {
         HttpVersion::Http2 => {
-            let service = service_fn(move |request| app.route(request));
+            let service = service_fn(move |request| app.route(identify(request)));
             let coalescing = WriteCoalescingExecutor::default();
             let builder = http2_builder(&options, coalescing.clone());
             // Box the future, or the task of every HTTP/1.1 connection would reserve memory for it too.
@@ -328,7 +333,7 @@ async fn serve_connection(
         HttpVersion::Http1 => {
             let app = options.http1.ok_or(ServerConnectionError::Http1);
             let app = app.inspect_err(|error| log.warn(&error.to_string()))?;
-            let service = TowerToHyperService::new(app);
+            let service = TowerToHyperService::new(tower::util::MapRequest::new(app, identify));
             let mut builder = http1::Builder::new();
             builder
                 .timer(HyperTimer)

@@ -41,7 +41,7 @@ impl SlowNetworkClusterConfig {
 pub(crate) struct SlowNetworkCluster {
     /// Client address (`host:port`) of each member.
     addresses: Vec<String>,
-    children: Vec<Child>,
+    pub(crate) children: Vec<Child>,
     _relays: Vec<TcpRelay>,
     directory: TempDir,
 }

@@ -76,6 +76,7 @@ pub(super) fn empty_plan(
         liveness: None,
         expect: RunExpectations::default(),
         mirror: None,
+        greedy: None,
         clients: Vec::new(),
         faults: Vec::new(),
         windows: Vec::new(),

@@ -99,6 +99,7 @@ pub fn adapt_to_etcd(plan: &mut Plan) -> RemovedPlanParts {
         client.certificate = None;
     }
     plan.shows.clear();
+    plan.greedy = None;
     (plan.bug, plan.mirror, plan.network.bandwidth_kbit) = (None, None, None);
     RemovedPlanParts {
         features,
@@ -128,6 +129,7 @@ fn unsupported_features(plan: &Plan) -> Vec<&'static str> {
         ),
         (plan.bug.is_some(), "a planted bug"),
         (plan.mirror.is_some(), "the mirror"),
+        (plan.greedy.is_some(), "greedy clients"),
         (cluster.tls, "TLS"),
         (cluster.audit.is_some(), "the audit log"),
         (!cluster.versions.is_empty(), "versions of Gatehouse"),

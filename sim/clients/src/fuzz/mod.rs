@@ -7,7 +7,7 @@
 //!
 //! The `topics` module holds the workloads, such as leases or watches. `broad` combines many workloads in one plan, and
 //! `focused` combines one workload with one fault scenario. `recovery` generates plans that force a new cluster, and
-//! `mirror` those that run a mirror between two clusters.
+//! `mirror` those that run a mirror between two clusters, and `greedy` those with greedy clients.
 
 mod base;
 mod broad;
@@ -21,6 +21,7 @@ mod extra_checks;
 mod faults;
 mod focused;
 mod focused_builder;
+mod greedy;
 mod initial_state;
 mod live;
 mod mirror;
@@ -53,6 +54,9 @@ pub use crate::deprecated::fuzz::*;
 pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
     if profile == FuzzProfile::Mirror {
         return mirror::plan(seed);
+    }
+    if profile == FuzzProfile::Greedy {
+        return greedy::plan(seed);
     }
     let mut plan = plan_without_extra_checks(profile, seed);
     extra_checks::add(

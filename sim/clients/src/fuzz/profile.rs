@@ -19,17 +19,20 @@ pub enum FuzzProfile {
     V2,
     /// Generates plans in which clients move from one cluster to another while a mirror copies their keys.
     Mirror,
+    /// Generates plans in which greedy clients compete with an ordinary user in a healthy cluster.
+    Greedy,
 }
 
 impl FuzzProfile {
     /// All profiles.
-    pub const ALL: [FuzzProfile; 6] = [
+    pub const ALL: [FuzzProfile; 7] = [
         FuzzProfile::Default,
         FuzzProfile::Auth,
         FuzzProfile::Disk,
         FuzzProfile::Jwt,
         FuzzProfile::V2,
         FuzzProfile::Mirror,
+        FuzzProfile::Greedy,
     ];
 
     /// Returns the profile's name on the command line.
@@ -41,6 +44,7 @@ impl FuzzProfile {
             FuzzProfile::Jwt => "jwt",
             FuzzProfile::V2 => "v2",
             FuzzProfile::Mirror => "mirror",
+            FuzzProfile::Greedy => "greedy",
         }
     }
 
@@ -111,6 +115,15 @@ impl FuzzProfile {
             Bug::MirrorFalseZero
             | Bug::MirrorRevertsMovedClients
             | Bug::MirrorCopiesLeaseExpiry => FuzzProfile::Mirror,
+            Bug::AnonymousWritesProposed
+            | Bug::RenewalsUnlimited
+            | Bug::WatchScanBlocks
+            | Bug::WatchQueuesUnlimited
+            | Bug::UnreadStreamPinsStoreA
+            | Bug::UnreadStreamPinsStoreB
+            | Bug::LimitsNotShared
+            | Bug::LoginsShareOneQueue
+            | Bug::LargeWritesShareOneQueue => FuzzProfile::Greedy,
             // All other bugs need auth changes that race with other calls.
             _ => FuzzProfile::Auth,
         }

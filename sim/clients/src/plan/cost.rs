@@ -163,6 +163,7 @@ impl Plan {
         let (cluster, network) = (&self.cluster, &self.network);
         let is_undisturbed = self.faults.is_empty()
             && self.mirror.is_none()
+            && self.greedy.is_none()
             && self.windows.is_empty()
             && self.variation.delays.is_empty()
             && network.loss == 0.0

@@ -11,6 +11,7 @@ mod cost;
 mod expected_bug;
 mod extra_check;
 mod fault;
+mod greedy;
 mod jwt;
 mod mirror;
 mod read;
@@ -28,6 +29,7 @@ pub use cost::{NetworkAndDiskLoadEstimate, may_delete_many_keys};
 pub use expected_bug::ExpectedBug;
 pub use extra_check::ExtraCheck;
 pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
+pub use greedy::{GreedyClient, GreedyKind, GreedySpec, GreedyToken};
 pub use jwt::{
     ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, ProviderTokenFlaw,
 };
@@ -108,6 +110,9 @@ pub struct Plan {
     /// A mirror between two clusters. A plan with this section has its clients and faults there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<MirrorSpec>,
+    /// Greedy clients beside an ordinary user. A plan with this section has no other clients, and no faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub greedy: Option<GreedySpec>,
     /// The clients, which all run concurrently.
     #[serde(default, rename = "client", skip_serializing_if = "Vec::is_empty")]
     pub clients: Vec<ClientSpec>,

@@ -2,8 +2,8 @@
 //! settings.
 
 use crate::plan::{
-    ClientSpec, ClusterSpec, DelayExplorationSettings, Fault, NetworkSpec, Plan, PlanStep,
-    RandomRange, RunVariation, SimpleTokenConfig,
+    ClientSpec, ClusterSpec, DelayExplorationSettings, Fault, GreedyClient, GreedySpec,
+    NetworkSpec, Plan, PlanStep, RandomRange, RunVariation, SimpleTokenConfig,
 };
 use gatehouse_judge::record::Op;
 
@@ -37,6 +37,9 @@ fn with_each_change(plan: &Plan, changes: &[&dyn Fn(&mut Plan)]) -> Vec<Plan> {
 fn simplify_settings(plan: &Plan) -> Vec<Plan> {
     if plan.mirror.is_some() {
         return simplify_mirror(plan);
+    }
+    if let Some(greedy) = &plan.greedy {
+        return simplify_greedy(plan, greedy);
     }
     let defaults = ClusterSpec::default();
     with_each_change(
@@ -78,6 +81,33 @@ fn simplify_settings(plan: &Plan) -> Vec<Plan> {
             &|plan| plan.network = NetworkSpec::default(),
         ],
     )
+}
+
+/// Returns copies of `plan` in which one of the `greedy` clients is missing or smaller, or that have one member.
+fn simplify_greedy(plan: &Plan, greedy: &GreedySpec) -> Vec<Plan> {
+    let mut plans = Vec::new();
+    let mut add = |members, change: &dyn Fn(&mut Vec<GreedyClient>)| {
+        let (mut smaller, mut greedy) = (plan.clone(), greedy.clone());
+        change(&mut greedy.clients);
+        (smaller.cluster.members, smaller.greedy) = (members, Some(greedy));
+        plans.extend((smaller != *plan).then_some(smaller));
+    };
+    let members = plan.cluster.members;
+    add(1, &|clients| {
+        clients.iter_mut().for_each(|client| client.member = 1)
+    });
+    for at in 0..greedy.clients.len() {
+        add(members, &|clients| {
+            clients.remove(at);
+        });
+        add(members, &|clients| {
+            clients[at].connections = clients[at].connections.div_ceil(2)
+        });
+        add(members, &|clients| {
+            clients[at].count = clients[at].count.div_ceil(2)
+        });
+    }
+    plans
 }
 
 /// Returns copies of a mirror's `plan` that have one member per cluster, or lack one client or fault.

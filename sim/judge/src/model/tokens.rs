@@ -99,10 +99,11 @@ impl TokenTable {
     /// Returns whether the limits on the number of tokens allow a new token for `user`. There is a limit per user and a
     /// limit on the total.
     ///
-    /// A user who has reached the per-user limit can always get a new token. The new token evicts one of that user's
-    /// old tokens, so the total does not grow.
+    /// A login must not leave more tokens than the total limit, unless it is one of `root`. A user who has reached the
+    /// per-user limit loses an old token, so the total does not grow.
     pub(super) fn can_issue(&self, user: &str) -> bool {
-        self.is_at_user_limit(user) || self.live_count < self.rules.total_max
+        let added = u64::from(!self.is_at_user_limit(user));
+        user == "root" || self.live_count + added <= self.rules.total_max
     }
 
     /// Whether another token for `user` would evict an existing one.

@@ -215,6 +215,12 @@ const PROPERTIES: &[PropertyDescription] = &[
         rule: "neither an older state of the source nor the expiry of a lease there undoes a write in the destination",
     },
     PropertyDescription {
+        id: "P32",
+        name: "fairness between clients",
+        headline: "a greedy client harmed another user or the cluster",
+        rule: "beside greedy clients, other users' calls succeed in time, the leader stays, and queues, log and store stay within their limits",
+    },
+    PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
         headline: "a step of the scenario had an unexpected outcome",

@@ -12,19 +12,16 @@ mod faults;
 mod process;
 mod watcher;
 
+use super::plain_cluster::{record_first_put, shut_down, start_members};
 use super::recorder::HistoryRecorder;
 use client::Client;
 use context::{MirrorContext, MirroredCluster, RETRY_PAUSE, now};
 use evidence::{ClientRequest, PREFIX};
-use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::plan::{MirrorSide, MirrorSpec, Plan};
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::record::{HistoryEventKind, Op, Outcome, Reply};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_madsim::{Cluster, Machine};
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
-use pb::kv_client::KvClient;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -69,7 +66,11 @@ pub(super) async fn run(
         .await;
     context.recorder.add_to_trace(&[madsim::rand::random()]);
     handle.kill(clients.id());
-    shut_down(&context).await;
+    shut_down(
+        &context.clusters.each_ref().map(|cluster| &cluster.members),
+        plan.cluster.members,
+    )
+    .await;
     let evidence = context.evidence();
     check::check(&evidence)?;
     let sentence = match (&evidence.exit, caught_up) {
@@ -86,14 +87,7 @@ pub(super) async fn run(
 }
 
 async fn start_cluster(plan: &Plan, network: u8) -> MirroredCluster {
-    let size = u8::try_from(plan.cluster.members).expect("a validated plan has at most 7 members");
-    let [heartbeat, election] =
-        [plan.cluster.heartbeat_ms, plan.cluster.election_ms].map(Duration::from_millis);
-    let cluster = Cluster::new(size).network([10, 0, network]);
-    let members = cluster
-        .pace(heartbeat, election)
-        .start(&Handle::current())
-        .await;
+    let members = start_members(plan, network).await;
     let channels = (1..=plan.cluster.members).map(|member| members.tonic_channel_to(member));
     MirroredCluster {
         channels: channels.collect(),
@@ -106,7 +100,11 @@ async fn prepare(context: Arc<MirrorContext>, seed: u64) {
     for side in SIDES {
         tokio::spawn(watcher::record(Arc::clone(&context), side));
     }
-    record_first_put(&context).await;
+    record_first_put(
+        &context.recorder,
+        context.cluster(MirrorSide::Source).channels[0].clone(),
+    )
+    .await;
     let mut client = Client::new(&context, 0, seed);
     let sides = if context.spec.overwrite { 2 } else { 1 };
     for side in SIDES.into_iter().take(sides) {
@@ -116,36 +114,6 @@ async fn prepare(context: Arc<MirrorContext>, seed: u64) {
         let write = ClientRequest::Write(vec![put("both"), put(side.name())]);
         client.call(write).await;
     }
-}
-
-/// Puts a key in the source, and records the call in the history file. A history without calls would be undecided.
-async fn record_first_put(context: &MirrorContext) {
-    let op = Op::Put {
-        key: "first".into(),
-        value: "1".into(),
-        prev_kv: false,
-        lease: 0,
-    };
-    let put = pb::PutRequest {
-        key: "first".into(),
-        value: "1".into(),
-        ..Default::default()
-    };
-    let call = context.recorder.invoke("setup", 1, None, &op);
-    let mut client = KvClient::new(context.cluster(MirrorSide::Source).channels[0].clone());
-    let outcome = match client.put(put).await {
-        Ok(response) => Outcome::Ok(Box::new(Reply {
-            revision: response.into_inner().header.unwrap_or_default().revision,
-            ..Reply::default()
-        })),
-        Err(status) => Outcome::Unknown {
-            code: "Unknown".into(),
-            message: status.message().into(),
-        },
-    };
-    context
-        .recorder
-        .event(HistoryEventKind::Return { call, outcome });
 }
 
 async fn run_clients_and_faults(
@@ -194,18 +162,4 @@ async fn complete_histories(context: Arc<MirrorContext>) {
             sleep(RETRY_PAUSE).await;
         }
     }
-}
-
-/// Frees the members' memory, which madsim would leak.
-async fn shut_down(context: &MirrorContext) {
-    let machines = || {
-        context.clusters.iter().flat_map(|cluster| {
-            let members = (1..).zip(&cluster.channels);
-            members.map(|(member, _)| cluster.members.machine_of(member))
-        })
-    };
-    machines().for_each(Machine::cut_power);
-    // The executor drops killed tasks only when it next runs.
-    sleep(Duration::from_millis(1)).await;
-    machines().for_each(|machine| machine.disk().wipe());
 }

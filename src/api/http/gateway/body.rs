@@ -1,8 +1,9 @@
 //! Reads HTTP request bodies with a size limit and a timeout.
 
+use crate::api::grpc::RequestMemory;
 use axum::body::Body;
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Limited};
+use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 use std::time::Duration;
 use tonic::Status;
@@ -16,21 +17,32 @@ pub(super) fn bytes_max(request_bytes_max: usize) -> usize {
     request_bytes_max.saturating_mul(2).saturating_add(64 << 10)
 }
 
-/// Reads a complete body of at most `bytes_max` bytes, within the read timeout.
-pub(in crate::api::http) async fn read_all(body: Body, bytes_max: usize) -> Result<Bytes, Status> {
+/// Reads a complete body of at most `bytes_max` bytes, within the read timeout, and reserves `memory` for it.
+pub(in crate::api::http) async fn read_all(
+    mut body: Body,
+    bytes_max: usize,
+    memory: &mut RequestMemory,
+) -> Result<Bytes, Status> {
+    let mut make_room = |bytes| match bytes > bytes_max {
+        true => Err(too_long_error(bytes_max)),
+        false => memory.reserve(bytes),
+    };
     // If the declared length is too large, reject the request without buffering the body.
-    if body.size_hint().lower() > bytes_max as u64 {
-        return Err(too_long_error(bytes_max));
-    }
-    let read = tokio::time::timeout(READ_TIMEOUT, Limited::new(body, bytes_max).collect());
-    let read = read.await.map_err(|_| timeout_error())?;
-    let body = read.map_err(
-        |error| match error.is::<http_body_util::LengthLimitError>() {
-            true => too_long_error(bytes_max),
-            false => Status::invalid_argument("the request body is truncated"),
-        },
-    )?;
-    Ok(body.to_bytes())
+    let declared = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+    make_room(declared)?;
+    let read = async {
+        let mut bytes = Vec::with_capacity(declared);
+        while let Some(frame) = body.frame().await {
+            let frame =
+                frame.map_err(|_| Status::invalid_argument("the request body is truncated"))?;
+            let data = frame.into_data().unwrap_or_default();
+            make_room(bytes.len() + data.len())?;
+            bytes.extend_from_slice(&data);
+        }
+        Ok(bytes.into())
+    };
+    let read = tokio::time::timeout(READ_TIMEOUT, read).await;
+    read.map_err(|_| timeout_error())?
 }
 
 /// Returns the error for a body, or a single message of a stream, that exceeds `bytes_max`.

@@ -1,11 +1,15 @@
 //! A gateway request that is ready to be forwarded to a gRPC service.
 
+use super::body;
 use super::codec::DynamicMessageCodec;
+use crate::api::grpc::RequestMemory;
+use crate::api::service::Api;
 use crate::audit::{CallProtocol, ClientAddressAndProtocol};
-use crate::platform::{ClientAddress, RequestRouter};
+use crate::platform::{ClientAddress, ConnectionId, RequestRouter};
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName};
 use prost_reflect::MethodDescriptor;
+use std::sync::Arc;
 use tonic::client::Grpc;
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request};
@@ -22,20 +26,20 @@ const METADATA_PREFIX: &str = "grpc-metadata-";
 pub(super) struct JsonGatewayCall {
     pub(super) method: MethodDescriptor,
     pub(super) body_bytes_max: usize,
+    api: Arc<Api>,
     services: RequestRouter,
     metadata: MetadataMap,
     extensions: Extensions,
 }
 
 impl JsonGatewayCall {
-    /// Creates a call, taking its gRPC metadata from the HTTP request's `headers`. The address `client` is known only
-    /// while the audit log is on.
+    /// Creates a call, taking its gRPC metadata from the HTTP request's `headers`. `connection` holds the
+    /// request's extensions.
     pub(super) fn new(
         method: MethodDescriptor,
-        services: RequestRouter,
+        (api, services): (Arc<Api>, RequestRouter),
         headers: &HeaderMap,
-        client: Option<ClientAddress>,
-        body_bytes_max: usize,
+        connection: &Extensions,
     ) -> JsonGatewayCall {
         let mut forwarded = HeaderMap::new();
         for (name, value) in headers {
@@ -51,17 +55,30 @@ impl JsonGatewayCall {
             }
         }
         let mut extensions = Extensions::default();
+        extensions.insert(ConnectionId::of(connection));
+        // The address is known only while the audit log is on.
+        let client = connection.get::<ClientAddress>().cloned();
         if client.is_some() {
             let protocol = CallProtocol::Json;
             extensions.insert(ClientAddressAndProtocol { client, protocol });
         }
         JsonGatewayCall {
             method,
-            body_bytes_max,
+            body_bytes_max: body::bytes_max(api.request_bytes_max()),
+            api,
             services,
             metadata: MetadataMap::from_headers(forwarded),
             extensions,
         }
+    }
+
+    /// Returns an empty reservation for the call's body.
+    pub(super) fn memory(&self) -> RequestMemory {
+        RequestMemory::new(
+            Arc::clone(&self.api),
+            self.metadata.as_ref(),
+            &self.extensions,
+        )
     }
 
     /// Returns everything that is needed to send `message` as a gRPC call. The four values are an in-process gRPC

@@ -17,7 +17,7 @@ mod websocket;
 
 use super::response::plain;
 use crate::api::service::Api;
-use crate::platform::{ClientAddress, CommonName, RequestRouter};
+use crate::platform::{CommonName, RequestRouter};
 use axum::Router;
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
@@ -61,16 +61,14 @@ async fn handle_request(
          and use a certificate without a CN\n";
         return plain(StatusCode::BAD_REQUEST, text);
     }
-    let bytes_max = body::bytes_max(api.request_bytes_max());
-    let client = request.extensions().get::<ClientAddress>().cloned();
     if is_socket {
         let headers = websocket::with_token(request.headers().clone());
-        let call = JsonGatewayCall::new(method, services, &headers, client, bytes_max);
+        let call = JsonGatewayCall::new(method, (api, services), &headers, request.extensions());
         return websocket::upgrade_connection(call, request);
     }
     let (head, body) = request.into_parts();
     dispatch_call(
-        JsonGatewayCall::new(method, services, &head.headers, client, bytes_max),
+        JsonGatewayCall::new(method, (api, services), &head.headers, &head.extensions),
         body,
     )
     .await

@@ -3,6 +3,7 @@
 
 use super::body::too_long_error;
 use super::codec::from_json;
+use crate::api::grpc::RequestMemory;
 use axum::body::{Body, BodyDataStream};
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt as _;
@@ -15,6 +16,7 @@ pub(super) struct JsonRequestStreamReader {
     body: BodyDataStream,
     splitter: JsonObjectSplitter,
     bytes_max: usize,
+    memory: RequestMemory,
 }
 
 impl JsonRequestStreamReader {
@@ -22,12 +24,14 @@ impl JsonRequestStreamReader {
         descriptor: MessageDescriptor,
         body: Body,
         bytes_max: usize,
+        memory: RequestMemory,
     ) -> JsonRequestStreamReader {
         JsonRequestStreamReader {
             descriptor,
             body: body.into_data_stream(),
             splitter: JsonObjectSplitter::default(),
             bytes_max,
+            memory,
         }
     }
 
@@ -45,6 +49,7 @@ impl JsonRequestStreamReader {
             if self.splitter.bytes.len() > self.bytes_max {
                 return Err(too_long_error(self.bytes_max));
             }
+            self.memory.reserve(self.splitter.bytes.len())?;
             match self.body.next().await {
                 Some(Ok(part)) => self.splitter.bytes.extend_from_slice(&part),
                 Some(Err(_)) => {

@@ -46,10 +46,11 @@ async fn start_stream(call: JsonGatewayCall, body: Body) -> Result<JsonLineStrea
     let (error_sender, request_error) = oneshot::channel();
     let requests: Pin<Box<dyn Stream<Item = DecodedRequest> + Send>> =
         if call.method.is_client_streaming() {
-            let requests = JsonRequestStreamReader::new(descriptor, body, call.body_bytes_max);
+            let requests =
+                JsonRequestStreamReader::new(descriptor, body, call.body_bytes_max, call.memory());
             Box::pin(stream::unfold(Some((requests, error_sender)), next_request))
         } else {
-            let body = body::read_all(body, call.body_bytes_max).await?;
+            let body = body::read_all(body, call.body_bytes_max, &mut call.memory()).await?;
             Box::pin(stream::iter([Ok(from_json(descriptor, &body)?)]))
         };
     let (mut services, request, path, codec) = call.into_request(requests);

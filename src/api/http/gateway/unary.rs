@@ -18,7 +18,7 @@ pub(super) async fn respond(call: JsonGatewayCall, body: Body) -> Response {
 }
 
 async fn execute(call: JsonGatewayCall, body: Body) -> Result<Vec<u8>, Status> {
-    let body = body::read_all(body, call.body_bytes_max).await?;
+    let body = body::read_all(body, call.body_bytes_max, &mut call.memory()).await?;
     let message = from_json(call.method.input(), &body)?;
     drop(body);
     let (mut services, request, path, codec) = call.into_request(Ok(message));

@@ -2,7 +2,10 @@
 
 use super::error::{INDEX_NOT_A_NUMBER, INVALID_FIELD, INVALID_FORM, V2KeysError};
 use super::media_type;
+use crate::api::grpc::RequestMemory;
 use crate::api::http::gateway::body;
+use crate::api::service::v2::V2Error;
+use crate::node::NodeError;
 use axum::body::Body;
 use http::request::Parts;
 use http::{Method, header};
@@ -19,11 +22,15 @@ impl FormParams {
         head: &Parts,
         body: Body,
         bytes_max: usize,
+        memory: &mut RequestMemory,
     ) -> Result<FormParams, V2KeysError> {
         let mut pairs = Vec::new();
         if [Method::PUT, Method::POST].contains(&head.method) {
-            let read = body::read_all(body, bytes_max).await;
-            let read = read.map_err(|error| V2KeysError::new(INVALID_FORM, error.message()))?;
+            let read = body::read_all(body, bytes_max, memory).await;
+            let read = read.map_err(|error| match memory.rejection.is_some() {
+                true => V2Error::from(NodeError::TooManyRequests).into(),
+                false => V2KeysError::new(INVALID_FORM, error.message()),
+            })?;
             if is_form(head)? {
                 pairs.extend(parse(&read)?);
             }

@@ -31,7 +31,8 @@ pub(super) async fn handle(State(v2): State<V2HandlerState>, request: Request) -
         _ => return not_allowed("HEAD,GET,PUT,POST,DELETE"),
     };
     let result = async {
-        let mut form = FormParams::read(&head, body, v2.api.v2_body_bytes_max()).await?;
+        let (bytes_max, mut memory) = (v2.api.v2_body_bytes_max(), v2.request_memory(&head));
+        let mut form = FormParams::read(&head, body, bytes_max, &mut memory).await?;
         let params = V2KeysParams::read(&head, &form)?;
         match write {
             Some(method) => v2.write(&head, &mut form, method, params).await,

@@ -1,12 +1,13 @@
 //! Helpers shared by all v2 handlers: credentials, path decoding and common response headers.
 
 use super::error::auth_error_response;
+use crate::api::grpc::RequestMemory;
 use crate::api::http::response::plain;
 use crate::api::service::Api;
 use crate::api::service::v2::{V2Credentials, V2Error, V2RequestContext};
 use crate::credential::passwords::PlainPassword;
 use crate::planted::{Bug, planted};
-use crate::platform::{ClientAddress, CommonName};
+use crate::platform::{ClientAddress, CommonName, ConnectionId};
 use crate::state::v2::V2PermissionCheckMode;
 use axum::response::Response;
 use base64::Engine as _;
@@ -34,8 +35,14 @@ impl V2HandlerState {
             false => self.auth,
         };
         let client = head.extensions.get::<ClientAddress>().cloned();
+        let client = (client, ConnectionId::of(&head.extensions));
         self.api
             .v2_request_context(auth, parse_credentials(head), id.to_owned(), client)
+    }
+
+    /// Returns an empty reservation for the body of a request.
+    pub(super) fn request_memory(&self, head: &Parts) -> RequestMemory {
+        RequestMemory::new(Arc::clone(&self.api), &head.headers, &head.extensions)
     }
 
     /// Adds the `x-etcd-cluster-id` header, which clients check.

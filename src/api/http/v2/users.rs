@@ -4,6 +4,7 @@ use super::auth::empty_response;
 use super::error::error_message;
 use super::json;
 use super::request::{V2HandlerState, decoded_path_suffix, is_get, not_allowed};
+use crate::api::grpc::RequestMemory;
 use crate::api::http::gateway::body;
 use crate::api::http::response;
 use crate::api::service::v2::{V2Error, V2RequestContext};
@@ -45,6 +46,7 @@ pub(super) async fn handle(State(v2): State<V2HandlerState>, request: Request) -
         .ok()
         .map(|name| name.strip_prefix('/').unwrap_or(name));
     let context = v2.request_context(&head);
+    let body = (body, &mut v2.request_memory(&head));
     let reject_method = |allowed| {
         context.audit.discard();
         not_allowed(allowed)
@@ -152,7 +154,7 @@ impl V2HandlerState {
         &self,
         context: &V2RequestContext,
         name: &str,
-        body: Body,
+        body: (Body, &mut RequestMemory),
     ) -> Result<Response, V2UserOrRoleRequestError> {
         context.audit.rename("V2UserPut");
         context
@@ -174,7 +176,7 @@ impl V2HandlerState {
         &self,
         context: &V2RequestContext,
         name: &str,
-        body: Body,
+        body: (Body, &mut RequestMemory),
     ) -> Result<Response, V2UserOrRoleRequestError> {
         context.audit.rename("V2RolePut");
         context
@@ -222,8 +224,8 @@ impl V2HandlerState {
     }
 
     /// Reads the first JSON value of a body. Returns `None` if the body has no valid value or is too large.
-    async fn read_json_body(&self, body: Body) -> Option<Value> {
-        let read = body::read_all(body, self.api.v2_body_bytes_max())
+    async fn read_json_body(&self, (body, memory): (Body, &mut RequestMemory)) -> Option<Value> {
+        let read = body::read_all(body, self.api.v2_body_bytes_max(), memory)
             .await
             .ok()?;
         let mut values = serde_json::Deserializer::from_slice(&read).into_iter();

@@ -1,8 +1,8 @@
-//! Ends a running backup when its caller loses the role `gatehouse:backup`.
+//! Ends a running backup when its caller loses the role `gatehouse:backup`, stops reading, or reads so slowly that the
+//! store grows.
 //!
-//! A background task reads such a backup and monitors the caller's permission. A check before each chunk would not be
-//! enough. A member sends only a few backups at a time, and a client that stopped reading would keep its slot even
-//! after it had lost the role.
+//! A background task reads the backup and watches for these conditions. A check before each chunk would not be enough,
+//! because a client that has stopped reading asks for no further chunk.
 
 use super::backup_chunks::BackupChunkStream;
 use crate::api::service::error::ApiError;
@@ -11,66 +11,105 @@ use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, Caller, RpcAuthorisationRequirement, State};
+use std::pin::pin;
+use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout};
+
+/// Time for which a client may leave the next chunk unread.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Unused space by which a small store may grow during a backup. A larger store may grow by its own size.
+const GROWTH_BYTES_MIN: u64 = 128 << 20;
+const GROWTH_POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The growth ends an administrator's backup only once its client has not read for this long. Other users' writes must
+/// not be able to end it.
+const ADMIN_IDLE_MIN: Duration = Duration::from_secs(10);
 
 /// Result of reading from a backup stream: the next chunk, `None` at the end of the backup, or an error.
 type NextChunk = Result<Option<pb::SnapshotResponse>, ApiError>;
 
 /// The responses of one Snapshot RPC.
-pub(in crate::api) enum SnapshotRpcResponseStream {
-    /// A backup that is sent to the end without further permission checks, as in etcd. This variant is used if the
-    /// caller is an administrator, or if auth was disabled when the backup began.
-    Unchecked(Box<BackupChunkStream>),
-    /// A backup that stops if the caller loses the permission to take backups. A background task checks the permission
-    /// and sends the chunks through this channel.
-    ///
-    /// This variant is used for non-administrators. Gatehouse lets them take backups if they have the role
-    /// `gatehouse:backup`.
-    Revocable(mpsc::Receiver<NextChunk>),
-}
+pub(in crate::api) struct SnapshotRpcResponseStream(mpsc::Receiver<NextChunk>);
 
 impl SnapshotRpcResponseStream {
-    /// Returns a stream of the backup `chunks` that ends with an error if `caller` loses the permission to take
-    /// backups. A background task forwards the chunks. `call_id` is the request id of the Snapshot call.
-    pub(super) fn revocable(
+    /// Starts sending the backup `chunks`. The stream ends with an error if the caller `revocable` loses the permission
+    /// to take backups. `call_id` is the request id of the Snapshot call.
+    pub(super) fn spawn(
         chunks: BackupChunkStream,
         node: Node,
-        caller: Caller,
+        revocable: Option<Caller>,
         call_id: String,
     ) -> SnapshotRpcResponseStream {
         let (sender, receiver) = mpsc::channel(1);
         tokio::spawn(async move {
+            let denied = async {
+                match &revocable {
+                    Some(caller) => wait_for_denial(&node, caller, &call_id).await,
+                    None => std::future::pending().await,
+                }
+            };
+            let idle_min = revocable
+                .as_ref()
+                .map_or(ADMIN_IDLE_MIN, |_| Duration::ZERO);
             let error = tokio::select! {
                 biased;
-                error = wait_for_denial(&node, &caller, &call_id) => error,
-                () = forward(chunks, &sender) => return,
+                error = denied => error,
+                forwarded = forward(chunks, &sender, &node, idle_min) => match forwarded {
+                    Ok(()) => return,
+                    Err(reason) => {
+                        tracing::warn!("ending a backup, because {reason}");
+                        NodeError::Timeout.into()
+                    }
+                },
             };
             // `chunks` has been dropped, which frees the backup and its slot even if the client never reads the error.
             drop(node);
             let _ = sender.send(Err(error)).await;
         });
-        SnapshotRpcResponseStream::Revocable(receiver)
+        SnapshotRpcResponseStream(receiver)
     }
 
     /// Returns the next chunk of the backup, or `None` at the end.
     pub(in crate::api) async fn next(&mut self) -> NextChunk {
-        match self {
-            SnapshotRpcResponseStream::Unchecked(chunks) => chunks.next().await,
-            SnapshotRpcResponseStream::Revocable(chunks) => {
-                chunks.recv().await.ok_or(NodeError::Stopped)?
-            }
-        }
+        self.0.recv().await.ok_or(NodeError::Stopped)?
     }
 }
 
-/// Forwards the `chunks` of a backup to `sender`, followed by the end of the stream or its error. Returns early if the
-/// client has disconnected.
-async fn forward(mut chunks: BackupChunkStream, sender: &mpsc::Sender<NextChunk>) {
+/// Forwards the `chunks` of a backup to `sender`, followed by the end of the stream or its error, or until the client
+/// disconnects. The store's growth counts only while the client has not read for `idle_min`.
+///
+/// # Errors
+/// Returns the reason if the backup must be abandoned.
+async fn forward(
+    mut chunks: BackupChunkStream,
+    sender: &mpsc::Sender<NextChunk>,
+    node: &Node,
+    idle_min: Duration,
+) -> Result<(), &'static str> {
+    let size_at_start = node.status().db_size;
     loop {
         let chunk = chunks.next().await;
-        let is_last = !matches!(chunk, Ok(Some(_)));
-        if sender.send(chunk).await.is_err() || is_last {
-            return;
+        let (is_last, waiting_since) = (!matches!(chunk, Ok(Some(_))), Instant::now());
+        let mut sent = pin!(sender.send(chunk));
+        let result = loop {
+            let (idle, status) = (waiting_since.elapsed(), node.status());
+            let growth = status
+                .db_size
+                .saturating_sub(size_at_start.max(status.db_size_in_use));
+            if idle >= idle_min && growth > size_at_start.max(GROWTH_BYTES_MIN) {
+                return Err("the store has grown too much meanwhile");
+            }
+            if idle >= IDLE_TIMEOUT && !planted(Bug::UnreadStreamPinsStoreB) {
+                return Err("its client has stopped reading");
+            }
+            if let Ok(result) = timeout(GROWTH_POLL_INTERVAL, &mut sent).await {
+                break result;
+            }
+        };
+        if result.is_err() || is_last {
+            return Ok(());
         }
     }
 }

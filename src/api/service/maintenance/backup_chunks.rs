@@ -1,14 +1,14 @@
 //! Reads a backup in the background and splits it into the responses of the Snapshot RPC.
 
 use crate::api::service::error::ApiError;
+use crate::api::service::owner::Owner;
 use crate::node::{BackupStream, NodeError};
 use crate::pb::etcdserverpb as pb;
-use crate::platform::BackgroundPool;
+use crate::platform::{BackgroundPool, Share};
 use crate::state::Version;
 use crate::window::{self, ServerDelayPoint};
 use bytes::Bytes;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
 
 /// Maximum number of backup bytes in one response message. The limit exists because some clients might reject larger
@@ -28,7 +28,7 @@ pub(in crate::api) struct BackupChunkStream {
     pub(super) unread_bytes: u64,
     /// Bytes that were read from the backup but not sent yet.
     pub(super) buffer: Bytes,
-    pub(super) _permit: OwnedSemaphorePermit,
+    pub(super) _share: Share<Owner>,
 }
 
 impl BackupChunkStream {

@@ -10,6 +10,7 @@ use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
+use super::limits;
 use crate::node::{NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
@@ -175,8 +176,11 @@ impl Api {
             const { RpcAuthorisationRequirement::of("Snapshot") },
             &caller,
         )?;
-        let permit = Arc::clone(&self.backups).try_acquire_owned();
-        let permit = permit.map_err(|_| NodeError::TooManyRequests)?;
+        let limit = match view.state.check_admin(&caller) {
+            Ok(()) => &self.limits.admin_backups,
+            Err(_) => &self.limits.other_backups,
+        };
+        let share = limits::acquire(limit, call.owner(), 1)?;
         let (state, backup) = self.node.backup(call.deadline(), &self.background).await?;
         if state.auth_enabled() && !view.state.auth_enabled() {
             return Ok(None);
@@ -196,18 +200,14 @@ impl Api {
             background: Arc::clone(&self.background),
             version: self.version(),
             buffer: Bytes::new(),
-            _permit: permit,
+            _share: share,
         };
-        Ok(Some(if state.check_admin(&caller).is_ok() {
-            SnapshotRpcResponseStream::Unchecked(Box::new(chunks))
-        } else {
-            SnapshotRpcResponseStream::revocable(
-                chunks,
-                self.node.clone(),
-                caller,
-                call.id().to_owned(),
-            )
-        }))
+        // As in etcd, an administrator's backup is sent to the end without further permission checks.
+        let revocable = state.check_admin(&caller).is_err().then_some(caller);
+        let (node, id) = (self.node.clone(), call.id().to_owned());
+        Ok(Some(SnapshotRpcResponseStream::spawn(
+            chunks, node, revocable, id,
+        )))
     }
 
     /// Returns the state against which the permission for a Snapshot (backup) call is checked.

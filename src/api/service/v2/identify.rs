@@ -47,9 +47,8 @@ impl Api {
             .audit
             .identify((Some(name), CredentialKind::Password));
         let (hash, index) = v2.password(name).unzip();
-        let compared = self
-            .passwords
-            .matches(password.clone(), hash.as_ref(), context.deadline);
+        let passwords = self.passwords.for_connection(context.connection);
+        let compared = passwords.matches(password.clone(), hash.as_ref(), context.deadline);
         let matches = compared.await?;
         window::pass(
             ServerDelayPoint::PasswordCheckedToProposed,

@@ -16,12 +16,14 @@ pub(in crate::api) mod watch;
 
 use super::Api;
 use super::error::ApiError;
+use super::owner::Owner;
 use crate::audit::{
     AuditedRequestResources, CallOutcome, CallProtocol, ClientAddressAndProtocol, v2_call_name,
 };
 use crate::node::ReadView;
 use crate::observer::ObservedEvent;
-use crate::platform::{ClientAddress, rfc3339};
+use crate::planted::{Bug, planted};
+use crate::platform::{ClientAddress, ConnectionId, rfc3339};
 use crate::state::v2::Caller as V2Caller;
 use crate::state::v2::V2PermissionCheckMode;
 use crate::state::v2::{
@@ -53,7 +55,7 @@ impl Api {
         auth: V2PermissionCheckMode,
         credentials: V2Credentials,
         id: String,
-        client: Option<ClientAddress>,
+        (client, connection): (Option<ClientAddress>, ConnectionId),
     ) -> V2RequestContext {
         self.report_received(&id);
         let protocol = CallProtocol::V2;
@@ -61,6 +63,7 @@ impl Api {
             auth,
             credentials,
             id,
+            connection,
             deadline: self.v2_deadline(),
             // Requests other than queries of users and roles rename their record.
             audit: self
@@ -222,7 +225,8 @@ impl Api {
         password: String,
     ) -> Result<PasswordHash, V2Error> {
         let password = crate::credential::passwords::PlainPassword::new(password);
-        let hash = self.passwords.hash(password, context.deadline).await;
+        let passwords = self.passwords.for_connection(context.connection);
+        let hash = passwords.hash(password, context.deadline).await;
         let failed = |error: &ApiError| self.audit_end(&context.audit, Some(error));
         Ok(hash.map_err(ApiError::from).inspect_err(failed)?)
     }
@@ -294,6 +298,10 @@ impl Api {
             V2Credentials::Password(..) | V2Credentials::Malformed => self.v2_view(context).await?,
         };
         let caller = self.v2_identify(context, &view).await?;
+        let user = match &caller {
+            V2Caller::User(name, _) | V2Caller::Certificate(name) => Some(name.clone()),
+            _ => None,
+        };
         let (command, answer) = match context.auth {
             V2PermissionCheckMode::Apply => (V2Command { caller, op }, None),
             V2PermissionCheckMode::Receiver => {
@@ -301,7 +309,25 @@ impl Api {
                     .await?
             }
         };
+        let lacks_identity = is_denied_to_guest(&view, &command);
         drop(view);
+        // As in the v3 API, a client without a user must not load the log.
+        if lacks_identity && !planted(Bug::AnonymousWritesProposed) {
+            let view = self.node.linearizable_view(context.deadline).await?;
+            if is_denied_to_guest(&view, &command) {
+                self.v2_report_served(context, &view);
+                return Err(V2Rejection::Denied.into());
+            }
+        }
+        let bytes = match &command.op {
+            V2Op::Write(write) => write.value.len(),
+            _ => 0,
+        };
+        let owner = Owner::new(user, context.connection);
+        let _share = self
+            .limits
+            .admit_write(owner, bytes, context.deadline)
+            .await?;
         window::pass(
             ServerDelayPoint::TokenResolvedToProposed,
             self.node.member_id(),
@@ -343,5 +369,20 @@ impl Api {
             call: &context.id,
             index: view.applied_index(),
         });
+    }
+}
+
+/// Whether `command` comes from a client without credentials, and `view` denies it.
+fn is_denied_to_guest(view: &ReadView, V2Command { caller, op }: &V2Command) -> bool {
+    let v2 = view.state.v2();
+    if *caller != V2Caller::Guest || !v2.auth_enabled() || view.state.check_not_corrupt().is_err() {
+        return false;
+    }
+    match op {
+        V2Op::Write(write) => !v2
+            .caller_roles(caller)
+            .is_ok_and(|roles| v2.lets_write(&roles, write)),
+        V2Op::Change(_) => v2.check_admin(caller).is_err(),
+        V2Op::Expire(_) | V2Op::Store(_) => false,
     }
 }

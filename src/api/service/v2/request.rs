@@ -4,6 +4,7 @@ use crate::api::service::error::ApiError;
 use crate::audit::CallAuditRecorder;
 use crate::credential::passwords::PlainPassword;
 use crate::node::ReadView;
+use crate::platform::ConnectionId;
 use crate::state::UserName;
 use crate::state::v2::V2PermissionCheckMode;
 use crate::state::v2::V2Rejection;
@@ -31,6 +32,7 @@ pub(in crate::api) struct V2RequestContext {
     pub(in crate::api) credentials: V2Credentials,
     /// Value of the request's `x-request-id` header, or an empty string if the client sent none.
     pub(in crate::api) id: String,
+    pub(in crate::api) connection: ConnectionId,
     /// Time at which the request fails with a timeout.
     pub(in crate::api) deadline: Instant,
     /// The request's record for the audit log.

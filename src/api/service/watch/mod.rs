@@ -8,11 +8,14 @@ pub(in crate::api) use responses::{WatchCancelReason, WatchResponseWithCancelRea
 use super::Api;
 use super::call::{CallContext, CallFailure};
 use super::error::ApiError;
+use super::limits;
+use super::owner::Owner;
 use super::token_validity::TokenValidity;
 use crate::audit::{AuditedRequestResources, CallAuditRecorder, CallOutcome};
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
+use crate::platform::{Share, charge_reads, wait_for_reads};
 use crate::state::{ApplyError, KeyAndRangeEnd};
 use bytes::Bytes;
 use futures_util::future::FutureExt as _;
@@ -29,6 +32,9 @@ const NO_WATCH: i64 = -1;
 
 /// Maximum number of ids that a stream keeps of watches that the server has ended. Many clients never cancel these.
 const ENDED_IDS_MAX: usize = 10_000;
+
+/// Estimated memory of an open watch, without its key range.
+const WATCH_BYTES: usize = 1 << 10;
 
 /// Largest number of missed changes that a watch looks up in the key index. With more, it scans the store's rows.
 const INDEXED_CHANGES_MAX: usize = if cfg!(simulated) { 4 } else { 10_000 };
@@ -96,6 +102,7 @@ struct ActiveWatch {
     /// Audit recorder of the request that created the watch. It is kept so that a second audit record can be written if
     /// the watch ends because the client has lost its permission or its token.
     audit: CallAuditRecorder,
+    _memory: Share<Owner>,
 }
 
 impl<M, B> WatchStreamHandler<M, B>
@@ -184,6 +191,10 @@ where
                 self.handle_update(number, update)?;
             } else if let Some(lagging) = self.lagging.pop_front() {
                 self.take_turn(lagging)?;
+                if planted(Bug::WatchScanBlocks) {
+                    continue;
+                }
+                wait_for_reads(self.api.node.member_id()).await;
                 // A batch without events never waits for the client, and must not keep other tasks from running.
                 if self.ready.is_empty() && !self.lagging.is_empty() {
                     tokio::task::yield_now().await;
@@ -246,11 +257,12 @@ where
         let key = if message.key.is_empty() {
             Bytes::from_static(b"\0")
         } else {
-            message.key.clone()
+            // A copy, because a slice would keep the stream's receive buffer.
+            Bytes::copy_from_slice(&message.key)
         };
         let range = KeyAndRangeEnd {
             key,
-            range_end: message.range_end.clone(),
+            range_end: Bytes::copy_from_slice(&message.range_end),
         };
         call.audit()
             .describe(|| AuditedRequestResources::range(&range));
@@ -260,6 +272,8 @@ where
         }
         // Resolve the caller first. The permission is then checked on a view that is at least as recent.
         let resolved = self.api.resolve(call, self.api.node.view()).await?;
+        let bytes = WATCH_BYTES + range.key.len() + range.range_end.len();
+        let _memory = limits::acquire(&self.api.limits.watch_bytes, call.owner(), bytes)?;
         let start = message.start_revision;
         let (view, opened) = self.stream.open(resolved.caller, range.clone(), start);
         self.api.report_served(call, &view);
@@ -281,6 +295,7 @@ where
             has_sent_events: false,
             pending_cancellation: None,
             audit: call.audit().clone(),
+            _memory,
         };
         if let Some(validity) = call.token_validity()
             && self.api.node.config().watch.rechecks
@@ -451,18 +466,23 @@ where
             self.cancel_if_pending(id, &view);
             return Ok(None);
         }
-        let indexed = match lagging.scans_rows {
+        let indexed = match lagging.scans_rows || planted(Bug::WatchScanBlocks) {
             true => None,
             false => view
                 .state
                 .changes_since(&watch.range, from, INDEXED_CHANGES_MAX),
         };
         lagging.scans_rows = indexed.is_none();
+        let member_id = self.api.node.member_id();
         let (changes, next) = match indexed {
-            Some(revisions) => view.values.changes_at(&revisions, last.min(newest))?,
-            None => view
-                .values
-                .changes(from, last.min(newest), |key| watch.range.contains(key))?,
+            Some(revisions) => {
+                charge_reads(member_id, 1 + revisions.len());
+                view.values.changes_at(&revisions, last.min(newest))?
+            }
+            None => view.values.changes(from, last.min(newest), |key| {
+                charge_reads(member_id, 1);
+                watch.range.contains(key)
+            })?,
         };
         let responses = event_responses(&header, id, changes, &watch.options, &view)?;
         watch.has_sent_events |= !responses.is_empty();

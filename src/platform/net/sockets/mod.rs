@@ -7,6 +7,6 @@ mod real;
 mod simulated;
 
 #[cfg(not(simulated))]
-pub(super) use real::{ListeningSocket, Socket, connect};
+pub(super) use real::{ListeningSocket, Socket, connect, open_files_max};
 #[cfg(simulated)]
-pub(super) use simulated::{ListeningSocket, Socket, connect};
+pub(super) use simulated::{ListeningSocket, Socket, connect, open_files_max};

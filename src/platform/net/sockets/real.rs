@@ -102,6 +102,14 @@ pub(in crate::platform::net) async fn connect(address: &str) -> io::Result<Socke
     Ok(Either::Left(stream))
 }
 
+/// Returns the number of files and sockets that the process may open.
+pub(in crate::platform::net) fn open_files_max() -> usize {
+    let limit = rlimit::Resource::NOFILE.get_soft().ok();
+    limit
+        .and_then(|files| usize::try_from(files).ok())
+        .unwrap_or(usize::MAX)
+}
+
 fn listen_tcp(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = socket2::Socket::new(Domain::for_address(address), Type::STREAM, None)?;
     if address.ip() == Ipv6Addr::UNSPECIFIED {

@@ -39,3 +39,8 @@ impl ListeningSocket {
 pub(in crate::platform::net) async fn connect(address: &str) -> io::Result<Socket> {
     Ok(socket(TcpStream::connect(address).await?))
 }
+
+/// Returns the number of files and sockets that the process may open. Simulated sockets have no limit.
+pub(in crate::platform::net) fn open_files_max() -> usize {
+    usize::MAX
+}

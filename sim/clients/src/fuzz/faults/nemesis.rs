@@ -42,7 +42,11 @@ impl Nemesis {
         let (network, disks) = match profile {
             FuzzProfile::Disk => (0, 2),
             FuzzProfile::Default => (1, 2),
-            FuzzProfile::Auth | FuzzProfile::Jwt | FuzzProfile::V2 | FuzzProfile::Mirror => (1, 1),
+            FuzzProfile::Auth
+            | FuzzProfile::Jwt
+            | FuzzProfile::V2
+            | FuzzProfile::Mirror
+            | FuzzProfile::Greedy => (1, 1),
         };
         let weighted = [
             (4 * network, Nemesis::None),

@@ -83,7 +83,7 @@ const FREQUENT_CLOCK_FAULTS: [(u64, GeneratedFaultKind); 2] = [
 fn fault_choices(profile: FuzzProfile, rng: &mut Rng) -> WeightedChoices<GeneratedFaultKind> {
     let all = match profile {
         FuzzProfile::Default => [&CRASHES[..], &NETWORK, &DISKS, &CLOCKS].concat(),
-        FuzzProfile::Auth | FuzzProfile::V2 | FuzzProfile::Mirror => {
+        FuzzProfile::Auth | FuzzProfile::V2 | FuzzProfile::Mirror | FuzzProfile::Greedy => {
             [&CRASHES[..1], &NETWORK, &CLOCKS].concat()
         }
         FuzzProfile::Disk => [&CRASHES[..], &NETWORK[1..3], &DISKS].concat(),

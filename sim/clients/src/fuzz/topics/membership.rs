@@ -18,7 +18,7 @@ fn seed_share(profile: FuzzProfile) -> f64 {
         FuzzProfile::Auth | FuzzProfile::Jwt => 0.1,
         FuzzProfile::Disk => 0.3,
         // The clients of this profile use only the v2 API, which cannot change the membership.
-        FuzzProfile::V2 | FuzzProfile::Mirror => 0.0,
+        FuzzProfile::V2 | FuzzProfile::Mirror | FuzzProfile::Greedy => 0.0,
     }
 }
 

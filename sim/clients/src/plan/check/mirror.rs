@@ -1,7 +1,7 @@
 //! Validation of the section `[mirror]`.
 
 use super::value::{CheckResult, invalid, span, time};
-use crate::plan::{ClusterSpec, Plan, RunExpectations};
+use crate::plan::Plan;
 
 /// Maximum number of clients, and of faults.
 const ITEMS_MAX: usize = 64;
@@ -14,32 +14,7 @@ impl Plan {
         let Some(mirror) = &self.mirror else {
             return Ok(());
         };
-        let supported = ClusterSpec {
-            members: self.cluster.members,
-            heartbeat_ms: self.cluster.heartbeat_ms,
-            election_ms: self.cluster.election_ms,
-            ..ClusterSpec::default()
-        };
-        let unsupported = [
-            ("setup", !self.setup.is_empty()),
-            ("client", !self.clients.is_empty()),
-            ("fault", !self.faults.is_empty()),
-            ("window", !self.windows.is_empty()),
-            ("checks", !self.checks.is_empty()),
-            ("liveness", self.liveness.is_some()),
-            ("expect", self.expect != RunExpectations::default()),
-            (
-                "network.bandwidth_kbit",
-                self.network.bandwidth_kbit.is_some(),
-            ),
-        ];
-        if let Some((field, _)) = unsupported.iter().find(|(_, is_set)| *is_set) {
-            return invalid(*field, "cannot be used in a plan with [mirror]");
-        }
-        if self.cluster != supported {
-            let problem = "a plan with [mirror] can set only members, heartbeat_ms and election_ms";
-            return invalid("cluster", problem);
-        }
+        self.check_only_section("[mirror]")?;
         if !(2..=128).contains(&mirror.max_txn_ops) {
             return invalid("mirror.max_txn_ops", "must be 2 to 128");
         }

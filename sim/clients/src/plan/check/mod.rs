@@ -8,7 +8,9 @@ mod clock;
 mod cost;
 mod credentials;
 mod disk;
+mod greedy;
 mod mirror;
+mod own_clients;
 mod passwords;
 mod race;
 mod recovery;
@@ -73,6 +75,7 @@ impl Plan {
         for (at, shown) in self.shows.iter().enumerate() {
             check_bug_name(&format!("shows {}, bug", at + 1), &shown.bug)?;
         }
+        self.check_greedy()?;
         self.check_mirror()?;
         self.check_windows()?;
         self.check_steps()?;

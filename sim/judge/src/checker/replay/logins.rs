@@ -55,7 +55,7 @@ pub(super) fn apply_login(
             Some(Refusal::TooManyTokens) if !pass.model.can_issue_token(user) => None,
             Some(Refusal::TooManyTokens) => Some((
                 "P1",
-                "was refused for too many tokens, although the limit was not reached".to_owned(),
+                "was refused for too many tokens, although the limit was not reached or does not apply".to_owned(),
             )),
             Some(Refusal::AuthFailed) if !enabled => Some((
                 "P1",

@@ -1,0 +1,40 @@
+//! Validation of the section `[greedy]`.
+
+use super::value::{CheckResult, invalid, time};
+use crate::plan::Plan;
+
+const CLIENTS_MAX: usize = 16;
+const CONNECTIONS_MAX: u64 = 64;
+
+/// Maximum number of requests on one connection. A member allows no more concurrent calls.
+const COUNT_MAX: u64 = 1_000;
+
+impl Plan {
+    pub(super) fn check_greedy(&self) -> CheckResult {
+        let Some(greedy) = &self.greedy else {
+            return Ok(());
+        };
+        if self.mirror.is_some() {
+            return invalid("mirror", "cannot be used in a plan with [greedy]");
+        }
+        self.check_only_section("[greedy]")?;
+        time("greedy.duration_ms", greedy.duration_ms)?;
+        if greedy.clients.len() > CLIENTS_MAX {
+            return invalid("greedy", format!("can have at most {CLIENTS_MAX} clients"));
+        }
+        for (number, client) in (1..).zip(&greedy.clients) {
+            for (name, value, min, max) in [
+                ("member", client.member, 1, self.cluster.members),
+                ("at_ms", client.at_ms, 0, greedy.duration_ms),
+                ("connections", client.connections, 1, CONNECTIONS_MAX),
+                ("count", client.count, 1, COUNT_MAX),
+            ] {
+                if !(min..=max).contains(&value) {
+                    let field = format!("greedy, client {number}, {name}");
+                    return invalid(field, format!("must be {min} to {max}"));
+                }
+            }
+        }
+        Ok(())
+    }
+}

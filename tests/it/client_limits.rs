@@ -1,0 +1,177 @@
+//! Tests of the limits on one client that the simulator's greedy clients do not reach: file descriptors, HTTP bodies,
+//! requests that take more memory than their size, and the growth of the store during a backup.
+
+use crate::client::{GrpcTestClient, block_on};
+use crate::etcdctl::EtcdctlRunner;
+use crate::harness::{GatehouseCluster, eventually};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use futures_util::stream::{self, StreamExt as _};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::{Channel, ChannelOptions};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+use std::process::Command;
+use std::time::{Duration, Instant};
+use tonic::Status;
+use tower::ServiceExt as _;
+
+/// Sends `request` and returns the first bytes of the response, or nothing if the connection is closed.
+fn send(stream: &mut TcpStream, request: &str) -> String {
+    let mut response = [0; 512];
+    let read = stream
+        .write_all(request.as_bytes())
+        .and_then(|()| stream.read(&mut response));
+    String::from_utf8_lossy(&response[..read.unwrap_or(0)]).into_owned()
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn one_address_cannot_take_the_file_descriptors_of_the_store_or_of_other_addresses() {
+    const VERSION: &str = "GET /version HTTP/1.1\r\nHost: m\r\n\r\n";
+    let mut cluster = GatehouseCluster::prepare(1, &[]);
+    let member = &mut cluster.members[0];
+    let (command, mut shell) = (member.command(), Command::new("sh"));
+    shell.args(["-c", r#"ulimit -n 300; exec "$0" "$@""#]);
+    shell.arg(command.get_program()).args(command.get_args());
+    member.start_with(shell);
+    member.wait_until_ready(1);
+    let address: SocketAddr = member.address().parse().unwrap();
+    let connect = |from: [u8; 4]| {
+        let socket =
+            socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+        socket.bind(&SocketAddr::from((from, 0)).into()).unwrap();
+        socket.connect(&address.into()).unwrap();
+        socket
+            .set_read_timeout(Some(Duration::from_secs(10)))
+            .unwrap();
+        let mut stream = TcpStream::from(socket);
+        send(&mut stream, VERSION)
+            .contains("200 OK")
+            .then_some(stream)
+    };
+    let held = Vec::from_iter(std::iter::from_fn(|| connect([127, 0, 0, 2])));
+    assert!((150..172).contains(&held.len()), "{}", held.len());
+    // A defragmentation opens a new file.
+    let client = GrpcTestClient::anonymous(&member.address());
+    block_on(client.defragment(pb::DefragmentRequest {})).unwrap();
+    assert!(member.log().contains("its address has too many"));
+    drop(held);
+    eventually("a free connection", || connect([127, 0, 0, 2]));
+}
+
+#[test]
+fn unfinished_anonymous_http_requests_leave_memory_for_users() {
+    let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4", "--enable-v2"]);
+    let address = cluster.addresses();
+    let etcdctl = EtcdctlRunner::anonymous(&address);
+    for line in [
+        "user add root:pw",
+        "user grant-role root root",
+        "auth enable",
+    ] {
+        etcdctl.run(line);
+    }
+    for target in ["POST /v3/kv/put", "PUT /v2/keys/key"] {
+        let head = format!(
+            "{target} HTTP/1.1\r\nHost: m\r\nExpect: 100-continue\r\nContent-Length: 1000000\r\n\r\n"
+        );
+        let open = || {
+            let mut stream = TcpStream::connect(&address).unwrap();
+            let mut response = send(&mut stream, &head);
+            while !response.contains("100 Continue") && !response.contains('}') {
+                response += &send(&mut stream, "");
+            }
+            (stream, response)
+        };
+        let requests: Vec<_> = (0..80).map(|_| open()).collect();
+        let rejected = requests
+            .iter()
+            .filter(|(_, response)| response.contains("too many requests"));
+        // The limit of 64 MiB has room for 67 requests.
+        assert_eq!(rejected.count(), 13, "{target}");
+        block_on(async {
+            let root = GrpcTestClient::anonymous(&address)
+                .logged_in("root", "pw")
+                .await;
+            root.set("key", &"v".repeat(1_400_000)).await.unwrap();
+        });
+        for (mut stream, _) in requests {
+            // The member closes the connection after it has released the request's memory.
+            let _ = stream.shutdown(std::net::Shutdown::Write);
+            let _ = stream.read_to_end(&mut Vec::new());
+        }
+    }
+}
+
+#[test]
+fn unread_backup_ends_early_if_the_store_grows() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
+    let connect = || GrpcTestClient::anonymous(&cluster.addresses());
+    let (client, value) = (connect(), "v".repeat(1 << 20));
+    block_on(async {
+        for key in 0..12 {
+            client.set(&format!("bulk/{key}"), &value).await.unwrap();
+        }
+        let mut unread = connect().snapshot_chunks().await.unwrap();
+        let start = Instant::now();
+        for _ in 0..30 {
+            for _ in 0..10 {
+                client.set("other", &value).await.unwrap();
+            }
+            client.set_and_compact("other").await;
+        }
+        let has_ended = || {
+            cluster.members[0]
+                .log()
+                .contains("the store has grown too much")
+        };
+        while !has_ended() {
+            assert!(
+                start.elapsed() < Duration::from_secs(55),
+                "the backup still runs"
+            );
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        // Without auth, every client is an administrator.
+        assert!(start.elapsed() > Duration::from_secs(9));
+        let error = loop {
+            match unread.message().await {
+                Ok(chunk) => assert!(chunk.is_some()),
+                Err(error) => break error,
+            }
+        };
+        assert_eq!(error.message(), "etcdserver: request timed out");
+    });
+}
+
+/// Each request of 30 kB decodes to 2 MB.
+#[test]
+fn requests_that_are_never_finished_are_not_decoded() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
+    let member = &cluster.members[0];
+    let message = [
+        &[0][..],
+        &30_000_u32.to_be_bytes(),
+        &b"\x12\0".repeat(15_000),
+    ]
+    .concat();
+    let before = member.memory_bytes("VmHWM");
+    block_on(async {
+        let channel = Channel::new(member.address(), ChannelOptions::default());
+        let send = |_| {
+            let frames = stream::iter([Ok::<_, Status>(Frame::data(Bytes::from(message.clone())))]);
+            let body = tonic::body::Body::new(StreamBody::new(frames.chain(stream::pending())));
+            let request = http::Request::post("/etcdserverpb.KV/Txn")
+                .body(body)
+                .unwrap();
+            channel.clone().oneshot(request)
+        };
+        let unanswered = tokio::time::timeout(Duration::from_secs(3), join_all((0..100).map(send)));
+        assert!(unanswered.await.is_err());
+    });
+    let growth = member.memory_bytes("VmHWM") - before;
+    assert!(growth < 50 << 20, "{growth}");
+}
