@@ -65,7 +65,8 @@ struct WatchRegistry {
     view: Arc<ReadView>,
     /// The id that the next watch stream or watch will get. Ids are never reused.
     next_id: u64,
-    watches: BTreeMap<u64, RegisteredWatch>,
+    /// Boxed, because the nodes of a map with ascending keys stay half empty.
+    watches: BTreeMap<u64, Box<RegisteredWatch>>,
     /// The watches whose queues accept changes. It may also have others, until their next change.
     by_range: RangeIndex,
     /// Ids of the watches, by the name of their user. Anonymous callers have none.
@@ -390,7 +391,7 @@ impl WatchStream {
             range,
             queue,
         };
-        registry.watches.insert(number, watch);
+        registry.watches.insert(number, Box::new(watch));
         if let Some(stream) = registry.streams.get_mut(&self.id) {
             stream.watches.insert(number);
         }
@@ -450,9 +451,9 @@ impl WatchStream {
         if view.state.meta().kv_revision >= revision {
             return Err(view);
         }
-        if let Some(RegisteredWatch { queue, range, .. }) = registry.watches.get_mut(&watch) {
-            queue.resume();
-            registry.by_range.insert(range, watch);
+        if let Some(registered) = registry.watches.get_mut(&watch) {
+            registered.queue.resume();
+            registry.by_range.insert(&registered.range, watch);
         }
         Ok(())
     }

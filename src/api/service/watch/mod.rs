@@ -57,8 +57,9 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     /// credentials with which the client opened the stream.
     begin_call: B,
     stream: WatchStream,
-    /// Open watches, keyed by the watch id that the client sees.
-    watches: BTreeMap<i64, ActiveWatch>,
+    /// Open watches, keyed by the watch id that the client sees. Boxed, because the nodes of a map with ascending keys
+    /// stay half empty.
+    watches: BTreeMap<i64, Box<ActiveWatch>>,
     /// Maps the number by which the server identifies a watch internally to the watch id that the client sees.
     ids: BTreeMap<u64, i64>,
     /// Ids of the watches that the server has ended. As in etcd, such an id is in use until the client cancels it.
@@ -306,7 +307,7 @@ where
                 false => validity,
             };
         }
-        self.watches.insert(id, watch);
+        self.watches.insert(id, Box::new(watch));
         self.ids.insert(number, id);
         Ok(created(self.api.view_header(&view), id, None))
     }
@@ -529,8 +530,11 @@ where
         };
         let starts_later = |watch: &ActiveWatch| watch.start_revision > revision;
         let is_early = match id {
-            NO_WATCH => self.watches.values().any(starts_later),
-            id => self.watches.get(&id).is_some_and(starts_later),
+            NO_WATCH => self.watches.values().any(|watch| starts_later(watch)),
+            id => self
+                .watches
+                .get(&id)
+                .is_some_and(|watch| starts_later(watch)),
         };
         if is_early && !planted(Bug::ProgressBelowStart) {
             return false;
@@ -543,7 +547,7 @@ where
 
     fn notify_idle_watches(&mut self) {
         self.next_progress = Instant::now() + self.api.node.config().watch.progress;
-        let idle = |(id, watch): (&i64, &mut ActiveWatch)| {
+        let idle = |(id, watch): (&i64, &mut Box<ActiveWatch>)| {
             let has_sent_events = std::mem::take(&mut watch.has_sent_events);
             (watch.progress_notify && !has_sent_events).then_some(*id)
         };
