@@ -11,13 +11,17 @@
 //! # }
 //! ```
 //!
-//! [`Cluster`] configures a cluster, and [`Members`] controls the running one. Gatehouse's own simulator builds its
-//! members on [`Machine`].
+//! [`Cluster`] configures a cluster, and [`Members`] controls the running one. With the feature `etcd-client`,
+//! `client::connect` replaces that crate's `Client::connect`. Gatehouse's own simulator builds its members on
+//! [`Machine`].
 
 extern crate simulated_tokio as tokio;
 
+#[cfg(feature = "etcd-client")]
+pub mod client;
 mod cluster;
 mod deprecated;
+mod failover;
 #[doc(hidden)]
 pub mod logging;
 mod machine;

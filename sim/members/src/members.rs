@@ -1,8 +1,9 @@
 //! A running simulated cluster, and the faults that a test can inject into it.
 
 use crate::cluster::Cluster;
+use crate::failover::Failover;
 use crate::machine::{Machine, MachineRunState};
-use crate::settings::connect;
+use crate::settings::{client_address, client_url, connect};
 use crate::syscall_shim;
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::pb::etcdserverpb as pb;
@@ -11,6 +12,7 @@ use gatehouse::server::{MemberDependencies, MemberTlsConfig, run};
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
 use pb::auth_client::AuthClient;
+use pb::cluster_client::ClusterClient;
 use pb::kv_client::KvClient;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -99,7 +101,12 @@ impl Cluster {
             .build();
         let channels = members.addresses.iter();
         let channels: Vec<Channel> = channels.map(|address| connect(&[*address], None)).collect();
-        let prepared = administrator.spawn(prepare(channels, self.root));
+        let prepared = administrator.spawn(async move {
+            if self.has_client_urls {
+                wait_for_client_urls(&channels).await;
+            }
+            prepare(channels, self.root).await;
+        });
         // The task cannot be cancelled, because its node is killed only afterwards.
         let _ = prepared.await;
         handle.kill(administrator.id());
@@ -108,13 +115,26 @@ impl Cluster {
 }
 
 impl Members {
-    /// Returns a gRPC channel that connects to any available member. If that member fails, the channel connects to
-    /// another member.
+    /// Returns the members' client URLs, as MemberList reports them.
+    pub fn endpoints(&self) -> Vec<String> {
+        self.addresses.iter().copied().map(client_url).collect()
+    }
+
+    /// Returns a gRPC channel that uses one member at a time, starting with one that depends on the seed.
+    ///
+    /// The channel moves to the next member that responds and has a leader when the connection breaks, when a call
+    /// fails with `Unavailable`, `DeadlineExceeded` or `Unknown`, or when the caller drops an unfinished call. It never
+    /// resends a call, so a write that fails in one of these ways may or may not have been applied.
     ///
     /// Create a separate channel for each madsim node that acts as a client. The reason is that a channel's connections
     /// belong to the node on which the channel is first used. That node must have an IP address.
     pub fn channel(&self) -> AnyChannel {
-        boxed(connect(&self.addresses, None))
+        let failover = Failover::default();
+        for address in &self.addresses {
+            failover.insert(client_address(*address));
+        }
+        let service = tower::service_fn(move |request| failover.clone().send(request));
+        AnyChannel::new(service.map_err(Into::into))
     }
 
     /// Returns a channel that connects only to `member`.
@@ -254,6 +274,29 @@ fn boot(
     };
     let name = format!("etcd-{member}");
     Machine::boot(handle, (name, address), (disk, clock), serve)
+}
+
+/// Waits until every member knows the client URLs of all members.
+async fn wait_for_client_urls(channels: &[Channel]) {
+    for channel in channels {
+        retry_until_done(|| {
+            with_deadline(
+                CALL_TIMEOUT,
+                pb::MemberListRequest::default(),
+                |request| async {
+                    let list = ClusterClient::new(channel.clone())
+                        .member_list(request)
+                        .await?;
+                    let mut members = list.get_ref().members.iter();
+                    if members.any(|member| member.client_ur_ls.is_empty()) {
+                        return Err(Status::unavailable("a member is still starting"));
+                    }
+                    Ok(())
+                },
+            )
+        })
+        .await;
+    }
 }
 
 /// Waits until the cluster has a leader. If `root` holds a password, this function then creates the user `root` with

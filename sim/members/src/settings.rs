@@ -51,7 +51,7 @@ pub fn settings((member, address): (u64, IpAddr), created: &[IpAddr]) -> Config 
         joins,
         cluster_id: if joins { 0 } else { 1 },
         name: format!("n{member}"),
-        // No simulated client uses the client URLs, so members need not publish them at start-up.
+        // Gatehouse's own simulator needs no client URLs. `Cluster` adds them.
         advertise_client: Vec::new(),
         member_id: if joins { 0 } else { member },
         members: members.collect(),
@@ -74,21 +74,31 @@ pub fn settings((member, address): (u64, IpAddr), created: &[IpAddr]) -> Config 
     }
 }
 
-/// Returns a client channel that connects to one of `addresses`. It uses the address that responds first.
+/// Returns a client channel to the first of `addresses` that accepts a connection, which a paused member does too. For
+/// failover, use [`Members::channel`](crate::Members::channel).
 ///
 /// # Panics
 /// Panics if `addresses` is empty.
 pub fn connect(addresses: &[IpAddr], tls: Option<ClientTls>) -> Channel {
+    let addresses = addresses.iter().copied().map(client_address);
+    Channel::to_any(addresses.collect(), channel_options(), tls)
+}
+
+pub(crate) fn channel_options() -> ChannelOptions {
     let keepalive = Keepalive {
         interval: KEEPALIVE,
         timeout: KEEPALIVE,
     };
-    let options = ChannelOptions {
+    ChannelOptions {
         connect_timeout: KEEPALIVE,
         keepalive: Some(keepalive),
-    };
-    let addresses = addresses
-        .iter()
-        .map(|address| SocketAddr::new(*address, CLIENT_PORT).to_string());
-    Channel::to_any(addresses.collect(), options, tls)
+    }
+}
+
+pub(crate) fn client_address(address: IpAddr) -> String {
+    SocketAddr::new(address, CLIENT_PORT).to_string()
+}
+
+pub(crate) fn client_url(address: IpAddr) -> String {
+    format!("http://{}", client_address(address))
 }

@@ -17,7 +17,9 @@ pub(super) async fn start_members(plan: &Plan, network: u8) -> Members {
     let size = u8::try_from(plan.cluster.members).expect("a validated plan has at most 7 members");
     let [heartbeat, election] =
         [plan.cluster.heartbeat_ms, plan.cluster.election_ms].map(Duration::from_millis);
-    let cluster = Cluster::new(size).network([10, 0, network]);
+    let cluster = Cluster::new(size)
+        .network([10, 0, network])
+        .without_client_urls();
     cluster
         .pace(heartbeat, election)
         .start(&Handle::current())

@@ -128,6 +128,12 @@ impl Channel {
         }
     }
 
+    /// Returns whether the channel has an open connection.
+    #[doc(hidden)]
+    pub fn is_connected(&self) -> bool {
+        self.0.state().sender().is_some()
+    }
+
     async fn send(
         self,
         mut request: http::Request<Body>,
