@@ -117,6 +117,10 @@ pub trait Observer: Send + Sync + 'static {
     #[doc(hidden)]
     fn published_state(&self, _state: &crate::state::State) {}
 
+    /// Called before an unequal [`ObservedEvent::Compared`], with the parts of the state that differ.
+    #[doc(hidden)]
+    fn state_differs(&self, _index: u64, _parts: &[&str]) {}
+
     /// Called when the member syncs its store although the sync of its audit log has failed. The audit records of the
     /// raft log entries from index `first` to `last` are then not durable, and a crash can lose them.
     fn audit_log_lagged(&self, _first: u64, _last: u64) {}

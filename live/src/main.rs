@@ -31,6 +31,7 @@ mod site;
 use args::Args;
 use clap::Parser as _;
 use error::LiveError;
+use gatehouse_clients::abbreviate::abbreviated;
 use std::process::ExitCode;
 
 /// Exit code for a usage error, invalid input or an unusable cluster.
@@ -58,7 +59,7 @@ fn main() -> ExitCode {
     match result {
         Ok(results) => results.exit_code(),
         Err(failure) => {
-            eprintln!("gatehouse-live: {failure}");
+            eprintln!("gatehouse-live: {}", abbreviated(&failure.to_string()));
             ExitCode::from(EXIT_USAGE)
         }
     }

@@ -424,8 +424,11 @@ impl LogEntryApplier {
     pub(super) fn compare_derived(&self, observer: &dyn Observer) -> Result<(), MemberError> {
         if cfg!(simulated) {
             self.storage.flush_write_buffer()?;
-            let equal = State::restore(self.storage.image()?) == self.state;
-            let index = self.state.meta().applied_index;
+            let restored = State::restore(self.storage.image()?);
+            let (equal, index) = (restored == self.state, self.state.meta().applied_index);
+            if !equal {
+                observer.state_differs(index, &self.state.differences(&restored));
+            }
             observer.observe(ObservedEvent::Compared { index, equal });
         }
         Ok(())

@@ -167,6 +167,22 @@ impl State {
         }
     }
 
+    /// Names the parts in which this state differs from `other`.
+    pub(crate) fn differences(&self, other: &State) -> Vec<&'static str> {
+        let position = |state: &State| (state.applied_index, state.applied_term, state.digest);
+        let parts = [
+            ("the applied index", position(self) != position(other)),
+            ("the cluster version", self.version != other.version),
+            ("keys or leases", self.kv != other.kv),
+            ("members or alarms", self.members != other.members),
+            ("the v2 store", self.v2 != other.v2),
+        ];
+        let parts = parts.into_iter().chain(self.auth.differences(&other.auth));
+        parts
+            .filter_map(|(name, differs)| differs.then_some(name))
+            .collect()
+    }
+
     /// Returns the metadata of the state, which includes the applied index, the revisions and the running hash of the
     /// applied entries. The metadata must be stored in the same transaction as the writes of those entries.
     pub fn meta(&self) -> StateMeta {

@@ -8,6 +8,15 @@
   try {
     const labels = [...id("summary").querySelectorAll("dt")].map(term => term.textContent);
     check("the verdict has labelled lines", /^property,expected,observed,call \d+/.test(labels.join()));
+    check("the timeline opens on the failure", visibleSpan() < d.end);
+    const lanes = [...id("race").querySelectorAll(".head .name")].map(name => name.textContent);
+    check("the race has lanes for clients and members", lanes.some(name => /^n\d$/.test(name)) && lanes.some(name => !/^n\d$/.test(name)));
+    const steps = [...id("race").querySelectorAll(".step:not(.head)")];
+    const isInside = step => {
+      const [mark, area] = [step.querySelector(".arrow, .note"), step.querySelector(".lanes")].map(part => part.getBoundingClientRect());
+      return mark.width > 10 && mark.left >= area.left - 1 && mark.right <= area.right + 1;
+    };
+    check("each step of the race is drawn in its lanes", steps.length === d.race.length && steps.length > 3 && steps.every(isInside));
     press("a");
     check("`a` shows everything", from === 0 && to === d.end);
     press("+");

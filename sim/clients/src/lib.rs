@@ -27,6 +27,8 @@ extern crate simulated_tokio as tokio;
 
 // Modules are listed in dependency order: each uses only those above it.
 #[doc(hidden)]
+pub mod abbreviate;
+#[doc(hidden)]
 pub mod plan;
 #[doc(hidden)]
 pub mod plural;

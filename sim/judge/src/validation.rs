@@ -135,6 +135,7 @@ impl EventValidator {
             | HistoryEventKind::Signed(_)
             | HistoryEventKind::SignedWith { .. }
             | HistoryEventKind::Healed
+            | HistoryEventKind::Annotations { .. }
             | HistoryEventKind::Over { .. } => return Ok(()),
         };
         let members = self.members;

@@ -1,14 +1,13 @@
 //! Clap definition of the command line. [`crate::cli::checked_args`] holds the validated settings.
 
 use crate::cli::options::{
-    CommonOptions, DeterminismCheckOptions, EtcdOptions, OutputOptions, ParallelismOptions,
-    ReportOptions, SimulationOptions,
+    CommonOptions, DeterminismCheckOptions, EtcdOptions, JepsenOptions, OutputOptions,
+    ParallelismOptions, ReportOptions, SimulationOptions,
 };
 use crate::cli::run_name::SimulationRunId;
 use clap::{Parser, Subcommand};
-use gatehouse_judge::jepsen::DataModel;
+use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::FuzzProfile;
-use gatehouse_sim::plan::bug_names;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -121,6 +120,8 @@ pub(crate) enum SimulatorCommand {
         /// History file, or directory of results
         run: PathBuf,
         #[command(flatten)]
+        jepsen: JepsenOptions,
+        #[command(flatten)]
         output: OutputOptions,
     },
     /// Lists the scenarios
@@ -137,8 +138,8 @@ pub(crate) enum SimulatorCommand {
         /// History files, or directories that contain them
         #[arg(required = true, value_name = "HISTORY")]
         histories: Vec<PathBuf>,
-        #[arg(long, value_name = "M", help = model_help(), value_parser = parse_model)]
-        model: Option<DataModel>,
+        #[command(flatten)]
+        jepsen: JepsenOptions,
         #[command(flatten)]
         output: OutputOptions,
     },
@@ -309,23 +310,6 @@ fn parse_profile(name: &str) -> Result<FuzzProfile, String> {
 }
 
 /// Returns the names of the models with which a Jepsen history can be checked, separated by commas.
-fn model_names() -> String {
-    Vec::from_iter(DataModel::ALL.iter().map(|model| model.name())).join(", ")
-}
-
-fn model_help() -> String {
-    let names = model_names();
-    format!("Model for checking Jepsen histories, by default inferred from their calls: {names}")
-}
-
-fn parse_model(name: &str) -> Result<DataModel, String> {
-    let named = DataModel::ALL
-        .iter()
-        .copied()
-        .find(|object| object.name() == name);
-    named.ok_or_else(|| format!("unknown model; expected one of {}", model_names()))
-}
-
 /// One of several equal parts of a seed range, as given by `--shard I/N`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SeedShard {
@@ -391,7 +375,8 @@ fn parse_shard(text: &str) -> Result<SeedShard, String> {
 
 /// Returns the list of planted bugs for the end of `bugs --help`.
 fn planted_bugs_help() -> String {
-    format!("Planted bugs:\n  {}", bug_names().join("\n  "))
+    let rows = Bug::ALL.map(|bug| format!("  {}\n          {}", bug.slug(), bug.summary()));
+    format!("Planted bugs:\n{}", rows.join("\n"))
 }
 
 /// Maximum value of `--minutes`, about ten weeks.

@@ -27,6 +27,7 @@ use commands::{
     twice, why,
 };
 use error::CommandError;
+use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_sim::etcd::EtcdBuildError;
 use rustix::process::{Signal, set_parent_process_death_signal};
 use std::io::{self, BufWriter, Write};
@@ -70,7 +71,11 @@ fn report_error(failure: &CommandError) -> u8 {
     // because the unread output may have contained a violation.
     if !matches!(failure, CommandError::Io(error) if error.kind() == io::ErrorKind::BrokenPipe) {
         // A failed write to stderr cannot be reported.
-        let _ = writeln!(io::stderr(), "gatehouse-sim: {failure}");
+        let _ = writeln!(
+            io::stderr(),
+            "gatehouse-sim: {}",
+            abbreviated(&failure.to_string())
+        );
     }
     match failure {
         CommandError::Etcd(EtcdBuildError::Checkout(_)) => ExitStatus::Untestable as u8,
@@ -103,7 +108,19 @@ fn execute(args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, Comm
     if options.compared.end_with_parent {
         set_parent_process_death_signal(Some(Signal::KILL)).map_err(io::Error::from)?;
     }
-    let checked = ValidatedArgs::new(&options)?;
+    let mut checked = ValidatedArgs::new(&options)?;
+    // The other commands store nothing there, or must find their results again.
+    let stores_histories = matches!(
+        args.command,
+        None | Some(
+            SimulatorCommand::Run { .. }
+                | SimulatorCommand::Replay { .. }
+                | SimulatorCommand::Why { .. }
+        )
+    );
+    if stores_histories && options.kept.report.is_none() {
+        checked.report = report_directory::writable_or_temporary(checked.report)?;
+    }
     let is_checkout = checked.etcd.as_ref().is_some_and(|etcd| etcd.is_checkout());
     match dispatch(args.command, checked, out)? {
         ExitStatus::Undecided if is_checkout => Ok(ExitStatus::Untestable),
@@ -141,12 +158,14 @@ fn dispatch(
         }) => twice::execute(&files, profile, &seeds, &checked, out),
         Some(SimulatorCommand::Bugs(bugs_args)) => bugs::execute(&bugs_args, &checked, out),
         Some(SimulatorCommand::Check {
-            histories, model, ..
-        }) => check::execute(&histories, model, &checked, out),
+            histories, jepsen, ..
+        }) => check::execute(&histories, &jepsen, &checked, out),
         Some(SimulatorCommand::Scenarios { export, .. }) => {
             scenarios::execute(export.as_deref(), &checked, out)
         }
         Some(SimulatorCommand::MutantWorker) => mutant_worker::execute(out),
-        Some(SimulatorCommand::Report { run, .. }) => report::execute(&run, &checked, out),
+        Some(SimulatorCommand::Report { run, jepsen, .. }) => {
+            report::execute(&run, &jepsen, &checked, out)
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Options that are shared between commands, in groups that each command can include separately.
 
 use clap::ValueEnum;
+use gatehouse_judge::jepsen::DataModel;
 use std::path::PathBuf;
 
 /// All command-line options that several commands share. The options are divided into groups, and some commands accept
@@ -105,4 +106,31 @@ pub(crate) enum OutputFormat {
     Text,
     /// One JSON object per line.
     Json,
+}
+
+/// Command-line options for Jepsen's histories.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(crate) struct JepsenOptions {
+    #[arg(long, value_name = "M", help = model_help(), value_parser = parse_model)]
+    pub(crate) model: Option<DataModel>,
+    /// Initial value of the registers in a Jepsen history, in EDN [default: nil]
+    #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
+    pub(crate) initial_value: Option<String>,
+}
+
+fn model_help() -> String {
+    let names = model_names();
+    format!("Model for checking Jepsen histories, by default inferred from their calls: {names}")
+}
+
+fn parse_model(name: &str) -> Result<DataModel, String> {
+    let named = DataModel::ALL
+        .iter()
+        .copied()
+        .find(|object| object.name() == name);
+    named.ok_or_else(|| format!("unknown model; expected one of {}", model_names()))
+}
+
+fn model_names() -> String {
+    Vec::from_iter(DataModel::ALL.iter().map(|model| model.name())).join(", ")
 }

@@ -24,6 +24,7 @@ struct RunJsonLine<'r> {
     wall_ms: u128,
     bug: Option<&'r str>,
     marks: &'r CoverageCounts,
+    exercised: &'r [&'static str],
     staleness_ms: u64,
     staleness_entries: u64,
     sentence: &'r str,
@@ -74,6 +75,7 @@ pub(crate) fn json_run(
             wall_ms: run.wall_time.as_millis(),
             bug: run.bug,
             marks: &run.marks,
+            exercised: &run.notes.exercised,
             staleness_ms: run.staleness.max_ms,
             staleness_entries: run.staleness.max_entries,
             sentence: &run.verdict.sentence,
@@ -102,11 +104,20 @@ pub(crate) fn print_explanation(out: &mut impl Write, verdict: &Verdict) -> io::
     Ok(())
 }
 
+/// Prints the lines of [`gatehouse_sim::report::race`] below a heading, or nothing if there are none.
+pub(crate) fn print_race(out: &mut impl Write, race: &[String]) -> io::Result<()> {
+    if !race.is_empty() {
+        writeln!(out, "    the race:")?;
+    }
+    race.iter().try_for_each(|line| writeln!(out, "    {line}"))
+}
+
 /// Summary of one run, with the fields that the results table needs.
 pub(crate) struct RunSummary<'r> {
     pub(crate) scenario: &'r str,
     pub(crate) bug: Option<&'r str>,
     pub(crate) verdict: VerdictKind,
+    pub(crate) property: Option<&'r str>,
     pub(crate) ops: u64,
     pub(crate) virtual_time: Duration,
     pub(crate) wall_time: Duration,
@@ -120,6 +131,7 @@ impl<'r> RunSummary<'r> {
             scenario: &run.scenario,
             bug: run.bug,
             verdict: run.verdict.kind,
+            property: run.verdict.property.as_deref(),
             ops: run.ops,
             virtual_time: run.virtual_time,
             wall_time: run.wall_time,

@@ -1,5 +1,6 @@
 //! Stores histories in the report directory, for every failing run and for the first run of each scenario.
 
+use super::progress::print_stderr;
 use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
 use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::verdict::VerdictKind;
@@ -7,6 +8,7 @@ use gatehouse_sim::plan::{Plan, text};
 use gatehouse_sim::run::FinishedRun;
 use std::collections::BTreeSet;
 use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// The directory in which a command stores the histories of its runs. This type also remembers which histories the
@@ -121,18 +123,38 @@ impl ReportDirectory {
     }
 }
 
+/// Returns `directory` if it can be written, and otherwise a new temporary directory, which is kept.
+pub(crate) fn writable_or_temporary(directory: PathBuf) -> io::Result<PathBuf> {
+    let Err(error) = ReportDirectory::new(directory.clone()) else {
+        return Ok(directory);
+    };
+    let temporary = tempfile::Builder::new()
+        .prefix("gatehouse-reports-")
+        .tempdir();
+    let temporary = temporary
+        .map_err(|_| io::Error::other(error.to_string()))?
+        .keep();
+    print_stderr(&format!(
+        "{error}; writing to {} instead",
+        temporary.display()
+    ));
+    Ok(temporary)
+}
+
 /// Whether two histories with the same name and seed are known to come from different plans.
 ///
 /// The same simulator build, plan and seed always give the same events. So if the histories have the same Git commit
 /// but different events, their plans must differ.
 ///
-/// Raft messages are left out of the comparison, because not every command records them.
+/// Raft messages and annotations are left out of the comparison, because not every history has them.
 fn is_from_different_plan(stored: &History, new: &History) -> bool {
     let [a, b] = [stored, new].map(|history| {
         history.events.iter().filter(|event| {
             !matches!(
                 event.what,
-                HistoryEventKind::Messages { .. } | HistoryEventKind::Over { .. }
+                HistoryEventKind::Messages { .. }
+                    | HistoryEventKind::Annotations { .. }
+                    | HistoryEventKind::Over { .. }
             )
         })
     });

@@ -13,6 +13,9 @@ use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+/// File name suffix of results files.
+pub(crate) const RESULTS_SUFFIX: &str = ".runs.jsonl";
+
 /// The open file in which a `fuzz` command stores the result of each run. The file stays locked until the command ends,
 /// so that two commands cannot interleave their lines.
 pub(crate) struct FuzzResultsFile(File);
@@ -23,9 +26,9 @@ pub(crate) struct StoredRunResult {
     pub(crate) scenario: String,
     pub(crate) seed: u64,
     #[serde(default)]
-    bug: Option<String>,
+    pub(crate) bug: Option<String>,
     pub(crate) verdict: VerdictKind,
-    property: Option<String>,
+    pub(crate) property: Option<String>,
     sentence: String,
     calls: Vec<u64>,
     explanation: Vec<String>,
@@ -34,7 +37,10 @@ pub(crate) struct StoredRunResult {
     ops: u64,
     virtual_ms: u64,
     wall_ms: u64,
-    marks: CoverageCounts,
+    pub(crate) marks: CoverageCounts,
+    /// Ids of the properties that the run has exercised.
+    #[serde(default)]
+    pub(crate) exercised: Vec<String>,
     /// Commit of the build that executed the run.
     #[serde(default)]
     commit: Option<String>,
@@ -69,6 +75,7 @@ impl StoredRunResult {
             virtual_ms: history.events.last().map_or(0, |event| event.at_us / 1_000),
             wall_ms: 0,
             marks: marks::count(history),
+            exercised: Vec::new(),
             commit: header.commit.clone(),
             etcd: header.etcd.clone(),
             findings: Vec::new(),
@@ -97,6 +104,7 @@ impl StoredRunResult {
             scenario: &self.scenario,
             bug: self.bug.as_deref(),
             verdict: self.verdict,
+            property: self.property.as_deref(),
             ops: self.ops,
             virtual_time: Duration::from_millis(self.virtual_ms),
             wall_time: Duration::from_millis(self.wall_ms),
@@ -153,11 +161,11 @@ impl FuzzResultsFile {
     }
 }
 
-/// Sorts `runs` and keeps one run for each combination of scenario, seed, commit and etcd. If duplicates have different
-/// verdicts, a failing one is kept.
+/// Sorts `runs` and keeps one run for each combination of scenario, planted bug, seed, commit and etcd. If duplicates have
+/// different verdicts, a failing one is kept.
 pub(crate) fn deduplicate(runs: &mut Vec<StoredRunResult>) {
     fn name(run: &StoredRunResult) -> impl Ord {
-        (&run.scenario, run.seed, &run.commit, &run.etcd)
+        (&run.scenario, &run.bug, run.seed, &run.commit, &run.etcd)
     }
     let is_ok = |run: &StoredRunResult| run.verdict == VerdictKind::Ok;
     runs.sort_by(|one, other| (name(one), is_ok(one)).cmp(&(name(other), is_ok(other))));

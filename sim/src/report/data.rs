@@ -2,7 +2,7 @@
 
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{
-    EntryAppliedEvent, History, HistoryEventKind, Outcome, RaftMessageGroup,
+    AnnotationKind, EntryAppliedEvent, History, HistoryEventKind, Outcome, RaftMessageGroup,
 };
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -176,6 +176,7 @@ struct HtmlReportDataBuilder {
     members: Vec<MemberTimeline>,
     entries: BTreeMap<u64, HtmlReportLogEntry>,
     faults: Vec<(u64, String)>,
+    has_injected_fault: bool,
     messages: Option<Vec<RaftMessageGroup>>,
 }
 
@@ -236,7 +237,17 @@ impl HtmlReportDataBuilder {
                 }
             }
             HistoryEventKind::Fault { what: event } => self.add_fault(at, event),
-            HistoryEventKind::Healed => self.faults.push((at, "everything is healed".to_owned())),
+            HistoryEventKind::Healed if self.has_injected_fault => {
+                self.faults.push((at, "everything is healed".to_owned()));
+            }
+            HistoryEventKind::Annotations { annotations } => {
+                let scheduled = annotations
+                    .iter()
+                    .filter(|delay| delay.kind == AnnotationKind::ScheduledDelay);
+                self.faults
+                    .extend(scheduled.map(|delay| (delay.from_us, delay.description.clone())));
+                self.faults.sort_by_key(|(at, _)| *at);
+            }
             HistoryEventKind::Over { failure } => {
                 let failure = failure.iter().map(|failure| (at, failure.sentence.clone()));
                 self.faults.extend(failure);
@@ -257,6 +268,7 @@ impl HtmlReportDataBuilder {
         if let Some(member) = killed.and_then(|number| self.member(number)) {
             member.leads.push((at, false, 0));
         }
+        self.has_injected_fault = true;
         self.faults.push((at, description.to_owned()));
     }
 

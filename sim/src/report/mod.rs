@@ -2,6 +2,7 @@
 //! checker's verdict, so it can be regenerated at any time.
 
 mod data;
+mod race;
 mod story;
 
 #[cfg(test)]
@@ -10,6 +11,8 @@ mod tests;
 use data::HtmlReportData;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
+use gatehouse_judge::words::seconds;
+use race::{Importance, RaceStep};
 use serde::Serialize;
 use story::SummarisedCallOrFault;
 
@@ -21,12 +24,19 @@ const MESSAGES_SCRIPT: &str = include_str!("messages.js");
 const MESSAGES_PLACEHOLDER: &str = "{{messages}}";
 const PROBABILITY_SCRIPT: &str = include_str!("probability.js");
 const PROBABILITY_PLACEHOLDER: &str = "{{probability}}";
+const RACE_SCRIPT: &str = include_str!("race.js");
+const RACE_PLACEHOLDER: &str = "{{race}}";
+
+/// Maximum number of steps of a race in the page's diagram, and in the terminal.
+const DIAGRAM_STEPS_MAX: usize = 24;
+const TERMINAL_STEPS_MAX: usize = 9;
 
 /// All data that is embedded in the report page as JSON.
 #[derive(Serialize)]
 struct HtmlReportContent<'p> {
     #[serde(flatten)]
     data: HtmlReportData,
+    race: Vec<RaceStep>,
     story: Vec<SummarisedCallOrFault>,
     /// TOML text of the plan that was run, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -48,6 +58,7 @@ impl<'p> HtmlReportContent<'p> {
         let story = story::summary_events(&data, &verdict.calls);
         HtmlReportContent {
             data,
+            race: race::steps(history, verdict, DIAGRAM_STEPS_MAX),
             story,
             plan,
             why: None,
@@ -58,6 +69,7 @@ impl<'p> HtmlReportContent<'p> {
         let data = serde_json::to_string(self).expect("the page content can be serialised as JSON");
         let page = PAGE_TEMPLATE.replacen(MESSAGES_PLACEHOLDER, MESSAGES_SCRIPT, 1);
         let page = page.replacen(PROBABILITY_PLACEHOLDER, PROBABILITY_SCRIPT, 1);
+        let page = page.replacen(RACE_PLACEHOLDER, RACE_SCRIPT, 1);
         // Escape `<`, so that a value containing `</script>` cannot end the data element.
         page.replacen(DATA_PLACEHOLDER, &data.replace('<', "\\u003c"), 1)
     }
@@ -102,4 +114,15 @@ pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
     let content = HtmlReportContent::of(history, verdict, &[], None);
     let line = |step: &SummarisedCallOrFault| format!("{:>9}  {}", step.at, step.what);
     content.story.iter().map(line).collect()
+}
+
+/// Returns the race behind a failure in at most nine lines, in time order: the calls that the verdict names, the
+/// members' decisions about them, and the delays and faults at those members. The result is empty if the run did not
+/// fail, or if nothing in the history is related to the verdict.
+pub fn race(history: &History, verdict: &Verdict) -> Vec<String> {
+    let steps = race::steps(history, verdict, TERMINAL_STEPS_MAX).into_iter();
+    let steps = steps.filter(|step| step.importance < Importance::Replication);
+    steps
+        .map(|step| format!("{:>9}  {}", seconds(step.at_us), step.text))
+        .collect()
 }

@@ -2,10 +2,13 @@
 function drawProbability() {
   id("inevitable").hidden = !d.why;
   if (!d.why) return;
-  const { samples, decisive } = d.why;
-  id("decisive").textContent = decisive
-    ? `The failure became inevitable at ${s(decisive.at_us)}, event ${decisive.event}: ${decisive.sentence}.`
-    : "Almost every branch fails, so the failure does not depend on timing.";
+  const { samples, decisive, decisive_delays, is_inevitable_from_start } = d.why;
+  const counts = ({ branches, failed_without, failed_with }) => `${failed_without} of ${branches} branches fail without it, and ${failed_with} with it.`;
+  const lines = decisive_delays.map(delay => `At ${s(delay.at_us)}, ${delay.sentence}: ${counts(delay.comparison)}`);
+  if (decisive) lines.push(`The decisive event is number ${decisive.event}, at ${s(decisive.at_us)}: ${decisive.sentence}. ${counts(decisive.comparison)}`);
+  else if (!is_inevitable_from_start) lines.push("No single event decides the failure.");
+  else if (!lines.length) lines.push("Almost every branch fails, so the failure does not depend on timing.");
+  id("decisive").textContent = lines.join(" ");
   const chart = id("probability"), ink = chart.getContext("2d"), ratio = window.devicePixelRatio || 1;
   const style = getComputedStyle(document.documentElement), of = name => style.getPropertyValue("--" + name).trim();
   const width = chart.clientWidth, height = 150, left = 44, last = samples.at(-1).at_us * 1.05 || 1;

@@ -3,7 +3,7 @@
 //! A *delay point* is one opportunity for a delay: a raft message is sent, or a member reaches a delay window (a named
 //! place in the server's code). Only the part of the run that the plan's `[race]` section selects has delay points.
 
-use super::recorder::HistoryRecorder;
+use super::recorder::{DelaySubject, HistoryRecorder};
 use gatehouse::message_hooks::{MessageDeliveryDecision, MessageDeliveryFn, decide};
 use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::Plan;
@@ -50,7 +50,7 @@ pub(super) fn stop() {
 ///
 /// The plan's `[race]` section can restrict delays to a part of the run. Outside that part, nothing is counted and the
 /// result is zero.
-pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration {
+pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> DelaySubject) -> Duration {
     POINTS.with_borrow(|points| {
         let Some(DelayInjectionContext {
             plan,
@@ -70,7 +70,7 @@ pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration
             return Duration::ZERO;
         }
         let delay = Duration::from_millis(race.delay_ms);
-        recorder.note_delay(&subject(recorder), delay, true);
+        recorder.note_delay(subject(recorder), delay, true);
         delay
     })
 }
@@ -90,7 +90,7 @@ pub(super) fn set_message_faults(mut faults: Option<MessageDeliveryFn>) {
         }
         let subject = |recorder: &HistoryRecorder| {
             let (from, to) = (recorder.machine(from), recorder.machine(to));
-            format!("a raft message from n{from} to n{to}")
+            DelaySubject::Message { from, to }
         };
         match pass(subject) {
             Duration::ZERO => MessageDeliveryDecision::Sent,

@@ -2,7 +2,7 @@
 //! also counts how often each window is reached, and reports the counts as coverage of the run.
 
 use crate::run::delay_points;
-use crate::run::recorder::HistoryRecorder;
+use crate::run::recorder::{DelaySubject, HistoryRecorder};
 use gatehouse::window::{ServerDelayPoint, set_delay_fn};
 use gatehouse_clients::plan::Plan;
 use gatehouse_clients::rng::{Rng, RngPurpose};
@@ -45,9 +45,8 @@ impl InjectedDelayTracker {
         let held: Vec<_> = plan.windows.clone();
         set_delay_fn(Some(Box::new(move |window, member| {
             counter.count(window);
-            let subject = |recorder: &HistoryRecorder| {
-                format!("n{} at {}", recorder.machine(member), window.name())
-            };
+            let subject =
+                |recorder: &HistoryRecorder| DelaySubject::Window(recorder.machine(member), window);
             let scheduled = delay_points::pass(subject);
             let applies = |held: &&gatehouse_clients::plan::DelayWindow| {
                 held.name == window.name() && held.member.is_none_or(|only| only == member)
@@ -63,7 +62,7 @@ impl InjectedDelayTracker {
             );
             let delay = Duration::from_millis(if hold { ms } else { 0 });
             if !delay.is_zero() {
-                recorder.note_delay(&subject(&recorder), delay, false);
+                recorder.note_delay(subject(&recorder), delay, false);
             }
             if hold && ms > UNRECORDED_DELAY_MS_MAX {
                 recorder.fault(format!("hold n{member} in {} for {ms} ms", window.name()));

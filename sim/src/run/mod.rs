@@ -12,6 +12,7 @@ mod credentials;
 mod delay_points;
 mod delay_windows;
 mod etcd_verdict;
+mod exercised;
 mod expectations;
 mod extra_checks;
 mod failures;
@@ -27,6 +28,7 @@ mod watchdog;
 
 pub use batch::{RunSpec, run_all, run_each};
 pub use credentials::password::PASSWORD_MARKER;
+pub use exercised::PROPERTY_SITUATIONS;
 pub use recorder::{InjectedDelay, MemberState, RunDiagnostics};
 
 use crate::etcd::Etcd;
@@ -217,6 +219,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         judgement(verdict)
     } else {
         marks.extend(marks::count(&history));
+        notes.exercised = exercised::exercised(plan, &history, &marks);
         let check = if options.brief {
             assess_briefly
         } else {

@@ -5,6 +5,9 @@
 
 mod events;
 mod search;
+mod significance;
+
+pub use significance::BranchComparison;
 
 use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use crate::shrink::can_shrink;
@@ -35,9 +38,13 @@ const SAME_FAILURE_US: u64 = 250_000;
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct FailureExplanation {
-    /// The event after which the failure is inevitable: almost every rerun that repeats the run up to this event fails
-    /// too. `None` if the failure is inevitable from the start of the run.
+    /// The event that decided the failure. `None` if the failure is inevitable from the start of the run, or if no single
+    /// event makes it significantly more likely.
     pub decisive: Option<FailureCausingEvent>,
+    /// Whether almost every rerun fails, wherever it begins to differ from the run.
+    pub is_inevitable_from_start: bool,
+    /// The run's scheduled delays without which it fails significantly less often.
+    pub decisive_delays: Vec<FailureCausingDelay>,
     /// Number of failed reruns for each event that was tested, in event order. A rerun repeats the failing run up
     /// to the tested event, and then makes different random choices.
     pub samples: Vec<RerunFailureCount>,
@@ -50,8 +57,20 @@ pub struct FailureExplanation {
     pub seeds_to_confirm: u64,
 }
 
-/// The event of a failing run that makes the failure inevitable. Almost every rerun fails if it repeats the run up to
-/// this event, whichever random choices it makes afterwards.
+/// A scheduled delay, such as one that `explore` found, that makes a failure more likely.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct FailureCausingDelay {
+    /// Virtual time at which the delay began, in microseconds.
+    pub at_us: u64,
+    /// Description of the delay.
+    pub sentence: String,
+    /// Failures of branches without and with this delay.
+    pub comparison: BranchComparison,
+}
+
+/// The event of a failing run that decided the failure. Reruns fail significantly more often if they repeat the run up
+/// to this event than if they differ just before it. Usually, almost all of them fail.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct FailureCausingEvent {
@@ -66,6 +85,8 @@ pub struct FailureCausingEvent {
     pub preceded_by: Vec<String>,
     /// Descriptions of the client calls that had been sent but had not returned at the time of this event.
     pub in_flight: Vec<String>,
+    /// Failures of fresh branches that begin just before and just after this event.
+    pub comparison: BranchComparison,
 }
 
 /// Failure count of the branches that start at one event of a failing run. A branch is a rerun that repeats the run up
@@ -134,7 +155,8 @@ pub fn explain(
         divergent: None,
     };
     let mut search = FailureCausingEventSearch::new(&mut runner);
-    let decisive = search.find_decisive_event(detected, events.len());
+    let inevitable = search.find_decisive_event(detected, events.len());
+    let decisive = search.find_confirmed_event(inevitable);
     let samples = search
         .outcomes
         .iter()
@@ -148,9 +170,13 @@ pub fn explain(
     if let Some(variation) = runner.divergent.take() {
         return Err(NondeterministicRerunError(variation));
     }
+    let decisive_delays = runner.find_decisive_delays();
     let (other_seeds, other_failures) = runner.measure_failure_rate();
     Ok(FailureExplanation {
-        decisive: (decisive > 0).then(|| describe_decisive(original, decisive)),
+        decisive: decisive
+            .map(|(event, comparison)| describe_decisive(original, event, comparison)),
+        is_inevitable_from_start: inevitable == 0,
+        decisive_delays,
         samples,
         other_seeds,
         other_failures,
@@ -159,19 +185,25 @@ pub fn explain(
 }
 
 /// Returns the events that were recorded while `run` executed. This leaves out the events that are appended to the
-/// history afterwards: the raft messages and the end-of-run event.
+/// history afterwards: the raft messages, the annotations and the end-of-run event.
 fn recorded_events(run: &FinishedRun) -> &[Event] {
     let events = &run.history.events;
     let is_appended = |event: &&Event| {
         matches!(
             event.what,
-            HistoryEventKind::Messages { .. } | HistoryEventKind::Over { .. }
+            HistoryEventKind::Messages { .. }
+                | HistoryEventKind::Annotations { .. }
+                | HistoryEventKind::Over { .. }
         )
     };
     &events[..events.len() - events.iter().rev().take_while(is_appended).count()]
 }
 
-fn describe_decisive(run: &FinishedRun, event: usize) -> FailureCausingEvent {
+fn describe_decisive(
+    run: &FinishedRun,
+    event: usize,
+    comparison: BranchComparison,
+) -> FailureCausingEvent {
     let events = &run.history.events;
     let previous = event.checked_sub(2).map(|at| events::describe(events, at));
     let delays = run
@@ -186,6 +218,7 @@ fn describe_decisive(run: &FinishedRun, event: usize) -> FailureCausingEvent {
         sentence: events::describe(events, event - 1),
         preceded_by: previous.into_iter().chain(delays).collect(),
         in_flight: events::calls_in_flight(&events[..event]),
+        comparison,
     }
 }
 
@@ -279,6 +312,58 @@ struct SimulatorRerunExecutor<'b> {
 }
 
 impl SimulatorRerunExecutor<'_> {
+    /// Compares branches with and without each scheduled delay. They begin after the last of these delays, because an
+    /// earlier branch would give its number to another message.
+    fn find_decisive_delays(&mut self) -> Vec<FailureCausingDelay> {
+        let (base, notes) = (self.base, &self.failure.run.notes);
+        let delays = Vec::from_iter(notes.delays.iter().filter(|delay| delay.is_scheduled));
+        let event = delays.last().map_or(0, |delay| delay.after_events + 1);
+        let mut decisive = Vec::new();
+        for (delay, point) in delays.into_iter().zip(&notes.variation.delays) {
+            let comparison = significance::confirm(|has_delay, keys| {
+                let variations = keys.map(|key| {
+                    let mut variation = base.plan.variation.branched(event, key);
+                    variation.delays.retain(|other| has_delay || other != point);
+                    variation
+                });
+                let mut outcomes = Vec::new();
+                self.run_variations(&Vec::from_iter(variations), 0, &mut |failed| {
+                    outcomes.push(failed);
+                    ControlFlow::Continue(())
+                });
+                outcomes
+            });
+            decisive.extend(comparison.map(|comparison| FailureCausingDelay {
+                at_us: delay.at_us,
+                sentence: delay.description.clone(),
+                comparison,
+            }));
+        }
+        decisive
+    }
+
+    /// Runs `variations`, which must repeat the first `shared` events, and tells `each` whether the failure recurs.
+    fn run_variations(
+        &mut self,
+        variations: &[RunVariation],
+        shared: usize,
+        each: &mut dyn FnMut(bool) -> ControlFlow<()>,
+    ) {
+        let base = self.base;
+        let work = |number: usize| varied(base, variations[number].clone());
+        run_each(variations.len(), work, self.jobs, |mut run| {
+            (self.progress)();
+            if let Some(finding) = self.failure.run.notes.failures.first() {
+                run.focus_on(&finding.signature);
+            }
+            if run.history.events.get(..shared) != self.events.get(..shared) {
+                self.divergent
+                    .get_or_insert_with(|| run.notes.variation.clone());
+            }
+            each(self.failure.recurs_in(&run))
+        });
+    }
+
     /// Measures how often the failing plan fails with other seeds, by running it with the seeds that follow the
     /// original seed. Returns the number of runs and the number of failures.
     fn measure_failure_rate(&mut self) -> (usize, usize) {
@@ -308,19 +393,8 @@ impl RerunExecutor for SimulatorRerunExecutor<'_> {
         keys: RangeInclusive<u64>,
         each: &mut dyn FnMut(bool) -> ControlFlow<()>,
     ) {
-        let (base, keys) = (self.base, Vec::from_iter(keys));
-        let work = |number: usize| varied(base, base.plan.variation.branched(event, keys[number]));
-        run_each(keys.len(), work, self.jobs, |mut run| {
-            (self.progress)();
-            if let Some(finding) = self.failure.run.notes.failures.first() {
-                run.focus_on(&finding.signature);
-            }
-            if run.history.events.get(..event) != self.events.get(..event) {
-                self.divergent
-                    .get_or_insert_with(|| run.notes.variation.clone());
-            }
-            each(self.failure.recurs_in(&run))
-        });
+        let variations = keys.map(|key| self.base.plan.variation.branched(event, key));
+        self.run_variations(&Vec::from_iter(variations), event, each);
     }
 }
 

@@ -3,9 +3,10 @@
 //!
 //! Consider the probability of the failure, given the first N events. It starts at the plan's failure rate and ends at
 //! 1, but it need not rise steadily. The search therefore first samples the whole run, and then bisects the last
-//! interval in which the probability becomes high. The number of branches is fixed, so the result does not depend on
-//! the machine's speed.
+//! interval in which the probability becomes high. An event is named only if fresh branches confirm that it raises the
+//! probability. If that one does not, the search tries the steepest rise instead. No step depends on the machine's speed.
 
+use super::significance::{BranchComparison, confirm};
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
 
@@ -63,6 +64,59 @@ impl<'r, R: RerunExecutor> FailureCausingEventSearch<'r, R> {
             runner,
             outcomes: BTreeMap::new(),
         }
+    }
+
+    /// Returns an event that significantly raises the probability of the failure, preferably `inevitable`, the result
+    /// of [`Self::find_decisive_event`].
+    pub(super) fn find_confirmed_event(
+        &mut self,
+        inevitable: usize,
+    ) -> Option<(usize, BranchComparison)> {
+        if inevitable == 0 {
+            return None;
+        }
+        self.confirmed(inevitable).or_else(|| {
+            let event = self.steepest_rise().filter(|event| *event != inevitable)?;
+            self.confirmed(event)
+        })
+    }
+
+    fn confirmed(&mut self, event: usize) -> Option<(usize, BranchComparison)> {
+        let counts = confirm(|is_after, keys| {
+            let mut outcomes = Vec::new();
+            self.runner
+                .run(event - usize::from(!is_after), keys, &mut |failed| {
+                    outcomes.push(failed);
+                    ControlFlow::Continue(())
+                });
+            outcomes
+        });
+        Some((event, counts?))
+    }
+
+    /// Takes the two neighbouring samples between which the failures rise most, and halves their interval towards the
+    /// larger rise until one event is left.
+    fn steepest_rise(&mut self) -> Option<usize> {
+        let events = Vec::from_iter(self.outcomes.keys().copied());
+        let rise =
+            |search: &mut Self, low, high| search.percent_failed(high) - search.percent_failed(low);
+        let steepest = events
+            .windows(2)
+            .max_by_key(|pair| rise(self, pair[0], pair[1]))?;
+        let (mut low, mut high) = (steepest[0], steepest[1]);
+        while high > low + 1 {
+            let middle = low.midpoint(high);
+            match rise(self, low, middle) > rise(self, middle, high) {
+                true => high = middle,
+                false => low = middle,
+            }
+        }
+        Some(high)
+    }
+
+    fn percent_failed(&mut self, event: usize) -> i64 {
+        let passes = self.sample(event, TEST_BRANCHES, usize::MAX);
+        100 - i64::try_from(100 * passes / self.outcomes[&event].len()).unwrap_or_default()
     }
 
     /// Returns the number of the event after which the run's failure is inevitable, or 0 if it is inevitable from the
@@ -187,6 +241,29 @@ mod tests {
             decisive_event(|event, key| event >= 90 || (event >= 50 && key <= 12)),
             90
         );
+    }
+
+    fn confirmed_event(mut fails: impl Fn(usize, u64) -> bool) -> Option<usize> {
+        let mut search = FailureCausingEventSearch::new(&mut fails);
+        let inevitable = search.find_decisive_event(200, 300);
+        search
+            .find_confirmed_event(inevitable)
+            .map(|(event, _)| event)
+    }
+
+    #[test]
+    fn event_is_not_named_if_fresh_reruns_show_no_difference() {
+        assert_eq!(
+            confirmed_event(|event, key| event >= 50 && key <= 20 || !key.is_multiple_of(5)),
+            None
+        );
+    }
+
+    #[test]
+    fn steepest_rise_is_named_if_the_failure_becomes_inevitable_gradually() {
+        let fails =
+            |event, key: u64| event >= 150 && key <= 20 || event >= 33 && !key.is_multiple_of(5);
+        assert_eq!(confirmed_event(fails), Some(33));
     }
 
     #[test]

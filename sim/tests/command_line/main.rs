@@ -6,6 +6,7 @@
 mod batch;
 mod fuzzing;
 mod histories;
+mod reports;
 mod searches;
 
 use std::path::Path;
@@ -455,7 +456,7 @@ fn help_of_the_bugs_command_lists_the_planted_bugs() {
     let report = tempfile::tempdir().unwrap();
     let help = stdout(&simulate(report.path(), &["bugs", "--help"]));
     for name in [
-        "authn-changepw-toctou\n",
+        "authn-changepw-toctou/a\n",
         "authn-changepw-toctou/c\n",
         "token-lifetime/c\n",
     ] {

@@ -56,6 +56,26 @@ pub(super) struct AuthStore {
 }
 
 impl AuthStore {
+    /// Returns the name of each part, and whether it differs from `other`'s.
+    pub(super) fn differences(&self, other: &AuthStore) -> [(&'static str, bool); 7] {
+        let revisions = |store: &AuthStore| (store.revision, store.generation, store.epoch_floor);
+        [
+            ("whether auth is enabled", self.enabled != other.enabled),
+            ("the auth revision", revisions(self) != revisions(other)),
+            ("users", self.users != other.users),
+            ("roles", self.roles != other.roles),
+            (
+                "active maintenance roles",
+                self.maintenance_roles != other.maintenance_roles,
+            ),
+            ("simple tokens", self.tokens != other.tokens),
+            (
+                "the permission cache",
+                self.permissions != other.permissions,
+            ),
+        ]
+    }
+
     /// Builds the auth store, including all derived structures, from stored records.
     pub(super) fn restore(
         meta: &StateMeta,

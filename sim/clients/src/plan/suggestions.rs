@@ -1,18 +1,31 @@
 //! Suggests the closest known name for a mistyped scenario or planted bug.
 
 use gatehouse::planted::Bug;
+use std::cmp::Reverse;
 
-/// Returns the name with the smallest edit distance from `typed`, or the first of several such names. Returns `None`
-/// only if `names` is empty.
+/// Returns the name that is most similar to `typed`: one with at most two typing errors, or else one that contains most
+/// of its words. Returns `None` only if `names` is empty.
 pub(crate) fn nearest<'n>(
     typed: &str,
     names: impl IntoIterator<Item = &'n str>,
 ) -> Option<&'n str> {
     // Names are short, so the beginning of a long input is enough.
-    let typed: Vec<char> = typed.chars().take(64).collect();
-    names
-        .into_iter()
-        .min_by_key(|name| edit_distance(&typed, name))
+    let typed = String::from_iter(typed.chars().take(64)).to_lowercase();
+    let words = Vec::from_iter(typed.split(|c: char| !c.is_alphanumeric()));
+    names.into_iter().min_by_key(|name| {
+        let errors = strsim::osa_distance(&typed, name);
+        let has = |word: &&&str| name.split(['-', '/']).any(|part| is_same_word(word, part));
+        (
+            errors.min(3),
+            Reverse(words.iter().filter(has).count()),
+            errors,
+        )
+    })
+}
+
+/// Whether `typed` is the beginning of `word`, or a longer word with one typing error.
+fn is_same_word(typed: &str, word: &str) -> bool {
+    word.starts_with(typed) || typed.len() > 4 && strsim::osa_distance(typed, word) == 1
 }
 
 /// Returns every name that [`Bug::named`] accepts. Each planted bug is listed by its name. If the bug has variants,
@@ -41,20 +54,6 @@ pub fn no_such_bug(typed: &str) -> String {
     )
 }
 
-/// Returns the Levenshtein distance: the number of characters to insert, remove or replace.
-fn edit_distance(one: &[char], other: &str) -> usize {
-    let mut row: Vec<usize> = (0..=one.len()).collect();
-    for (number, theirs) in other.chars().enumerate() {
-        let mut corner = std::mem::replace(&mut row[0], number + 1);
-        for (at, ours) in one.iter().enumerate() {
-            let replaced = corner + usize::from(*ours != theirs);
-            corner = row[at + 1];
-            row[at + 1] = replaced.min(corner + 1).min(row[at] + 1);
-        }
-    }
-    row[one.len()]
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -65,6 +64,18 @@ mod tests {
         assert_eq!(nearest("token-limit", names), Some("token-limits"));
         assert_eq!(nearest("", names), Some("token-lag"));
         assert_eq!(nearest("x", []), None);
+    }
+
+    #[test]
+    fn part_of_a_name_suggests_that_name() {
+        for (typed, expected) in [
+            ("toctou", "authn-changepw-toctou"),
+            ("lag", "token-activation-lag"),
+            ("API_layer", "check-at-api-layer"),
+            ("lag-tokn-activaton", "token-activation-lag"),
+        ] {
+            assert_eq!(nearest(typed, bug_names()), Some(expected));
+        }
     }
 
     #[test]

@@ -201,7 +201,12 @@ pub(super) fn around(evidence: &IndexedHistory<'_>, calls: &[u64]) -> Vec<String
         at = Some(second_pass.model);
     }
     let line = |label: &str, model: Option<ReferenceModel>| {
-        model.map(|model| format!("{label} index {index}: {}", scope.line(&model)))
+        model.map(|model| {
+            format!(
+                "expected state {label} index {index}: {}",
+                scope.line(&model)
+            )
+        })
     };
     // A call served from a view does not change the state.
     if entry.is_none() {

@@ -4,8 +4,8 @@
 //! would buffer each line again and lose the column numbers.
 
 use crate::record::{
-    EntryAppliedEvent, Event, Failure, HistoryEventKind, IssuedJwt, LeaseExpiryDetails, Op,
-    Outcome, RaftMessageGroup, RefreshedOrExpiredToken, SnapshotInstalledEvent,
+    Annotation, EntryAppliedEvent, Event, Failure, HistoryEventKind, IssuedJwt, LeaseExpiryDetails,
+    Op, Outcome, RaftMessageGroup, RefreshedOrExpiredToken, SnapshotInstalledEvent,
 };
 use crate::text::Text;
 use serde::Deserialize;
@@ -34,6 +34,7 @@ enum EventKind {
     Healed,
     Probe,
     Messages,
+    Annotations,
     AuditLog,
     AuditLagged,
     Received,
@@ -83,6 +84,7 @@ pub(super) struct EventLine {
     ahead_us: Option<i64>,
     drift_ppm: Option<i64>,
     messages: Option<Box<[RaftMessageGroup]>>,
+    annotations: Option<Box<[Annotation]>>,
     lines: Option<Box<[String]>>,
     failure: Option<Box<Failure>>,
 }
@@ -173,6 +175,9 @@ impl EventLine {
             EventKind::Probe => self.take_probe()?,
             EventKind::Messages => HistoryEventKind::Messages {
                 messages: take_required("messages", &mut self.messages)?,
+            },
+            EventKind::Annotations => HistoryEventKind::Annotations {
+                annotations: take_required("annotations", &mut self.annotations)?,
             },
             EventKind::AuditLog => self.take_audit_log()?,
             EventKind::AuditLagged => self.take_audit_lagged()?,
@@ -327,6 +332,7 @@ impl EventLine {
             ("ahead_us", self.ahead_us.is_some()),
             ("drift_ppm", self.drift_ppm.is_some()),
             ("messages", self.messages.is_some()),
+            ("annotations", self.annotations.is_some()),
             ("lines", self.lines.is_some()),
             ("failure", self.failure.is_some()),
         ];

@@ -237,7 +237,19 @@ fn message_events() -> Vec<HistoryEventKind> {
         messages: Box::default(),
     };
     let messages = Box::new([messages]);
-    vec![HistoryEventKind::Messages { messages }, none]
+    let annotations = Box::new([crate::record::Annotation {
+        from_us: 7,
+        until_us: 9,
+        member: 1,
+        to: Some(3),
+        kind: crate::record::AnnotationKind::ScheduledDelay,
+        description: "a raft message from n1 to n3 is delayed".to_owned(),
+    }]);
+    vec![
+        HistoryEventKind::Messages { messages },
+        none,
+        HistoryEventKind::Annotations { annotations },
+    ]
 }
 
 #[test]

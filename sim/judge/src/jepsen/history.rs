@@ -3,13 +3,14 @@
 use super::calls::build_history;
 use super::data_model::DataModel;
 use super::error_codes::summarise_errors;
+use super::event::abbreviate;
 use super::format::HistoryFormat;
 use super::key_value::KeyValueEventDecoder;
 use super::keys::split_keys;
 use super::multi_register::MultiRegisterEventDecoder;
 use super::mutex::MutexEventDecoder;
 use super::parse_error::JepsenParseError;
-use super::register::RegisterEventDecoder;
+use super::register::{RegisterEventDecoder, canonical_value, initial_value_hint};
 use super::versions::{self, VersionedRegisterEventDecoder};
 use crate::history_file::HistoryError;
 use crate::linearizability::{BUDGET, History, Model, NO_RESPONSES, check, check_briefly};
@@ -32,6 +33,8 @@ pub struct JepsenHistory {
     calls: Box<dyn TypeErasedHistoryAndModel>,
     /// A line that lists the most frequent error codes in the history, if it has any.
     error_summary: Option<String>,
+    /// A line that suggests an initial value other than `nil`, if the history seems to have one.
+    initial_value_hint: Option<String>,
 }
 
 /// A history paired with the model that it is checked against. The trait hides the model's type, so that
@@ -71,6 +74,20 @@ impl JepsenHistory {
         input: impl Read,
         model: Option<DataModel>,
     ) -> Result<JepsenHistory, HistoryError> {
+        JepsenHistory::read_with_initial_value(file, input, model, None)
+    }
+
+    /// Like [`JepsenHistory::read`], but every register starts with `initial` instead of `nil`. The value is written in
+    /// EDN, such as `0` or `"none"`.
+    ///
+    /// # Errors
+    /// Also returns an error if `initial` is not one EDN value, or the model is not `register` or `cas-register`.
+    pub fn read_with_initial_value(
+        file: &Path,
+        input: impl Read,
+        model: Option<DataModel>,
+        initial: Option<&str>,
+    ) -> Result<JepsenHistory, HistoryError> {
         let mut bytes = Vec::new();
         let read = input.take(BYTES_MAX + 1).read_to_end(&mut bytes);
         read.map_err(|cause| HistoryError::Io {
@@ -84,7 +101,7 @@ impl JepsenHistory {
         let text = decode_utf8(file, bytes)?;
         // Some programs write a byte order mark.
         let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
-        parse(text, model).map_err(|error| error.in_file(file, text))
+        parse(text, model, initial).map_err(|error| error.in_file(file, text))
     }
 
     /// Checks the history for linearizability.
@@ -92,6 +109,9 @@ impl JepsenHistory {
         let mut verdict = self.calls.check();
         if verdict.property.as_deref() == Some(NO_RESPONSES) {
             verdict.explanation.extend(self.error_summary.clone());
+        }
+        if verdict.kind == VerdictKind::Violation {
+            verdict.explanation.extend(self.initial_value_hint.clone());
         }
         verdict
     }
@@ -124,7 +144,11 @@ fn decode_utf8(file: &Path, bytes: Vec<u8>) -> Result<String, HistoryError> {
     })
 }
 
-fn parse(text: &str, model: Option<DataModel>) -> Result<JepsenHistory, JepsenParseError> {
+fn parse(
+    text: &str,
+    model: Option<DataModel>,
+    initial: Option<&str>,
+) -> Result<JepsenHistory, JepsenParseError> {
     if text.trim().is_empty() {
         return Err(JepsenParseError::new(0, "the file is empty"));
     }
@@ -146,18 +170,18 @@ fn parse(text: &str, model: Option<DataModel>) -> Result<JepsenHistory, JepsenPa
         }
     }
     let registers = RegisterEventDecoder(format);
+    let register = initial_register(model, initial)?;
     let calls: Box<dyn TypeErasedHistoryAndModel> = match model {
         DataModel::Register | DataModel::CasRegister if has_versions => {
             let decoder = VersionedRegisterEventDecoder(registers);
             Box::new((
-                VersionedRegister::default(),
+                VersionedRegister { register },
                 build_history(text, &events, &decoder)?,
             ))
         }
-        DataModel::Register | DataModel::CasRegister => Box::new((
-            Register::default(),
-            build_history(text, &events, &registers)?,
-        )),
+        DataModel::Register | DataModel::CasRegister => {
+            Box::new((register, build_history(text, &events, &registers)?))
+        }
         DataModel::KeyValue => Box::new((
             KeyValue,
             build_history(text, &events, &KeyValueEventDecoder)?,
@@ -173,5 +197,34 @@ fn parse(text: &str, model: Option<DataModel>) -> Result<JepsenHistory, JepsenPa
         model,
         calls,
         error_summary: summarise_errors(&events),
+        initial_value_hint: initial_value_hint(&events)
+            .filter(|_| initial.is_none() && is_register(model)),
     })
+}
+
+fn is_register(model: DataModel) -> bool {
+    matches!(model, DataModel::Register | DataModel::CasRegister)
+}
+
+fn initial_register(model: DataModel, initial: Option<&str>) -> Result<Register, JepsenParseError> {
+    let Some(text) = initial else {
+        return Ok(Register::default());
+    };
+    if !is_register(model) {
+        let what = format!(
+            "the model {} takes no initial value, only register and cas-register do",
+            model.name()
+        );
+        return Err(JepsenParseError::new(0, what));
+    }
+    let initial = canonical_value(text).ok_or_else(|| {
+        JepsenParseError::new(
+            0,
+            format!(
+                "the initial value `{}` is not one EDN value",
+                abbreviate(text)
+            ),
+        )
+    })?;
+    Ok(Register { initial })
 }

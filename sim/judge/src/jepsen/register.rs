@@ -78,3 +78,32 @@ fn pair(form: Option<&EdnValueWithOffset<'_>>) -> Option<(Text, Text)> {
         _ => None,
     }
 }
+
+/// Parses `text` as one EDN value, and returns it in the form in which registers compare their values.
+pub(super) fn canonical_value(text: &str) -> Option<Text> {
+    let event = format!("{{:process 0, :type :invoke, :f :write, :value {text}\n}}");
+    match &HistoryFormat::Edn.events(&event).ok()?[..] {
+        [event] => event.value.as_ref().map(value),
+        _ => None,
+    }
+}
+
+/// Suggests an initial value if the first successful read or compare-and-set saw a value that no call had tried to write.
+pub(super) fn initial_value_hint(events: &[JepsenEvent<'_>]) -> Option<String> {
+    let is_observation =
+        |event: &JepsenEvent<'_>| event.stage == JepsenEventType::Ok && event.f != "write";
+    let position = events.iter().position(is_observation)?;
+    let values = |event: &JepsenEvent<'_>| match event.f.as_ref() {
+        "cas" => pair(event.value.as_ref()),
+        _ => event.value.as_ref().map(|form| (value(form), value(form))),
+    };
+    let (seen, _) = values(&events[position]).filter(|(seen, _)| &**seen != "nil")?;
+    let mut writes = events[..position]
+        .iter()
+        .filter(|event| event.f != "read")
+        .filter_map(values);
+    (!writes.any(|(_, written)| written == seen)).then(|| {
+        let seen = abbreviate(&seen);
+        format!("the first call that saw a value saw {seen}, which no call had written; if that is the registers' initial value, use --initial-value")
+    })
+}

@@ -5,6 +5,7 @@
 //! A history contains no secrets. Each password is replaced by an id, and each token by the call number of the login
 //! that issued it.
 
+mod annotation;
 mod compare;
 mod message;
 mod op;
@@ -16,6 +17,7 @@ mod simulated_etcd;
 mod v2;
 mod v2_extended;
 
+pub use annotation::{Annotation, AnnotationKind};
 pub use compare::{Compare, CompareOperatorKind, CompareTargetValue, RangeOrInequalityCompare};
 pub use message::{RaftMessageDeliveryOutcome, RaftMessageGroup};
 pub use op::{HealthProbe, Op, place_key};
@@ -393,6 +395,11 @@ pub enum HistoryEventKind {
         /// The raft messages. Messages that differ only in their send and arrival times form one group. The groups are
         /// sorted by the send time of their first message.
         messages: Box<[RaftMessageGroup]>,
+    },
+    /// A batch of annotations, such as injected delays. Events of this kind are written at the end of the run.
+    Annotations {
+        /// The annotations, in time order.
+        annotations: Box<[Annotation]>,
     },
     /// A batch of consecutive lines of a member's audit log, which was read at the end of the run. The batches of one
     /// member together are the whole file.

@@ -163,7 +163,8 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
                 );
             }
             verdict.explanation.push(
-                "only the members' logs show this violation: clients cannot see it, since serializable reads may be stale"
+                "the responses alone do not prove this violation: some order of the calls explains them, if a \
+                 serializable read may see any earlier state"
                     .to_owned(),
             );
         }

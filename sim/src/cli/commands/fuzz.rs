@@ -1,5 +1,6 @@
 //! The `fuzz` command: generates a random test plan from each seed and runs it.
 
+use super::campaign::Campaign;
 use super::result_handler::FuzzResultHandler;
 use super::run::RunReporter;
 use super::{CommandError, ExitStatus};
@@ -7,8 +8,9 @@ use crate::cli::args::{FuzzArgs, SEEDS_MAX, SeedSequence};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
 use crate::cli::interrupt::InterruptFlag;
+use crate::cli::options::OutputFormat;
 use crate::cli::progress::print_stderr;
-use crate::cli::results_file::{FuzzResultsFile, StoredRunResult};
+use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult};
 use gatehouse_sim::run::{COMMIT, RunSpec, run_each};
 use std::io::Write;
 use std::ops::ControlFlow;
@@ -36,14 +38,19 @@ impl FuzzArgs {
         let shard = self.shard.map(|shard| format!("-{shard}"));
         let shard = shard.unwrap_or_default();
         let server = etcd::file_suffix(args.simulated_etcd().as_ref());
-        let name = format!("fuzz-{}{server}{shard}.runs.jsonl", self.profile.name());
+        let bug = args
+            .bugs
+            .first()
+            .map(|bug| format!("-{}", bug.slug().replace('/', "-")));
+        let (profile, bug) = (self.profile.name(), bug.unwrap_or_default());
+        let name = format!("fuzz-{profile}{bug}{server}{shard}{RESULTS_SUFFIX}");
         args.report.join(name)
     }
 
     /// Opens the file in which this `fuzz` command stores the result of each run. With `--resume`, also returns the
     /// results that the file already contains.
     ///
-    /// No file is opened if a planted bug is enabled, or if the seeds are run in reverse order.
+    /// No file is opened if the seeds are run in reverse order.
     fn open_results<W: Write>(
         &self,
         seeds: SeedSequence,
@@ -55,7 +62,10 @@ impl FuzzArgs {
                 let problem = "--resume cannot be used with --bug";
                 return Err(CommandError::Usage(problem.to_owned()));
             }
-            return Ok((None, Vec::new()));
+            // These results only feed the summary, so several commands may share the directory.
+            let file =
+                (!args.backwards).then(|| FuzzResultsFile::create(&self.results_path(args)).ok());
+            return Ok((file.flatten().map(|(file, _)| file), Vec::new()));
         }
         let path = self.results_path(args);
         if !self.resume {
@@ -171,17 +181,34 @@ pub(crate) fn execute(
         return Err(failure);
     }
     let exit = report.finish()?;
+    if has_results {
+        write_summary(args, out)?;
+    }
     if recorded.iter().any(|run| !run.findings.is_empty()) {
         print_stderr(
             "the findings from before --resume are not listed above; the `report` command counts all",
         );
     }
-    if let Some(last) = last.filter(|_| interrupt.is_set() && has_results) {
+    if let Some(last) = last.filter(|_| interrupt.is_set() && has_results && args.bugs.is_empty()) {
         print_stderr(&format!(
             "stopped after seed {last}; run the same command with --resume to continue"
         ));
     }
     Ok(exit)
+}
+
+/// Writes the summary of all results in the report directory. A failure is only a warning, because another command's
+/// files may cause it.
+fn write_summary(args: &ValidatedArgs, out: &mut impl Write) -> Result<(), CommandError> {
+    let campaign = Campaign::read(&args.report).map_err(CommandError::from);
+    match campaign.and_then(|campaign| campaign.write_pages(args)) {
+        Ok(page) if args.format == OutputFormat::Text => {
+            writeln!(out, "summary: {}", page.display())?
+        }
+        Ok(_) => {}
+        Err(error) => print_stderr(&format!("cannot write the summary page: {error}")),
+    }
+    Ok(())
 }
 
 #[cfg(test)]

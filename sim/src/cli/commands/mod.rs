@@ -1,9 +1,12 @@
 //! The commands of the simulator, one module each, and their shared exit status.
 
+mod batch_status;
 pub(crate) mod bugs;
+mod campaign;
 pub(crate) mod check;
 pub(crate) mod explore;
 pub(crate) mod fuzz;
+mod history_page;
 pub(crate) mod mutant_worker;
 pub(crate) mod replay;
 pub(crate) mod report;
@@ -12,6 +15,7 @@ pub(crate) mod run;
 pub(crate) mod scenarios;
 mod selection;
 pub(crate) mod shrink;
+mod static_page;
 pub(crate) mod twice;
 pub(crate) mod why;
 

@@ -2,28 +2,26 @@
 //! summary and writes a page for each kind of failure. For any other directory of histories, it prints a summary and
 //! writes a page for each history.
 
+use super::campaign::{Campaign, StoredFailure, files_with_suffix};
+use super::check::{self, AnyHistory, find_histories, read_history};
+use super::history_page::{write_jepsen_page, write_page};
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::etcd;
-use crate::cli::file_error::with_path;
-use crate::cli::options::OutputFormat;
-use crate::cli::output::{ResultsTable, json_line};
-use crate::cli::quoting::quoted;
-use crate::cli::results_file::{FuzzResultsFile, StoredRunResult, deduplicate};
+use crate::cli::options::{JepsenOptions, OutputFormat};
+use crate::cli::output::{ResultsTable, json_line, print_explanation, print_race};
+use crate::cli::progress::print_stderr;
+use crate::cli::results_file::{RESULTS_SUFFIX, StoredRunResult};
+use gatehouse_judge::assess;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::History;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_judge::{assess, live};
-use gatehouse_sim::plan::scenarios;
 use gatehouse_sim::report;
 use serde::Serialize;
-use std::collections::BTreeMap;
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
-
-/// File name suffix of fuzz results files.
-const RESULTS_SUFFIX: &str = ".runs.jsonl";
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::io::Write;
+use std::path::Path;
 
 /// JSON output line for one HTML page.
 #[derive(Serialize)]
@@ -35,6 +33,7 @@ struct ReportCommandJsonOutput<'p> {
     bug: Option<&'p str>,
     sentence: &'p str,
     story: &'p [String],
+    race: &'p [String],
     page: &'p Path,
 }
 
@@ -44,16 +43,72 @@ struct ReportCommandJsonOutput<'p> {
 /// Returns an error if the path holds neither a history nor fuzz results, or if the output cannot be written.
 pub(crate) fn execute(
     path: &Path,
+    jepsen: &JepsenOptions,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    if path.is_dir() {
+    if !path.is_dir() {
+        report_file(path, jepsen, args, out)?;
+        return Ok(ExitStatus::Success);
+    }
+    if !files_with_suffix(path, ".jsonl")?.is_empty() && jepsen.model.is_none() {
         return summarise_directory(path, args, out);
     }
-    let history = load_history(path)?;
-    let verdict = assess(&history).verdict;
-    report_history(path, &history, &verdict, args, out)?;
-    Ok(ExitStatus::Success)
+    let files = find_histories(&[path.to_owned()]).map_err(|_| nothing_to_report(path))?;
+    files.iter().try_fold(ExitStatus::Success, |exit, file| {
+        Ok(exit.worse(report_file(file, jepsen, args, out)?))
+    })
+}
+
+fn nothing_to_report(directory: &Path) -> CommandError {
+    CommandError::Usage(format!(
+        "{}: the directory contains neither `fuzz` results nor history files",
+        directory.display()
+    ))
+}
+
+/// Writes the page of the history in `file`, and returns the status of its verdict.
+fn report_file(
+    file: &Path,
+    jepsen: &JepsenOptions,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<ExitStatus, CommandError> {
+    match read_history(file, jepsen)? {
+        AnyHistory::Native(history) => {
+            let verdict = assess(&history).verdict;
+            report_history(file, &history, &verdict, args, out)?;
+            // With a planted bug, a violation is the expected result.
+            Ok(history
+                .header
+                .bug
+                .map_or(ExitStatus::of(verdict.kind), |_| ExitStatus::Success))
+        }
+        AnyHistory::Jepsen(history) => {
+            let verdict = history.judge();
+            let page = write_jepsen_page(file, &history, &verdict)?;
+            match args.format {
+                OutputFormat::Json => json_line(
+                    out,
+                    &serde_json::json!({
+                        "history": file.to_string_lossy(), "verdict": verdict.kind, "property": verdict.property,
+                        "sentence": verdict.sentence, "page": page.to_string_lossy(),
+                    }),
+                )?,
+                OutputFormat::Text => {
+                    writeln!(
+                        out,
+                        "{}: {}",
+                        file.display(),
+                        check::jepsen::summary(&verdict)
+                    )?;
+                    print_explanation(out, &verdict)?;
+                    writeln!(out, "page: {}", page.display())?;
+                }
+            }
+            Ok(ExitStatus::of(verdict.kind))
+        }
+    }
 }
 
 /// Writes the HTML report for a history, next to the history file. Then prints the verdict, the run's most important
@@ -67,6 +122,7 @@ fn report_history(
 ) -> Result<(), CommandError> {
     let page = write_page(file, history, verdict, args)?;
     let (header, story) = (&history.header, report::story(history, verdict));
+    let race = report::race(history, verdict);
     match args.format {
         OutputFormat::Json => json_line(
             out,
@@ -78,6 +134,7 @@ fn report_history(
                 bug: header.bug.as_deref(),
                 sentence: &verdict.sentence,
                 story: &story,
+                race: &race,
                 page: &page,
             },
         )?,
@@ -89,6 +146,10 @@ fn report_history(
                 header.scenario,
                 header.run_name()
             )?;
+            print_race(out, &race)?;
+            if !race.is_empty() {
+                writeln!(out, "    calls and faults in brief:")?;
+            }
             for line in story {
                 writeln!(out, "    {line}")?;
             }
@@ -98,65 +159,22 @@ fn report_history(
     Ok(())
 }
 
-fn write_page(
-    file: &Path,
-    history: &History,
-    verdict: &Verdict,
-    args: &ValidatedArgs,
-) -> io::Result<PathBuf> {
-    let page = file.with_extension("html");
-    // `shrink` and `fuzz` save the plan next to the history or among the scenarios.
-    let plan = std::fs::read_to_string(file.with_extension("toml")).ok();
-    let plan = plan.or_else(|| scenarios::text_of(&history.header.scenario));
-    let text = report::page_with_plan(
-        history,
-        verdict,
-        &replay_commands(file, history, args),
-        plan.as_deref(),
-    );
-    std::fs::write(&page, text).map_err(with_path(&page))?;
-    Ok(page)
-}
-
-/// Returns the `replay` and `shrink` command lines for the run in `history`, which is stored in `file`.
-fn replay_commands(file: &Path, history: &History, args: &ValidatedArgs) -> Vec<String> {
-    let header = &history.header;
-    let bug = header.bug.as_ref().map(|slug| format!(" --bug {slug}"));
-    let options = bug.unwrap_or_default() + &etcd::arguments(header.etcd.as_ref());
-    let plan = file.with_extension("toml");
-    let plan_args = match header.scenario.strip_prefix("fuzz-") {
-        Some(profile) if gatehouse_sim::fuzz::FuzzProfile::named(profile).is_some() => {
-            format!("{} --profile {profile}", header.run_name())
-        }
-        _ if scenarios::named(&header.scenario).is_ok() => {
-            format!("{} --scenario {}", header.run_name(), header.scenario)
-        }
-        _ if plan.is_file() => format!("{} --seed {}", quoted(&plan), header.run_name()),
-        // The history records only the plan's name, so the path of any other plan is unknown.
-        _ => format!("PLAN.toml --seed {}", header.run_name()),
-    };
-    ["replay", "shrink"]
-        .map(|command| format!("{} {command} {plan_args}{options}", args.program))
-        .into()
-}
-
-/// Summarises the histories in a directory that has no fuzz results, and writes a page for each.
-fn summarise_histories(
+/// Writes the page of each history in `directory`, and adds the runs that `campaign` lacks.
+fn add_histories(
     directory: &Path,
+    campaign: &mut Campaign,
     args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<ExitStatus, CommandError> {
-    let files = files_with_suffix(directory, ".jsonl")?;
-    if files.is_empty() {
-        let problem = format!(
-            "{}: the directory contains neither `fuzz` results nor history files",
-            directory.display()
-        );
-        return Err(CommandError::Usage(problem));
-    }
-    let mut table = ResultsTable::with_cpu_time();
-    let mut exit = ExitStatus::Success;
-    for file in files {
+) -> Result<(), CommandError> {
+    let known = campaign
+        .runs
+        .iter()
+        .filter_map(|run| run.history.as_deref()?.file_name());
+    let known = BTreeSet::from_iter(known.map(OsStr::to_owned));
+    for file in files_with_suffix(directory, ".jsonl")? {
+        if file.to_string_lossy().ends_with(RESULTS_SUFFIX) {
+            continue;
+        }
         let history = load_history(&file)?;
         let verdict = assess(&history).verdict;
         if verdict.kind == VerdictKind::Ok && args.format == OutputFormat::Text {
@@ -166,125 +184,98 @@ fn summarise_histories(
         } else {
             report_history(&file, &history, &verdict, args, out)?;
         }
-        // With a planted bug, a violation is the expected result.
-        if history.header.bug.is_none() {
-            exit = exit.worse(ExitStatus::of(verdict.kind));
+        if !file.file_name().is_some_and(|name| known.contains(name)) {
+            let mut run = StoredRunResult::from_history(&history, verdict, file);
+            // Stored histories are a sample of the runs, so their coverage says nothing.
+            run.marks.clear();
+            campaign.runs.push(run);
         }
-        table.add(
-            &StoredRunResult::from_history(&history, verdict, file).summary(),
-            1,
-        );
     }
-    if args.format == OutputFormat::Text {
-        table.print(out, false)?;
-    }
-    Ok(exit)
+    Ok(())
 }
 
-/// Summarises the fuzz results of all shards in `directory`, or its histories if it has no fuzz results.
+/// Prints the first stored run of each group of failures.
+fn report_failures(
+    campaign: &Campaign,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<(), CommandError> {
+    for group in campaign.failure_groups() {
+        if args.format == OutputFormat::Text {
+            writeln!(
+                out,
+                "{}: {} run(s), the first:",
+                group.name,
+                group.runs.len()
+            )?;
+        }
+        if let Some(StoredFailure {
+            file,
+            history,
+            verdict,
+        }) = campaign.first_stored(&group)?
+        {
+            report_history(&file, &history, &verdict, args, out)?;
+        }
+    }
+    Ok(())
+}
+
+/// Summarises the fuzz results of all shards in `directory`. If these have no run without a planted bug, it also reports
+/// each stored history.
 fn summarise_directory(
     directory: &Path,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let mut runs = Vec::new();
-    for file in files_with_suffix(directory, RESULTS_SUFFIX)? {
-        runs.extend(FuzzResultsFile::read(&file)?);
+    let mut campaign = Campaign::read(directory)?;
+    let has_clean_results = campaign.clean_runs().next().is_some();
+    match has_clean_results {
+        true => report_failures(&campaign, args, out)?,
+        false => add_histories(directory, &mut campaign, args, out)?,
     }
-    if runs.is_empty() {
-        return summarise_histories(directory, args, out);
+    if campaign.runs.is_empty() {
+        return Err(nothing_to_report(directory));
     }
-    // The same seeds may have been run both with and without sharding.
-    deduplicate(&mut runs);
-    let mut table = ResultsTable::with_cpu_time();
-    let mut exit = ExitStatus::Success;
-    let mut failures_by_kind: BTreeMap<String, Vec<&StoredRunResult>> = BTreeMap::new();
-    for run in &runs {
-        table.add(&run.summary(), 1);
-        exit = exit.worse(ExitStatus::of(run.verdict));
-        for signature in &run.findings {
-            failures_by_kind
-                .entry(signature.clone())
-                .or_default()
-                .push(run);
+    let page = campaign.write_pages(args);
+    let coverage = campaign.coverage();
+    let missed = coverage.iter().filter(|(_, runs)| **runs == 0);
+    let missed = Vec::from_iter(missed.map(|(name, _)| name.as_str()));
+    if args.format == OutputFormat::Text {
+        let mut table = ResultsTable::with_cpu_time();
+        campaign
+            .runs
+            .iter()
+            .for_each(|run| table.add(&run.summary(), 1));
+        table.print(out, false)?;
+        if let Some(sentence) = campaign.status().empty_plans() {
+            writeln!(out, "{sentence}")?;
         }
-        if run.verdict != VerdictKind::Ok && run.findings.is_empty() {
-            let verdict = run.verdict();
-            let kind = verdict.property.as_deref().unwrap_or_default();
-            let kind = format!("{} {kind}", verdict.kind.word());
-            failures_by_kind.entry(kind).or_default().push(run);
+        // Unreached coverage points do not indicate a server bug, only that too little was tested.
+        if !missed.is_empty() {
+            writeln!(
+                out,
+                "coverage points that no run reached: {}\nundecided: testing was incomplete, because no run reached \
+                 the situations (coverage points) listed above",
+                missed.join(", ")
+            )?;
         }
-    }
-    for (kind, runs) in &failures_by_kind {
-        if args.format == OutputFormat::Text {
-            writeln!(out, "{kind}: {} run(s), the first:", runs.len())?;
-        }
-        report_first_stored(directory, kind, runs, args, out)?;
-    }
-    let missed = table.missed();
-    match args.format {
-        OutputFormat::Text => table.print(out, true)?,
-        OutputFormat::Json => json_line(
+    } else if has_clean_results {
+        json_line(
             out,
-            &serde_json::json!({ "runs": runs.len(), "never_seen": missed }),
-        )?,
-    }
-    // Unreached coverage points do not indicate a server bug, only that too little was tested.
-    if !missed.is_empty() && args.format == OutputFormat::Text {
-        writeln!(
-            out,
-            "undecided: testing was incomplete, because no run reached the situations (coverage points) listed above"
+            &serde_json::json!({ "runs": campaign.runs.len(), "never_seen": missed }),
         )?;
     }
-    Ok(if missed.is_empty() {
-        exit
-    } else {
-        exit.worse(ExitStatus::Undecided)
-    })
-}
-
-/// Finds the first run in `runs` whose history file exists in `directory`, and writes the HTML report for that run.
-/// On etcd, `kind` is the signature of the finding that the report shows.
-fn report_first_stored(
-    directory: &Path,
-    kind: &str,
-    runs: &[&StoredRunResult],
-    args: &ValidatedArgs,
-    out: &mut impl Write,
-) -> Result<(), CommandError> {
-    for run in runs {
-        // Use only the file name, because the results may have been moved.
-        let name = run.history.as_deref().and_then(Path::file_name);
-        let Some(file) = name
-            .map(|name| directory.join(name))
-            .filter(|file| file.is_file())
-        else {
-            continue;
-        };
-        let history = load_history(&file)?;
-        let findings = history
-            .header
-            .rules
-            .map(|rules| live::check(&history, rules).findings);
-        let finding = findings
-            .into_iter()
-            .flatten()
-            .find(|finding| finding.signature == kind);
-        let verdict = finding.map_or_else(|| run.verdict(), |finding| finding.verdict);
-        return report_history(&file, &history, &verdict, args, out);
-    }
-    Ok(())
-}
-
-/// Returns the files in `directory` whose names end with `suffix`, sorted by name.
-fn files_with_suffix(directory: &Path, suffix: &str) -> io::Result<Vec<PathBuf>> {
-    let mut files = Vec::new();
-    for entry in std::fs::read_dir(directory)? {
-        let file = entry?.path();
-        if file.to_string_lossy().ends_with(suffix) {
-            files.push(file);
+    match page {
+        Ok(page) if args.format == OutputFormat::Text => {
+            writeln!(out, "summary: {}", page.display())?
         }
+        Ok(_) => {}
+        // The results may be in a read-only directory.
+        Err(error) => print_stderr(&format!("cannot write the summary page: {error}")),
     }
-    files.sort();
-    Ok(files)
+    Ok(match missed.is_empty() {
+        true => campaign.status().exit_status(),
+        false => campaign.status().exit_status().worse(ExitStatus::Undecided),
+    })
 }

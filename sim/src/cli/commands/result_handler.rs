@@ -1,6 +1,7 @@
 //! Handles the result of each `fuzz` run: prints it, stores it, and minimises the first few failing plans for each
 //! violated property.
 
+use super::campaign::minimised_plan_path;
 use super::run::RunReporter;
 use super::shrink::{
     MinimisationOutcome, MinimisationSummary, not_reproduced_message, shrink_and_save,
@@ -8,6 +9,7 @@ use super::shrink::{
 use super::{CommandError, ExitStatus};
 use crate::cli::args::FuzzArgs;
 use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::file_error::with_path;
 use crate::cli::report_directory::write_plan;
 use crate::cli::results_file::FuzzResultsFile;
 use gatehouse_judge::verdict::VerdictKind;
@@ -121,6 +123,14 @@ impl<'s> FuzzResultHandler<'s> {
         }) {
             Ok(MinimisationOutcome::Stored(stored)) => {
                 report.print_text(&stored.text(self.args))?;
+                let finding = run
+                    .notes
+                    .failures
+                    .first()
+                    .map(|failure| failure.signature.as_str());
+                let copy =
+                    minimised_plan_path(&self.args.report, (&run.scenario, run.seed), finding);
+                std::fs::copy(&stored.plan, &copy).map_err(with_path(&copy))?;
                 return Ok(Some(stored));
             }
             Ok(MinimisationOutcome::NotReproduced(plan_file)) => {

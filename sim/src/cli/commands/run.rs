@@ -1,10 +1,13 @@
 //! The `run` command: runs scenarios on the seeds that their files list, or on the given seeds.
 
+use super::batch_status::BatchStatus;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::SeedArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
-use crate::cli::output::{ResultsTable, RunSummary, format_hash, json_run, print_explanation};
+use crate::cli::output::{
+    ResultsTable, RunSummary, format_hash, json_run, print_explanation, print_race,
+};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::quoting::quoted;
 use crate::cli::report_directory::ReportDirectory;
@@ -12,6 +15,7 @@ use gatehouse_clients::findings::{FindingTable, PlanFailure, Reproduction};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
+use gatehouse_sim::report::race;
 use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, run_all};
 use std::io::{self, Write};
 use std::ops::ControlFlow;
@@ -110,10 +114,22 @@ pub(crate) fn execute(
             }
         }
     });
-    match failure {
-        Some(failure) => Err(failure),
-        None => report.finish(),
+    if let Some(failure) = failure {
+        return Err(failure);
     }
+    let has_missed_bug = report.with_bug && report.found_bugs.is_empty();
+    let exit = report.finish()?;
+    if let ([scenario], [bug, ..]) = (&scenarios[..], &args.bugs[..])
+        && has_missed_bug
+        && scenario.plan.race.from.is_some()
+    {
+        let (program, file) = (&args.program, quoted(&scenario.file));
+        let options = args.replay_options(Some(bug.slug()));
+        print_stderr(&format!(
+            "this race needs a delayed message; search for it with: {program} explore {file}{options}"
+        ));
+    }
+    Ok(exit)
 }
 
 /// Prints and stores run results as they arrive, and summarises them at the end.
@@ -124,7 +140,9 @@ pub(crate) struct RunReporter<'r, W: Write> {
     table: ResultsTable,
     progress: ProgressDisplay,
     jobs: u32,
+    /// The most severe status of the warnings.
     exit: ExitStatus,
+    status: BatchStatus,
     found_bugs: Vec<&'static str>,
     with_bug: bool,
     /// The failures of the runs on etcd, by cause.
@@ -160,6 +178,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
             progress: ProgressDisplay::new(runs, time_limit, jobs, args.log.is_some()),
             jobs,
             exit: ExitStatus::Success,
+            status: BatchStatus::default(),
             found_bugs: Vec::new(),
             with_bug: false,
             findings: FindingTable::default(),
@@ -187,7 +206,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
                 self.found_bugs.extend(run.bug);
             }
         } else {
-            self.exit = self.exit.worse(ExitStatus::of(run.verdict.kind));
+            self.status.add(&RunSummary::of(run));
         }
         self.table.add(&RunSummary::of(run), self.jobs);
         let is_known = self.add_findings(run, replay_args, history.as_deref());
@@ -245,7 +264,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
     /// Adds a run that an earlier `fuzz` command executed, and that `--resume` has read from the results file. The run
     /// appears in the results table, and its verdict affects the exit status.
     pub(crate) fn add_recorded_run(&mut self, run: &RunSummary<'_>) {
-        self.exit = self.exit.worse(ExitStatus::of(run.verdict));
+        self.status.add(run);
         self.table.add(run, self.jobs);
     }
 
@@ -278,6 +297,9 @@ impl<'r, W: Write> RunReporter<'r, W> {
         self.progress.clear();
         if self.args.format == OutputFormat::Text {
             self.table.print(self.out, self.expects_full_coverage)?;
+            if let Some(sentence) = self.status.empty_plans() {
+                writeln!(self.out, "{sentence}")?;
+            }
             if !self.args.details && !self.findings.ranked().is_empty() {
                 writeln!(self.out, "\n{}", self.findings)?;
             }
@@ -290,7 +312,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
             }
         }
         if !self.with_bug {
-            return Ok(self.exit);
+            return Ok(self.exit.worse(self.status.exit_status()));
         }
         // A slug that selects several variants counts as found only if every variant was found.
         let all_found = self
@@ -348,6 +370,7 @@ pub(super) fn describe_run(
     for (at, verdict) in std::iter::once(&run.verdict).chain(further).enumerate() {
         let summary = VerdictSummary::new(verdict, &run.history);
         writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
+        print_race(out, &race(&run.history, verdict))?;
         print_explanation(out, verdict)?;
         if let Some(failure) = failures.get(at) {
             writeln!(

@@ -38,7 +38,7 @@ pub(crate) struct MinimisationSummary {
     shrunk_faults: usize,
     runs: u64,
     wall_ms: u128,
-    plan: PathBuf,
+    pub(super) plan: PathBuf,
     sentence: String,
     #[serde(skip)]
     history: Option<PathBuf>,

@@ -6,7 +6,7 @@ use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::file_error::with_path;
 use crate::cli::options::OutputFormat;
-use crate::cli::output::json_line;
+use crate::cli::output::{json_line, print_race};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_judge::summary::VerdictSummary;
@@ -14,7 +14,7 @@ use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
 use gatehouse_sim::run::{FinishedRun, run};
 use gatehouse_sim::shrink::can_shrink;
-use gatehouse_sim::why::{FailureExplanation, explain};
+use gatehouse_sim::why::{BranchComparison, FailureExplanation, explain};
 use gatehouse_sim::{plan, report};
 use serde::Serialize;
 use std::io::{self, Write};
@@ -22,7 +22,10 @@ use std::path::Path;
 
 /// Estimated number of simulation runs in one `why` command, used only for the progress display. The actual number is
 /// rarely higher.
-const RUNS_ESTIMATE: usize = 300;
+const RUNS_ESTIMATE: usize = 500;
+
+/// Share of the branches that must fail after an event for the failure to be called inevitable.
+const INEVITABLE_PERCENT: usize = 90;
 
 /// The line that `why --format json` prints.
 #[derive(Serialize)]
@@ -102,6 +105,7 @@ pub(crate) fn execute(
         )?,
         OutputFormat::Text => {
             print_explanation(out, &run, &explanation, &replay)?;
+            print_confirmation(out, &run, &explanation)?;
             writeln!(
                 out,
                 "plan: {}\npage: {}",
@@ -121,20 +125,37 @@ fn print_explanation(
 ) -> io::Result<()> {
     let summary = VerdictSummary::new(&run.verdict, &run.history);
     writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
-    let share = |event: usize| {
-        let sample = explanation
-            .samples
-            .iter()
-            .find(|sample| sample.event == event);
-        sample.map_or_else(String::new, |sample| {
-            format!("{} of {}", sample.failed, sample.branches)
-        })
-    };
+    print_race(out, &report::race(&run.history, &run.verdict))?;
+    for delay in &explanation.decisive_delays {
+        let BranchComparison {
+            branches,
+            failed_without,
+            failed_with,
+            ..
+        } = delay.comparison;
+        writeln!(
+            out,
+            "caused by the delay at {}: {}\n    branches that fail: {failed_without} of {branches} without this \
+             delay, {failed_with} of {branches} with it",
+            seconds(delay.at_us),
+            delay.sentence
+        )?;
+    }
     if let Some(decisive) = &explanation.decisive {
+        let BranchComparison {
+            branches,
+            failed_without,
+            failed_with,
+            ..
+        } = decisive.comparison;
+        let effect = match failed_with * 100 >= branches * INEVITABLE_PERCENT {
+            true => "inevitable",
+            false => "more likely",
+        };
         let (event, time) = (decisive.event, seconds(decisive.at_us));
         writeln!(
             out,
-            "inevitable at {time}, event {event}: {}",
+            "{effect} at {time}, event {event}: {}",
             decisive.sentence
         )?;
         for line in &decisive.preceded_by {
@@ -145,9 +166,7 @@ fn print_explanation(
         }
         writeln!(
             out,
-            "    branches that fail: {} before this event, {} after it",
-            share(event - 1),
-            share(event)
+            "    branches that fail: {failed_without} of {branches} before this event, {failed_with} of {branches} after it"
         )?;
         if run.history.header.etcd.is_none() {
             writeln!(
@@ -156,19 +175,45 @@ fn print_explanation(
                 decisive.at_us
             )?;
         }
-    } else {
+    } else if !explanation.is_inevitable_from_start {
         writeln!(
             out,
-            "inevitable from the start: {} branches fail, so the failure does not depend on timing",
-            share(0)
+            "no single event decides: fresh branches confirm none of the candidates"
+        )?;
+    } else if let Some(first) = explanation
+        .samples
+        .first()
+        .filter(|_| explanation.decisive_delays.is_empty())
+    {
+        writeln!(
+            out,
+            "inevitable from the start: {} of {} branches fail, so the failure does not depend on timing",
+            first.failed, first.branches
         )?;
     }
+    Ok(())
+}
+
+/// Says how to confirm a fix.
+fn print_confirmation(
+    out: &mut impl Write,
+    run: &FinishedRun,
+    explanation: &FailureExplanation,
+) -> io::Result<()> {
     let FailureExplanation {
         other_seeds,
         other_failures,
         seeds_to_confirm,
         ..
     } = explanation;
+    if !run.notes.variation.delays.is_empty() {
+        return writeln!(
+            out,
+            "without scheduled delays, the plan fails on {other_failures} of {other_seeds} other seeds; confirm a fix \
+             with `explore --delays {}`, because a change of the code renumbers the delay points",
+            run.notes.variation.delays.len()
+        );
+    }
     writeln!(
         out,
         "the plan fails on {other_failures} of {other_seeds} other seeds, so it takes {seeds_to_confirm} clean \

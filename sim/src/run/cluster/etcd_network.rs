@@ -3,6 +3,7 @@
 
 use crate::etcd::process::Input;
 use crate::run::delay_points;
+use crate::run::recorder::DelaySubject;
 use gatehouse_madsim::PEER_PORT;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -131,8 +132,8 @@ impl ProcessNetwork {
         let sending = async {
             while let Some(data) = writes.recv().await {
                 if let Some((from, to)) = peers {
-                    let (from, to) = (machine(from), machine(to));
-                    let delay = delay_points::pass(|_| format!("a message from n{from} to n{to}"));
+                    let (from, to) = (machine(from).into(), machine(to).into());
+                    let delay = delay_points::pass(|_| DelaySubject::Message { from, to });
                     if !delay.is_zero() {
                         sleep(delay).await;
                     }

@@ -216,20 +216,18 @@ impl SimulatedJwtKeys {
     }
 
     /// Makes one key file of `member` invalid, until the next call of [`SimulatedJwtKeys::write`] or until the member
-    /// boots. `choice` is a random number that selects the file.
-    pub(crate) fn damage(&self, member: u64, choice: u64) {
+    /// boots. `choice` is a random number that selects the file. Returns the file's name and its defect.
+    pub(crate) fn damage(&self, member: u64, choice: u64) -> Option<String> {
         let state = &mut *self.key_files();
         // A machine that has never booted has no files yet.
-        let Some(files) = state.members.get_mut(&member) else {
-            return;
-        };
+        let files = state.members.get_mut(&member)?;
         let invalid = files
             .written
             .damage(choice, &state.config.method, &mut state.formats);
-        files
-            .monitor
-            .write_invalid(format!("{} {}", invalid.name, invalid.problem));
+        let description = format!("{} {}", invalid.name, invalid.problem);
+        files.monitor.write_invalid(description.clone());
         files.invalid = Some(invalid);
+        Some(description)
     }
 
     /// Overwrites the JWT key files of `member`, so that they hold the keys `ids`.

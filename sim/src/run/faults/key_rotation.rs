@@ -6,6 +6,7 @@ use gatehouse_clients::calls::fetch_metrics;
 use gatehouse_clients::environment::ClientEnvironment as _;
 use gatehouse_clients::plan::{JwtKeyRotationSchedule, RandomRange};
 use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::record::AnnotationKind;
 use gatehouse_madsim::MachineRunState;
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,7 +92,12 @@ impl JwtKeyRotator {
         let mut damaged = Vec::new();
         for member in 1..=cluster.size() {
             if self.rng.between(1, 100) <= self.plan.half_written_percent {
-                files.damage(member, self.rng.draw());
+                if let Some(defect) = files.damage(member, self.rng.draw()) {
+                    let text = format!("n{member}'s JWT key file {defect}");
+                    context
+                        .recorder
+                        .annotate(AnnotationKind::FileChange, member, text);
+                }
                 damaged.push(member);
             }
         }

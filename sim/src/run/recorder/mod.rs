@@ -20,6 +20,7 @@ mod votes;
 
 pub(crate) use members::peer_url;
 pub(crate) use messages::LinkOrMemberOutage;
+pub(crate) use note_hooks::DelaySubject;
 pub use notes::{InjectedDelay, MemberState, RunDiagnostics};
 pub(crate) use stop_reason::MemberStopReason;
 
@@ -30,7 +31,9 @@ use gatehouse::message_hooks::{
 };
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::state::{self, StateMeta};
-use gatehouse_judge::record::{Event, History, HistoryEventKind, Op, SnapshotInstalledEvent};
+use gatehouse_judge::record::{
+    AnnotationKind, Event, History, HistoryEventKind, Op, SnapshotInstalledEvent,
+};
 use gatehouse_judge::text::Text;
 use madsim::net::NetSim;
 use madsim::time::TimeHandle;
@@ -43,6 +46,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use trace::TraceHasher;
 use votes::VoteTracker;
+
+/// Number of annotations on one line of a history file.
+const ANNOTATIONS_PER_EVENT: usize = 200;
 
 /// Maximum number of events in one run: enough for more than a million calls, at about a gigabyte of memory.
 ///
@@ -272,15 +278,22 @@ impl RecordedRun {
         self.collector.branch_if_due(self.events.len());
     }
 
-    /// Converts the recorded events and raft messages into a history.
+    /// Converts the recorded events, raft messages and annotations into a history.
     pub(crate) fn into_history(mut self, header: gatehouse_judge::record::Header) -> History {
         let at_us = micros(self.elapsed);
         let message_events = self.messages.take();
         let message_events =
             message_events.map(|messages| messages.to_events(at_us, &self.members));
         let message_events = message_events.into_iter().flatten();
-        self.events
-            .extend(message_events.map(|what| Event { at_us, what }));
+        let annotations = self.collector.annotations.chunks(ANNOTATIONS_PER_EVENT);
+        let annotations = annotations.map(|batch| HistoryEventKind::Annotations {
+            annotations: batch.into(),
+        });
+        self.events.extend(
+            message_events
+                .chain(annotations)
+                .map(|what| Event { at_us, what }),
+        );
         History {
             header,
             events: self.events,
@@ -358,6 +371,14 @@ impl Observer for MemberEventRecorder {
             member.term = member.term.max(state.meta().applied_term);
             member.state = Some(state.clone());
         });
+    }
+
+    fn state_differs(&self, index: u64, parts: &[&str]) {
+        let (member, parts) = (self.member, parts.join(", "));
+        let text =
+            format!("n{member}'s memory at index {index} differs from its store in: {parts}");
+        self.recorder
+            .annotate(AnnotationKind::Inconsistency, member, text);
     }
 
     fn audit_log_lagged(&self, first_index: u64, index: u64) {

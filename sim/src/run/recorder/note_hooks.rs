@@ -1,8 +1,10 @@
 //! The methods through which the simulator adds to `RunDiagnostics`, the diagnostic data of a run (see `notes.rs`).
 
 use super::notes::InjectedDelay;
-use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, now_us};
+use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, micros, now_us};
+use gatehouse::window::ServerDelayPoint;
 use gatehouse_clients::plan::RunVariation;
+use gatehouse_judge::record::{Annotation, AnnotationKind};
 use std::time::Duration;
 
 impl HistoryRecorder {
@@ -42,17 +44,75 @@ impl HistoryRecorder {
         is_delayed
     }
 
-    /// Adds a delay that begins now to the run's list of injected delays. `subject` describes what is delayed.
-    /// `is_scheduled` is true if the plan requested exactly this delay, and false if it was chosen at random.
-    pub(crate) fn note_delay(&self, subject: &str, delay: Duration, is_scheduled: bool) {
+    /// Adds a delay that begins now to the run's list of injected delays. `is_scheduled` is true if the plan requested
+    /// exactly this delay, and false if it was chosen at random.
+    pub(crate) fn note_delay(&self, subject: DelaySubject, delay: Duration, is_scheduled: bool) {
         let RecordedRun {
             events, collector, ..
         } = &mut *self.record();
+        let ms = delay.as_millis();
+        let (member, to, description) = match subject {
+            DelaySubject::Message { from, to } => (
+                from,
+                Some(to),
+                format!("a raft message from n{from} to n{to} is delayed by {ms} ms"),
+            ),
+            DelaySubject::Window(member, window) => (
+                member,
+                None,
+                format!(
+                    "n{member} is delayed by {ms} ms {} ({})",
+                    describe_window(window),
+                    window.name()
+                ),
+            ),
+        };
+        let kind = if is_scheduled {
+            AnnotationKind::ScheduledDelay
+        } else {
+            AnnotationKind::RandomDelay
+        };
+        let mut annotation = Annotation::new(kind, now_us(), member, description.clone());
+        (annotation.to, annotation.until_us) = (to, now_us() + micros(delay));
+        collector.annotations.push(annotation);
         collector.notes.delays.push(InjectedDelay {
             after_events: events.len(),
             at_us: now_us(),
             is_scheduled,
-            description: format!("{subject} is delayed by {} ms", delay.as_millis()),
+            description,
         });
+    }
+
+    /// Adds an annotation about `member` to the history. It does not count for the trace hash.
+    pub(crate) fn annotate(&self, kind: AnnotationKind, member: u64, description: String) {
+        let annotation = Annotation::new(kind, now_us(), member, description);
+        self.record().collector.annotations.push(annotation);
+    }
+}
+
+/// The target of an injected delay. Members are given by their numbers in the history.
+#[derive(Clone, Copy)]
+pub(crate) enum DelaySubject {
+    Message { from: u64, to: u64 },
+    Window(u64, ServerDelayPoint),
+}
+
+fn describe_window(window: ServerDelayPoint) -> &'static str {
+    match window {
+        ServerDelayPoint::PasswordCheckedToProposed => {
+            "between checking a password and proposing the login"
+        }
+        ServerDelayPoint::TokenResolvedToProposed => {
+            "between looking up a token and proposing the write"
+        }
+        ServerDelayPoint::ReadIndexToCheck => {
+            "between a ReadIndex and the permission check of a read"
+        }
+        ServerDelayPoint::CheckToRead => "between checking a permission and reading the keys",
+        ServerDelayPoint::CommitToPublish => {
+            "between applying entries and making them visible to calls"
+        }
+        ServerDelayPoint::SnapshotPartToNext => "between two parts of a snapshot",
+        ServerDelayPoint::BackupChunkToNext => "between two chunks of a backup",
     }
 }

@@ -1,15 +1,16 @@
-//! Diagnostic data about a run that is neither in its history nor in its trace hash: the injected delays, the parts of
+//! Diagnostic data about a run that is not in its trace hash: the injected delays, the parts of
 //! the plan's `variation` that took effect, and the members' states at a chosen time. The commands that explain a run
 //! print this data.
 
 use gatehouse::state::State;
 use gatehouse_clients::findings::PlanFailure;
 use gatehouse_clients::plan::{RngReseedPoint, RunVariation};
+use gatehouse_judge::record::Annotation;
 use madsim::time::TimeHandle;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// Diagnostic data about a run that its history does not contain, such as the injected delays and the members' states
+/// Diagnostic data about a run that its trace hash does not cover, such as the injected delays and the members' states
 /// at a chosen time.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -28,6 +29,8 @@ pub struct RunDiagnostics {
     pub members: BTreeMap<u64, MemberState>,
     /// The failures of a run on etcd, one for each cause. The run's verdict is that of the first.
     pub failures: Vec<PlanFailure>,
+    /// Ids of the properties whose [situation](crate::run::PROPERTY_SITUATIONS) occurred. Empty for a run on etcd.
+    pub exercised: Vec<&'static str>,
 }
 
 /// A delay that the simulator injected.
@@ -65,6 +68,7 @@ pub struct MemberState {
 #[derive(Default)]
 pub(crate) struct RunDiagnosticsCollector {
     pub(crate) notes: RunDiagnostics,
+    pub(super) annotations: Vec<Annotation>,
     pub(super) pending_branches: VecDeque<RngReseedPoint>,
     pub(super) inspect_at: Option<Duration>,
 }

@@ -351,5 +351,5 @@ fn verdict_says_whether_clients_could_observe_the_violation() {
             applied.digest += 1;
         }
     }
-    assert_explains(&history, &["only the members' logs show this"]);
+    assert_explains(&history, &["the responses alone do not prove this"]);
 }

@@ -3,6 +3,7 @@
 use super::jepsen;
 use crate::cli::commands::CommandError;
 use crate::cli::file_error::with_path;
+use crate::cli::results_file::RESULTS_SUFFIX;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -12,10 +13,6 @@ pub(super) const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 
 /// File extensions of histories.
 const EXTENSIONS: [&str; 4] = ["jsonl", "edn", "log", "txt"];
-
-/// File name suffix of the results files that the `fuzz` command writes. They are stored next to histories but are not
-/// histories.
-const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
 /// Names of the files in which a run of Jepsen stores its history, in order of preference.
 const JEPSEN_HISTORIES: [&str; 4] = ["history.edn", "history.txt", "history.json", "jepsen.log"];
@@ -33,7 +30,7 @@ const JEPSEN_MARKERS: [&str; 4] = [
 ///
 /// # Errors
 /// Returns an error if a directory cannot be read or contains no history.
-pub(super) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandError> {
+pub(crate) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandError> {
     let mut files = Vec::new();
     for path in paths {
         if !path.is_dir() {

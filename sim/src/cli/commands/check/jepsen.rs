@@ -2,14 +2,14 @@
 
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::commands::{CommandError, ExitStatus};
-use crate::cli::options::OutputFormat;
+use crate::cli::options::{JepsenOptions, OutputFormat};
 use crate::cli::output::{json_line, print_explanation};
-use gatehouse_judge::jepsen::{DataModel, JepsenHistory};
+use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::VerdictSummary;
-use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use serde::Serialize;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::Path;
 
 /// JSON output line for one checked Jepsen history.
@@ -35,15 +35,23 @@ pub(super) fn is_json(prefix: &[u8]) -> bool {
         && prefix.contains("\"type\"")
 }
 
-/// Checks the Jepsen history in `input`, which was opened from `file`, and prints the verdict.
+/// Returns the summary of a verdict. Its explanation lists the calls, so the summary needs no history to describe them.
+pub(crate) fn summary(verdict: &Verdict) -> VerdictSummary {
+    let no_calls = History {
+        header: Header::new("", 0),
+        events: Vec::new(),
+    };
+    VerdictSummary::new(verdict, &no_calls)
+}
+
+/// Checks `recording`, which was read from `file`, and prints the verdict.
 pub(super) fn check(
     file: &Path,
-    input: impl Read,
-    object: Option<DataModel>,
+    recording: &JepsenHistory,
+    options: &JepsenOptions,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CommandError> {
-    let recording = JepsenHistory::read(file, input, object)?;
     let verdict = recording.judge();
     let (format, model) = (recording.format.name(), recording.model.name());
     let (file, ops) = (file.display().to_string(), recording.len());
@@ -63,17 +71,12 @@ pub(super) fn check(
             },
         )?,
         OutputFormat::Text => {
-            let guessed = if object.is_none() {
+            let guessed = if options.model.is_none() {
                 "detected as"
             } else {
                 "as"
             };
-            // The explanation lists the calls, so the summary needs no history to describe them.
-            let no_calls = History {
-                header: Header::new("", 0),
-                events: Vec::new(),
-            };
-            let summary = VerdictSummary::new(&verdict, &no_calls);
+            let summary = summary(&verdict);
             writeln!(
                 out,
                 "{file}: {format}, {guessed} {model}, {ops} calls: {summary}"

@@ -1,17 +1,19 @@
 //! The `check` command: checks stored histories, recorded by this simulator or by Jepsen.
 
 mod files;
-mod jepsen;
+pub(super) mod jepsen;
 mod native;
 mod real_cluster;
 
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::options::OutputFormat;
-use files::{FORMAT_PREFIX_BYTES, find_histories};
+use crate::cli::options::{JepsenOptions, OutputFormat};
+use files::FORMAT_PREFIX_BYTES;
+pub(super) use files::find_histories;
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::input_file;
-use gatehouse_judge::jepsen::DataModel;
+use gatehouse_judge::jepsen::JepsenHistory;
+use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::VerdictKind;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read as _, Write};
@@ -19,28 +21,25 @@ use std::path::{Path, PathBuf};
 
 /// Runs the `check` command on the histories in `paths`. Each path is a history file or a directory of such files.
 ///
-/// `object` applies only to Jepsen histories. It selects the data model to check against, such as a register. If it is
-/// `None`, the model is inferred from the calls in the history.
-///
 /// # Errors
 /// Returns an error if a directory contains no history, if stdout cannot be written, or if there is just one history
 /// and it cannot be read. With several histories, unreadable ones are reported on stderr and the rest are still
 /// checked.
 pub(crate) fn execute(
     paths: &[PathBuf],
-    object: Option<DataModel>,
+    jepsen: &JepsenOptions,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let files = find_histories(paths)?;
     if files == paths && files.len() == 1 {
-        let (exit, _) = check_file(&files[0], object, true, args, out)?;
+        let (exit, _) = check_file(&files[0], jepsen, true, args, out)?;
         return Ok(exit);
     }
     let mut worst = ExitStatus::Success;
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for file in &files {
-        let (exit, label) = match check_file(file, object, false, args, out) {
+        let (exit, label) = match check_file(file, jepsen, false, args, out) {
             Ok((exit, kind)) => (exit, kind.word()),
             Err(CommandError::History(error)) => {
                 // Flush so that earlier results appear before the error. A failed write to stderr cannot be reported.
@@ -72,11 +71,28 @@ pub(crate) fn execute(
 /// checks no other file. In that case the output has more detail and omits the file name.
 fn check_file(
     file: &Path,
-    object: Option<DataModel>,
+    jepsen: &JepsenOptions,
     is_only_file: bool,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CommandError> {
+    match read_history(file, jepsen)? {
+        AnyHistory::Native(history) => native::check(file, &history, is_only_file, args, out),
+        AnyHistory::Jepsen(history) => jepsen::check(file, &history, jepsen, args, out),
+    }
+}
+
+/// A history in Gatehouse's own format or in one of Jepsen's.
+pub(super) enum AnyHistory {
+    Native(Box<History>),
+    Jepsen(JepsenHistory),
+}
+
+/// Reads `file` in whichever format it has.
+pub(super) fn read_history(
+    file: &Path,
+    options: &JepsenOptions,
+) -> Result<AnyHistory, CommandError> {
     let io_error = |cause| HistoryError::Io {
         file: file.to_owned(),
         cause,
@@ -88,11 +104,18 @@ fn check_file(
     limited.read_to_end(&mut prefix).map_err(io_error)?;
     let is_native = native::matches_prefix(&prefix) && !jepsen::is_json(&prefix);
     let input = prefix.as_slice().chain(BufReader::new(input));
-    match object {
-        None if is_native => native::check(file, input, is_only_file, args, out),
-        Some(_) if is_native && !prefix.is_empty() => {
-            Err(CommandError::History(native::model_not_allowed_error(file)))
+    let (model, initial) = (options.model, options.initial_value.as_deref());
+    match (model, initial) {
+        (None, None) if is_native => Ok(AnyHistory::Native(Box::new(native::read(file, input)?))),
+        (Some(_), _) if is_native && !prefix.is_empty() => {
+            Err(native::model_not_allowed_error(file).into())
         }
-        _ => jepsen::check(file, input, object, args, out),
+        (None, Some(_)) if is_native && !prefix.is_empty() => Err(CommandError::Usage(format!(
+            "{}: --initial-value applies only to Jepsen histories",
+            file.display()
+        ))),
+        _ => Ok(AnyHistory::Jepsen(JepsenHistory::read_with_initial_value(
+            file, input, model, initial,
+        )?)),
     }
 }

@@ -7,7 +7,7 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, print_explanation};
 use gatehouse::planted::Bug;
 use gatehouse_judge::history_file::{HistoryError, load_history_from};
-use gatehouse_judge::record::{Header, HistoryEventKind};
+use gatehouse_judge::record::{Header, History, HistoryEventKind};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{Judgement, assess};
@@ -62,20 +62,23 @@ pub(super) fn model_not_allowed_error(file: &Path) -> HistoryError {
     }
 }
 
-/// Checks the Gatehouse history in `input`, which was opened from `file`, and prints the verdict.
+pub(super) fn read(file: &Path, input: impl BufRead) -> Result<History, HistoryError> {
+    load_history_from(file, input, &unknown_bug_error)
+}
+
+/// Checks `history`, which was read from `file`, and prints the verdict.
 pub(super) fn check(
     file: &Path,
-    input: impl BufRead,
+    history: &History,
     is_only_file: bool,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CommandError> {
-    let history = load_history_from(file, input, &unknown_bug_error)?;
     if let Some(rules) = history.header.rules {
         let file = Some(file).filter(|_| !is_only_file);
-        return real_cluster::check(file, &history, rules, args, out);
+        return real_cluster::check(file, history, rules, args, out);
     }
-    let Judgement { verdict, staleness } = assess(&history);
+    let Judgement { verdict, staleness } = assess(history);
     let ops = history
         .events
         .iter()
@@ -109,7 +112,7 @@ pub(super) fn check(
                 "{} seed {}, {ops} calls: {}",
                 header.scenario,
                 header.seed,
-                VerdictSummary::new(&verdict, &history)
+                VerdictSummary::new(&verdict, history)
             )?;
             print_explanation(out, &verdict)?;
             if let (Some(bug), VerdictKind::Ok) = (&header.bug, verdict.kind) {

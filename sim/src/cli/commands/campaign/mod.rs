@@ -1,0 +1,6 @@
+//! A campaign: all runs whose results are in one directory, from any number of `fuzz` commands and shards.
+
+mod page;
+mod results;
+
+pub(super) use results::{Campaign, StoredFailure, files_with_suffix, minimised_plan_path};

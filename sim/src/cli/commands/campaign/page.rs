@@ -1,0 +1,290 @@
+//! Writes the summary of a campaign as an HTML page without scripts, and as Markdown.
+
+use super::results::{Campaign, FailureGroup, StoredFailure, minimised_plan_path};
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::commands::history_page::{replay_commands, write_page};
+use crate::cli::commands::static_page::{page, table, tag};
+use crate::cli::commands::{CommandError, ExitStatus};
+use crate::cli::etcd;
+use crate::cli::file_error::with_path;
+use crate::cli::quoting::quoted;
+use gatehouse_judge::summary::VerdictSummary;
+use gatehouse_judge::verdict::VerdictKind;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Number of seeds that are listed for a group of failures.
+const SEEDS_SHOWN_MAX: usize = 10;
+
+/// The details of a group of failures on the campaign's page.
+#[derive(Default)]
+struct FailureExample {
+    headline: String,
+    race: Vec<String>,
+    page: Option<PathBuf>,
+    replay: Option<String>,
+    /// The text of the smallest minimised plan.
+    plan: Option<String>,
+}
+
+impl Campaign {
+    /// Writes the page of the group's first run, and returns what the campaign's page shows of the group.
+    fn example(
+        &self,
+        group: &FailureGroup<'_>,
+        args: &ValidatedArgs,
+    ) -> Result<FailureExample, CommandError> {
+        let mut example = FailureExample {
+            headline: group.runs[0].verdict().sentence,
+            ..FailureExample::default()
+        };
+        if let Some(StoredFailure {
+            file,
+            history,
+            verdict,
+        }) = self.first_stored(group)?
+        {
+            example.headline = VerdictSummary::new(&verdict, &history).headline;
+            example.race = gatehouse_sim::report::race(&history, &verdict);
+            example.page = Some(write_page(&file, &history, &verdict, args)?);
+            example.replay = Some(replay_commands(&file, &history, args).join("\n"));
+        }
+        let minimised = group.runs.iter().filter_map(|run| {
+            let file =
+                minimised_plan_path(&self.directory, (&run.scenario, run.seed), group.finding);
+            let text = std::fs::read_to_string(&file)
+                .ok()
+                .filter(|_| run.bug.is_none())?;
+            Some((text, file, run))
+        });
+        if let Some((text, file, run)) = minimised.min_by_key(|(text, ..)| text.len()) {
+            let options = etcd::arguments(run.etcd.as_ref());
+            example.replay = Some(format!(
+                "{} replay {}{options}",
+                args.program,
+                quoted(&file)
+            ));
+            example.plan = Some(text);
+        }
+        Ok(example)
+    }
+
+    /// Writes `index.html`, the same in brief as `summary.md`, and a page for each group of failures. Returns the path of
+    /// `index.html`.
+    pub(crate) fn write_pages(&self, args: &ValidatedArgs) -> Result<PathBuf, CommandError> {
+        let mut failures = Vec::new();
+        for group in self.failure_groups() {
+            let example = self.example(&group, args)?;
+            failures.push((group, example));
+        }
+        let index = self.directory.join("index.html");
+        replace(
+            &self.directory.join("summary.md"),
+            &self.markdown(&failures),
+        )?;
+        replace(&index, &self.html(&failures))?;
+        Ok(index)
+    }
+
+    /// Returns whether the campaign passed, and a sentence that says so.
+    fn verdict(&self) -> (bool, String) {
+        let clean = self.clean_runs().count();
+        let failed = self
+            .clean_runs()
+            .filter(|run| run.verdict != VerdictKind::Ok)
+            .count();
+        let missed = self.coverage().values().filter(|runs| **runs == 0).count();
+        let found = self
+            .runs
+            .iter()
+            .filter(|run| run.verdict != VerdictKind::Ok)
+            .count();
+        let passed = match self.status().empty_plans() {
+            Some(sentence) => format!("{} runs passed ({sentence})", clean - failed),
+            None if clean < self.runs.len() => {
+                format!("all {clean} runs without a planted bug passed")
+            }
+            None => format!("all {clean} runs passed"),
+        };
+        match self.status().exit_status() {
+            _ if clean == 0 => (
+                found > 0,
+                format!(
+                    "{found} of {} runs with a planted bug failed",
+                    self.runs.len()
+                ),
+            ),
+            ExitStatus::Success if missed == 0 => (true, format!("ok: {passed}")),
+            ExitStatus::Success => (
+                false,
+                format!("undecided: {passed}, but none reached {missed} of the coverage points"),
+            ),
+            _ => (false, format!("{failed} of {clean} runs did not pass")),
+        }
+    }
+
+    fn totals(&self) -> String {
+        let summaries = || self.runs.iter().map(|run| run.summary());
+        let calls: u64 = summaries().map(|run| run.ops).sum();
+        let minutes = summaries()
+            .map(|run| run.virtual_time)
+            .sum::<Duration>()
+            .as_secs_f64()
+            / 60.0;
+        let commits = BTreeSet::from_iter(
+            self.runs
+                .iter()
+                .map(|run| run.commit().unwrap_or("unknown")),
+        );
+        let etcd = BTreeSet::from_iter(self.runs.iter().filter_map(|run| run.etcd.as_ref()));
+        let etcd = String::from_iter(etcd.into_iter().map(|etcd| format!(", etcd {etcd}")));
+        let commits = Vec::from_iter(commits).join(" and ");
+        format!(
+            "{} runs, {calls} calls, {minutes:.1} simulated minutes; commit {commits}{etcd}",
+            self.runs.len()
+        )
+    }
+
+    fn html(&self, failures: &[(FailureGroup<'_>, FailureExample)]) -> String {
+        let (has_passed, verdict) = self.verdict();
+        let mut body = String::new();
+        body.extend(
+            failures
+                .iter()
+                .map(|(group, example)| failure_html(group, example)),
+        );
+        let mut plans: BTreeMap<String, [usize; 2]> = BTreeMap::new();
+        for run in &self.runs {
+            let bug = run
+                .bug
+                .as_ref()
+                .map(|bug| format!(" +{bug}"))
+                .unwrap_or_default();
+            let [runs, failed] = plans.entry(format!("{}{bug}", run.scenario)).or_default();
+            *runs += 1;
+            *failed += usize::from(run.verdict != VerdictKind::Ok);
+        }
+        let plans = plans
+            .into_iter()
+            .map(|(name, [runs, failed])| [name, runs.to_string(), failed.to_string()]);
+        body += &table("Plans", ["plan", "runs", "not passed"], plans);
+        let exercised = self.exercised().into_iter();
+        let exercised = exercised.map(|(id, situation, runs)| {
+            [id.to_owned(), situation.to_owned(), run_count(runs as u64)]
+        });
+        body += &table(
+            "Exercised properties",
+            ["property", "counted if", "runs"],
+            exercised,
+        );
+        let mut coverage = Vec::from_iter(self.coverage());
+        coverage.sort_by_key(|(_, runs)| *runs);
+        let coverage = coverage
+            .into_iter()
+            .map(|(name, runs)| [name, run_count(runs)]);
+        body += &table(
+            "Coverage points, rarest first",
+            ["situation", "runs"],
+            coverage,
+        );
+        let shards = self.shards.iter().map(|shard| {
+            let seeds = format!("{} to {}", shard.seeds.0, shard.seeds.1);
+            [
+                shard.file_name.clone(),
+                seeds,
+                shard.runs.to_string(),
+                shard.failures.to_string(),
+            ]
+        });
+        body += &table("Shards", ["results", "seeds", "runs", "not passed"], shards);
+        page(has_passed, &verdict, &self.totals(), &body)
+    }
+
+    /// Returns the summary for a CI job. Everything that comes from a run is in indented code blocks, and so stays text.
+    fn markdown(&self, failures: &[(FailureGroup<'_>, FailureExample)]) -> String {
+        let code = |text: &str| {
+            String::from_iter(text.split(['\n', '\r']).map(|line| format!("    {line}\n")))
+        };
+        let mut text = format!("### {}\n\n{}", self.verdict().1, code(&self.totals()));
+        for (group, example) in failures {
+            let replay = example.replay.as_deref().unwrap_or_default();
+            text += &code(&format!(
+                "\n{}: {} run(s)\n{}\n{replay}",
+                group.name,
+                group.runs.len(),
+                example.headline
+            ));
+        }
+        let missed = Vec::from_iter(
+            self.coverage()
+                .into_iter()
+                .filter(|(_, runs)| *runs == 0)
+                .map(|(name, _)| name),
+        );
+        if !missed.is_empty() {
+            text += &code(&format!("\nnever reached: {}", missed.join(", ")));
+        }
+        text
+    }
+}
+
+fn run_count(runs: u64) -> String {
+    match runs {
+        0 => "never reached".to_owned(),
+        _ => runs.to_string(),
+    }
+}
+
+fn failure_html(group: &FailureGroup<'_>, example: &FailureExample) -> String {
+    let seeds = group
+        .runs
+        .iter()
+        .take(SEEDS_SHOWN_MAX)
+        .map(|run| format!("{} {}", run.scenario, run.seed));
+    let more = if group.runs.len() > SEEDS_SHOWN_MAX {
+        ", …"
+    } else {
+        ""
+    };
+    let mut html = tag(
+        "h2",
+        &format!("{}: {} run(s)", group.name, group.runs.len()),
+    );
+    html += &tag(
+        "p",
+        &format!("Seeds: {}{more}", Vec::from_iter(seeds).join(", ")),
+    );
+    html += &tag("p", &example.headline);
+    if !example.race.is_empty() {
+        html += &tag("pre", &example.race.join("\n"));
+    }
+    if let Some(name) = example.page.as_deref().and_then(Path::file_name) {
+        let encoded = name.as_encoded_bytes().iter().map(|byte| {
+            match byte.is_ascii_alphanumeric() || b"-.".contains(byte) {
+                true => char::from(*byte).to_string(),
+                false => format!("%{byte:02X}"),
+            }
+        });
+        html += &format!(
+            "<p><a href=\"{}\">The page of the first run</a></p>\n",
+            String::from_iter(encoded)
+        );
+    }
+    html.extend(example.replay.iter().map(|command| tag("pre", command)));
+    if let Some(plan) = &example.plan {
+        html += &format!(
+            "<details><summary>The smallest plan</summary>{}</details>\n",
+            tag("pre", plan)
+        );
+    }
+    format!("<section>{html}</section>\n")
+}
+
+/// Replaces `file` atomically, because several shards may write to the same directory.
+fn replace(file: &Path, text: &str) -> io::Result<()> {
+    let temporary = file.with_extension(format!("{}.tmp", std::process::id()));
+    let written = std::fs::write(&temporary, text).and_then(|()| std::fs::rename(&temporary, file));
+    written.map_err(with_path(file))
+}

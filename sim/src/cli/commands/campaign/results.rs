@@ -1,0 +1,201 @@
+//! Reads the results of a campaign, and groups its failures.
+
+use crate::cli::commands::CommandError;
+use crate::cli::commands::batch_status::BatchStatus;
+use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult, deduplicate};
+use gatehouse_judge::history_file::load_history;
+use gatehouse_judge::live;
+use gatehouse_judge::marks::CoverageCounts;
+use gatehouse_judge::record::History;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_sim::run::PROPERTY_SITUATIONS;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub(crate) struct Campaign {
+    pub(super) directory: PathBuf,
+    /// The runs, without duplicates.
+    pub(crate) runs: Vec<StoredRunResult>,
+    pub(super) shards: Vec<Shard>,
+}
+
+/// The totals of one results file.
+pub(super) struct Shard {
+    pub(super) file_name: String,
+    pub(super) runs: usize,
+    pub(super) failures: usize,
+    /// The lowest and the highest seed.
+    pub(super) seeds: (u64, u64),
+}
+
+/// The runs that failed in the same way: with the same finding on etcd, or else the same property and planted bug.
+pub(crate) struct FailureGroup<'c> {
+    pub(crate) name: String,
+    /// Signature of the finding on etcd.
+    pub(super) finding: Option<&'c str>,
+    pub(crate) runs: Vec<&'c StoredRunResult>,
+}
+
+/// A failed run whose history is still in the directory.
+pub(crate) struct StoredFailure {
+    pub(crate) file: PathBuf,
+    pub(crate) history: History,
+    pub(crate) verdict: Verdict,
+}
+
+impl Campaign {
+    /// Reads all results files in `directory`.
+    pub(crate) fn read(directory: &Path) -> io::Result<Campaign> {
+        let (mut runs, mut shards) = (Vec::new(), Vec::new());
+        for file in files_with_suffix(directory, RESULTS_SUFFIX)? {
+            let shard = FuzzResultsFile::read(&file)?;
+            let seeds = shard.iter().map(|run| run.seed);
+            if let Some(seeds) = seeds.clone().min().zip(seeds.max()) {
+                shards.push(Shard {
+                    file_name: file
+                        .file_name()
+                        .unwrap_or_default()
+                        .to_string_lossy()
+                        .into_owned(),
+                    runs: shard.len(),
+                    failures: shard
+                        .iter()
+                        .filter(|run| run.verdict != VerdictKind::Ok)
+                        .count(),
+                    seeds,
+                });
+            }
+            runs.extend(shard);
+        }
+        // The same seeds may have been run both with and without sharding.
+        deduplicate(&mut runs);
+        Ok(Campaign {
+            directory: directory.to_owned(),
+            runs,
+            shards,
+        })
+    }
+
+    /// Returns the runs without a planted bug. Only these decide the verdict and the coverage.
+    pub(crate) fn clean_runs(&self) -> impl Iterator<Item = &StoredRunResult> {
+        self.runs.iter().filter(|run| run.bug.is_none())
+    }
+
+    pub(in crate::cli::commands) fn status(&self) -> BatchStatus {
+        let mut status = BatchStatus::default();
+        self.clean_runs().for_each(|run| status.add(&run.summary()));
+        status
+    }
+
+    /// Returns each property with its situation and the number of runs that exercised it, or nothing if no run says so.
+    pub(super) fn exercised(&self) -> Vec<(&'static str, &'static str, usize)> {
+        let runs = |id| {
+            self.clean_runs()
+                .filter(|run| run.exercised.iter().any(|other| other == id))
+                .count()
+        };
+        let rows = PROPERTY_SITUATIONS.map(|(id, situation)| (id, situation, runs(id)));
+        match rows.iter().any(|(.., runs)| *runs > 0) {
+            true => rows.into(),
+            false => Vec::new(),
+        }
+    }
+
+    /// Returns the number of runs that reached each coverage point.
+    pub(crate) fn coverage(&self) -> CoverageCounts {
+        let mut coverage = CoverageCounts::new();
+        for (name, count) in self.clean_runs().flat_map(|run| run.summary().marks) {
+            *coverage.entry(name.clone()).or_default() += u64::from(*count > 0);
+        }
+        coverage
+    }
+
+    pub(crate) fn failure_groups(&self) -> Vec<FailureGroup<'_>> {
+        let mut groups: BTreeMap<(String, Option<&str>), Vec<&StoredRunResult>> = BTreeMap::new();
+        for run in &self.runs {
+            for signature in &run.findings {
+                groups
+                    .entry((signature.clone(), Some(signature)))
+                    .or_default()
+                    .push(run);
+            }
+            if run.verdict != VerdictKind::Ok && run.findings.is_empty() {
+                let property = run.property.as_deref().unwrap_or_default();
+                let bug = run
+                    .bug
+                    .as_ref()
+                    .map(|bug| format!(" with the planted bug {bug}"));
+                let name = format!(
+                    "{} {property}{}",
+                    run.verdict.word(),
+                    bug.unwrap_or_default()
+                );
+                groups.entry((name, None)).or_default().push(run);
+            }
+        }
+        let groups = groups.into_iter();
+        groups
+            .map(|((name, finding), runs)| FailureGroup {
+                name,
+                finding,
+                runs,
+            })
+            .collect()
+    }
+
+    /// Loads the first run of `group` whose history is in the directory.
+    pub(crate) fn first_stored(
+        &self,
+        group: &FailureGroup<'_>,
+    ) -> Result<Option<StoredFailure>, CommandError> {
+        let stored = group.runs.iter().find_map(|run| {
+            // Use only the file name, because the results may have been moved.
+            let file = self.directory.join(run.history.as_deref()?.file_name()?);
+            file.is_file().then_some((run, file))
+        });
+        let Some((run, file)) = stored else {
+            return Ok(None);
+        };
+        let history = load_history(&file)?;
+        let findings = history
+            .header
+            .rules
+            .map(|rules| live::check(&history, rules).findings);
+        let finding = findings
+            .into_iter()
+            .flatten()
+            .find(|finding| finding.signature == group.name);
+        let verdict = finding.map_or_else(|| run.verdict(), |finding| finding.verdict);
+        Ok(Some(StoredFailure {
+            file,
+            history,
+            verdict,
+        }))
+    }
+}
+
+/// Returns the path at which a campaign keeps the minimised plan of a run, for one `finding` if the run is on etcd.
+pub(crate) fn minimised_plan_path(
+    directory: &Path,
+    (scenario, seed): (&str, u64),
+    finding: Option<&str>,
+) -> PathBuf {
+    let finding = finding
+        .map(|signature| format!("-{signature}"))
+        .unwrap_or_default();
+    directory.join(format!("{scenario}-{seed}{finding}.min.toml").replace('/', "-"))
+}
+
+/// Returns the files in `directory` whose names end with `suffix`, sorted by name.
+pub(crate) fn files_with_suffix(directory: &Path, suffix: &str) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(directory)? {
+        let file = entry?.path();
+        if file.to_string_lossy().ends_with(suffix) {
+            files.push(file);
+        }
+    }
+    files.sort();
+    Ok(files)
+}

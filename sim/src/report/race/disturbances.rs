@@ -1,0 +1,223 @@
+//! The steps of a race that happen to members: faults, restarts, snapshots, changes of keys, and delays.
+
+use super::subjects::{Subjects, numbers_after};
+use super::{Importance, Participant, RaceStep};
+use gatehouse_judge::record::{
+    Annotation, AnnotationKind, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind,
+};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+const FAULTS_MAX: usize = 4;
+const RANDOM_DELAYS_MAX: usize = 2;
+
+/// Time before the race in which a fault is still shown.
+const FAULT_LEAD_US: u64 = 2_000_000;
+
+/// A shorter random delay is within the variation of ordinary latencies.
+const RANDOM_DELAY_MIN_US: u64 = 15_000;
+
+/// Returns the disturbances of the race, whose first and last steps are at the times in `span`.
+pub(super) fn steps(history: &History, subjects: &Subjects<'_>, span: (u64, u64)) -> Vec<RaceStep> {
+    let is_subject = |step: &RaceStep| match step.from {
+        Some(Participant::Member(member)) => subjects.members.contains(&member),
+        _ => true,
+    };
+    let blamed = subjects
+        .members
+        .first()
+        .map(|member| Participant::Member(*member));
+    let (mut steps, mut seen, mut faults) = (Vec::new(), BTreeSet::new(), 0);
+    let all = member_events(history, &subjects.members).into_iter().rev();
+    for mut step in all.filter(|step| step.at_us <= span.1 && is_subject(step)) {
+        let is_origin =
+            step.importance == Importance::Decision && (step.from == blamed || step.from.is_none());
+        if is_origin && seen.insert(step.label.clone()) {
+            steps.push(step);
+        } else if step.at_us.saturating_add(FAULT_LEAD_US) >= span.0 && faults < FAULTS_MAX {
+            (step.importance, faults) = (Importance::Disturbance, faults + 1);
+            steps.push(step);
+        }
+    }
+    steps.extend(delays(history, subjects));
+    steps
+}
+
+/// Returns the first difference between memory and store at a member that the verdict names, unless it names a call.
+pub(super) fn inconsistency(history: &History, subjects: &Subjects<'_>) -> Option<RaceStep> {
+    let mut all = annotations(history, AnnotationKind::Inconsistency);
+    let first =
+        all.find(|found| subjects.blamed.is_none() && subjects.members.contains(&found.member))?;
+    Some(RaceStep {
+        is_blamed: true,
+        ..annotated(first, "check", "differs", Importance::Cause)
+    })
+}
+
+/// Returns the last `count` faults. Of those that differ only in their numbers, it returns the last.
+pub(super) fn last_faults(history: &History, count: usize) -> Vec<RaceStep> {
+    let mut seen = BTreeSet::new();
+    let all = member_events(history, &[]).into_iter().rev();
+    let distinct = all.filter(|step| seen.insert(step.text.replace(char::is_numeric, "")));
+    let mut steps = Vec::from_iter(distinct.take(count));
+    steps.reverse();
+    steps
+}
+
+/// Returns all faults and similar events in time order. Those that replace a member's state or keys are decisions.
+fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
+    let files = annotations(history, AnnotationKind::FileChange);
+    let mut steps = Vec::from_iter(
+        files.map(|file| annotated(file, "fault", "key file", Importance::Decision)),
+    );
+    let (mut started, mut keys, mut has_leader) = (BTreeSet::new(), BTreeMap::new(), false);
+    for (number, event) in history.events.iter().enumerate() {
+        let (label, text, importance) = match &event.what {
+            HistoryEventKind::Started { member, index } if !started.insert(*member) => (
+                "restart",
+                format!("n{member} restarts from its disk, at index {index}"),
+                Importance::Decision,
+            ),
+            HistoryEventKind::Installed(snapshot) => (
+                "snapshot",
+                format!(
+                    "n{} installs a snapshot of index {}",
+                    snapshot.member, snapshot.index
+                ),
+                Importance::Decision,
+            ),
+            HistoryEventKind::KeysLoaded {
+                member,
+                oldest_key,
+                newest_key,
+                signing_key,
+            } => {
+                let loaded = (oldest_key, newest_key, signing_key);
+                if keys
+                    .insert(member, loaded)
+                    .is_none_or(|before| before == loaded)
+                {
+                    continue;
+                }
+                let text = format!(
+                    "n{member} reloads its JWT key files: keys {oldest_key} to {newest_key}, signing key {signing_key}"
+                );
+                ("new keys", text, Importance::Decision)
+            }
+            HistoryEventKind::Role {
+                member,
+                term,
+                leader: true,
+            } if std::mem::replace(&mut has_leader, true) => (
+                "leader",
+                format!("n{member} becomes leader in term {term}"),
+                Importance::Disturbance,
+            ),
+            HistoryEventKind::Fault { what } if what.starts_with(FORCE_NEW_CLUSTER_FAULT) => {
+                ("new cluster", what.clone(), Importance::Decision)
+            }
+            // The member's own event follows.
+            HistoryEventKind::Fault { what }
+                if what.starts_with("restart n") && !started.is_empty() =>
+            {
+                continue;
+            }
+            HistoryEventKind::Fault { what } => ("fault", what.clone(), Importance::Disturbance),
+            _ => continue,
+        };
+        let members = Vec::from_iter(numbers_after("n", &text).filter(|_| label != "new cluster"));
+        let member = members
+            .iter()
+            .find(|member| preferred.contains(member))
+            .or(members.first());
+        steps.push(RaceStep {
+            at_us: event.at_us,
+            event: number,
+            kind: "fault",
+            from: member.map(|member| Participant::Member(*member)),
+            to: None,
+            label: label.to_owned(),
+            text: if label == "fault" && !preferred.is_empty() {
+                format!("fault: {text}")
+            } else {
+                text
+            },
+            is_blamed: false,
+            importance,
+        });
+    }
+    steps.sort_by_key(|step| step.at_us);
+    steps
+}
+
+/// Returns the scheduled delays, and the longest random delays of different kinds that a member had during a named call.
+fn delays(history: &History, subjects: &Subjects<'_>) -> Vec<RaceStep> {
+    let overlaps = |delay: &Annotation, number: u64| {
+        let call = &subjects.calls[&number];
+        call.member == delay.member
+            && delay.from_us <= call.interval.1
+            && delay.until_us >= call.interval.0
+    };
+    let length = |delay: &Annotation| delay.until_us.saturating_sub(delay.from_us);
+    let mut random = Vec::from_iter(annotations(history, AnnotationKind::RandomDelay).filter(
+        |delay| {
+            length(delay) >= RANDOM_DELAY_MIN_US
+                && subjects
+                    .named_calls
+                    .iter()
+                    .any(|number| overlaps(delay, *number))
+        },
+    ));
+    random.sort_by_key(|delay| {
+        Reverse((
+            subjects
+                .blamed
+                .is_some_and(|number| overlaps(delay, number)),
+            length(delay),
+        ))
+    });
+    let mut seen = BTreeSet::new();
+    random.retain(|delay| {
+        seen.insert((
+            delay.member,
+            delay.description.replace(char::is_numeric, ""),
+        ))
+    });
+    let random = random
+        .into_iter()
+        .take(RANDOM_DELAYS_MAX)
+        .map(|delay| (delay, Importance::Disturbance));
+    let scheduled = annotations(history, AnnotationKind::ScheduledDelay)
+        .map(|delay| (delay, Importance::Cause));
+    let step = |(delay, importance)| annotated(delay, "delay", "delayed", importance);
+    scheduled.chain(random).map(step).collect()
+}
+
+fn annotations(history: &History, kind: AnnotationKind) -> impl Iterator<Item = &Annotation> {
+    let batches = history.events.iter().filter_map(|event| match &event.what {
+        HistoryEventKind::Annotations { annotations } => Some(annotations),
+        _ => None,
+    });
+    batches
+        .flatten()
+        .filter(move |annotation| annotation.kind == kind)
+}
+
+fn annotated(
+    annotation: &Annotation,
+    kind: &'static str,
+    label: &str,
+    importance: Importance,
+) -> RaceStep {
+    RaceStep {
+        at_us: annotation.from_us,
+        event: usize::MAX,
+        kind,
+        from: Some(Participant::Member(annotation.member)),
+        to: annotation.to.map(Participant::Member),
+        label: label.to_owned(),
+        text: annotation.description.clone(),
+        is_blamed: false,
+        importance,
+    }
+}

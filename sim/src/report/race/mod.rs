@@ -1,0 +1,95 @@
+//! Derives the steps of a race from a history: the calls that a verdict names, the moments at which members decided
+//! them, and the delays and faults at those members. The terminal prints the most important steps, and the page draws
+//! them as a sequence diagram. Nothing here depends on the violated property.
+
+mod calls;
+mod disturbances;
+mod subjects;
+
+#[cfg(test)]
+mod tests;
+
+use gatehouse_judge::record::{History, HistoryEventKind};
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use serde::Serialize;
+use std::cmp::Reverse;
+use subjects::Subjects;
+
+/// Importance of a step, highest first. If there are too many steps, the least important ones are left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Importance {
+    /// A decision that the verdict blames, or a scheduled delay.
+    Cause,
+    /// The decision of another call, a proposal from a state that may be outdated, or the last change of where the
+    /// blamed member's state came from.
+    Decision,
+    /// The request or the response of the blamed call.
+    BlamedMessage,
+    /// A fault or a random delay.
+    Disturbance,
+    /// Any other request, response or proposal.
+    Message,
+    /// A further member applies an entry, with the same result.
+    Replication,
+}
+
+/// One row of the sequence diagram.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct RaceStep {
+    pub(super) at_us: u64,
+    /// `request`, `response`, `check`, `entry`, `delay` or `fault`.
+    kind: &'static str,
+    /// The participant that acts. `None` for a fault that concerns the whole cluster.
+    from: Option<Participant>,
+    /// The receiver, if the step is a message.
+    to: Option<Participant>,
+    /// A few words for the diagram itself.
+    label: String,
+    pub(super) text: String,
+    /// Whether the step belongs to the call that the verdict blames.
+    is_blamed: bool,
+    #[serde(skip)]
+    pub(super) importance: Importance,
+    /// Position of the step's event in the history, which orders steps of the same time.
+    #[serde(skip)]
+    event: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(untagged)]
+enum Participant {
+    Client(String),
+    Member(u64),
+}
+
+/// Returns at most `count` steps of the race behind `verdict`, in time order. The result is empty if the run did not
+/// fail, or if nothing in the history is related to the verdict.
+pub(super) fn steps(history: &History, verdict: &Verdict, count: usize) -> Vec<RaceStep> {
+    if !matches!(verdict.kind, VerdictKind::Violation | VerdictKind::Stuck) {
+        return Vec::new();
+    }
+    let subjects = Subjects::new(history, verdict);
+    let mut steps = calls::steps(history, &subjects);
+    steps.extend(disturbances::inconsistency(history, &subjects));
+    let decisive = steps
+        .iter()
+        .filter(|step| step.importance < Importance::Replication);
+    let times = decisive.map(|step| step.at_us);
+    let Some(span) = times.clone().min().zip(times.max()) else {
+        // Without the members' events, as in a run of the mirror, nothing tells which faults matter.
+        let has_entries = history
+            .events
+            .iter()
+            .any(|event| matches!(event.what, HistoryEventKind::Applied(_)));
+        return match has_entries {
+            true => Vec::new(),
+            false => disturbances::last_faults(history, count),
+        };
+    };
+    steps.extend(disturbances::steps(history, &subjects, span));
+    steps.retain(|step| step.at_us <= span.1);
+    steps.sort_by_key(|step| (step.importance, Reverse((step.at_us, step.event))));
+    steps.truncate(count);
+    steps.sort_by_key(|step| (step.at_us, step.event));
+    steps
+}

@@ -1,0 +1,154 @@
+//! Finds the calls, members and log indexes that a verdict is about.
+
+use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
+use gatehouse_judge::verdict::Verdict;
+use std::collections::{BTreeMap, BTreeSet};
+
+const CALLS_MAX: usize = 6;
+
+/// Number of writes that are shown for a response with wrong keys.
+const WRITES_MAX: usize = 3;
+
+pub(super) struct Call<'h> {
+    pub(super) client: &'h str,
+    pub(super) member: u64,
+    pub(super) op: &'h Op,
+    /// Times of the request and the response.
+    pub(super) interval: (u64, u64),
+    is_refused: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Subjects<'h> {
+    /// All calls of the history.
+    pub(super) calls: BTreeMap<u64, Call<'h>>,
+    /// The first call that the verdict names.
+    pub(super) blamed: Option<u64>,
+    pub(super) named_calls: BTreeSet<u64>,
+    /// The members that the verdict names, and those that received the named calls. The first is the blamed one.
+    pub(super) members: Vec<u64>,
+    pub(super) indexes: BTreeSet<u64>,
+}
+
+impl<'h> Subjects<'h> {
+    pub(super) fn new(history: &'h History, verdict: &Verdict) -> Subjects<'h> {
+        let sentence = &verdict.sentence;
+        let is_member = |number: &u64| (1..=history.header.members).contains(number);
+        let mut subjects = Subjects {
+            calls: index_calls(history),
+            members: numbers_after("n", sentence).filter(is_member).collect(),
+            indexes: numbers_after("index ", sentence).collect(),
+            ..Subjects::default()
+        };
+        let mentioned = numbers_after("call ", sentence).chain(numbers_after("login ", sentence));
+        for number in verdict.calls.iter().copied().chain(mentioned) {
+            subjects.name(number);
+        }
+        let writes = disputed_keys(sentence).map(|keys| subjects.last_writes(&keys));
+        for number in writes
+            .into_iter()
+            .find(|writes| !writes.is_empty())
+            .unwrap_or_default()
+        {
+            subjects.name(number);
+        }
+        subjects
+    }
+
+    fn name(&mut self, number: u64) {
+        if let Some(call) = self
+            .calls
+            .get(&number)
+            .filter(|_| self.named_calls.len() < CALLS_MAX)
+        {
+            self.blamed.get_or_insert(number);
+            self.named_calls.insert(number);
+            self.members.push(call.member);
+        }
+    }
+
+    pub(super) fn named_call(&self, number: u64) -> Option<&Call<'h>> {
+        self.calls
+            .get(&number)
+            .filter(|_| self.named_calls.contains(&number))
+    }
+
+    /// Returns the last calls before the blamed one that may have written one of `keys`.
+    fn last_writes(&self, keys: &BTreeSet<&str>) -> Vec<u64> {
+        let earlier = self.calls.range(..self.blamed.unwrap_or_default()).rev();
+        let writes = earlier.filter(|(_, call)| !call.is_refused && writes_any(call.op, keys));
+        writes.map(|(number, _)| *number).take(WRITES_MAX).collect()
+    }
+}
+
+fn index_calls(history: &History) -> BTreeMap<u64, Call<'_>> {
+    let mut calls = BTreeMap::new();
+    for event in &history.events {
+        match &event.what {
+            HistoryEventKind::Invoke {
+                call,
+                client,
+                member,
+                op,
+                ..
+            } => {
+                let (client, member, interval) =
+                    (client.as_str(), *member, (event.at_us, u64::MAX));
+                calls.insert(
+                    *call,
+                    Call {
+                        client,
+                        member,
+                        op,
+                        interval,
+                        is_refused: false,
+                    },
+                );
+            }
+            HistoryEventKind::Return { call, outcome } => {
+                if let Some(call) = calls.get_mut(call) {
+                    call.interval.1 = event.at_us;
+                    call.is_refused = matches!(outcome, Outcome::Refused { .. });
+                }
+            }
+            _ => {}
+        }
+    }
+    calls
+}
+
+/// Returns the words, and so the keys, of "returned A, but at index N the model returns B": those that only one side has,
+/// and those of both sides. Of a pair `key=value`, that is the key.
+fn disputed_keys(sentence: &str) -> [BTreeSet<&str>; 2] {
+    let (observed, expected) = sentence.split_once("the model returns").unwrap_or_default();
+    let [observed, expected] =
+        [observed, expected].map(|text| BTreeSet::from_iter(text.split([' ', ',', ';', '(', ')'])));
+    [&observed ^ &expected, &observed & &expected].map(|words| {
+        words
+            .into_iter()
+            .filter_map(|word| word.split('=').next())
+            .collect()
+    })
+}
+
+fn writes_any(op: &Op, keys: &BTreeSet<&str>) -> bool {
+    match op {
+        Op::Put { key, .. } | Op::PutWith { key, .. } | Op::Delete { key, .. } => {
+            keys.contains(key.as_str())
+        }
+        Op::Txn {
+            success, failure, ..
+        } => success.iter().chain(failure).any(|op| writes_any(op, keys)),
+        _ => false,
+    }
+}
+
+/// Returns the numbers that follow `prefix` in `text`, wherever `prefix` begins a word.
+pub(super) fn numbers_after<'t>(prefix: &'t str, text: &'t str) -> impl Iterator<Item = u64> + 't {
+    text.match_indices(prefix).filter_map(move |(at, _)| {
+        let rest = &text[at + prefix.len()..];
+        let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
+        let begins_word = !text[..at].ends_with(char::is_alphanumeric);
+        digits.parse().ok().filter(|_| begins_word)
+    })
+}

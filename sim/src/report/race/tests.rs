@@ -1,0 +1,96 @@
+//! Tests that the lines of a race name its cause, for several kinds of failure.
+
+use crate::report::race;
+use crate::run::{FinishedRun, RunOptions, run};
+use gatehouse::planted::Bug;
+use gatehouse_clients::plan::scenarios;
+use gatehouse_judge::record::HistoryEventKind;
+
+/// Runs the first scenario that shows `bug`, on the first of its seeds that does.
+fn failing_run(bug: Bug) -> FinishedRun {
+    let shows = |scenario: &scenarios::Scenario| {
+        scenario
+            .plan
+            .shows
+            .iter()
+            .any(|shown| Bug::named(&shown.bug).contains(&bug))
+    };
+    let plan = scenarios::all()
+        .unwrap()
+        .into_iter()
+        .find(shows)
+        .unwrap()
+        .plan;
+    let options = RunOptions {
+        bug: Some(bug),
+        ..RunOptions::default()
+    };
+    plan.seeds
+        .iter()
+        .map(|seed| run(&plan, *seed, &options))
+        .find(FinishedRun::found_bug)
+        .unwrap()
+}
+
+#[test]
+fn race_names_the_cause_in_at_most_nine_lines() {
+    for (bug, expected) in [
+        (
+            Bug::TokenActivationLag,
+            &["decides call", "is committed, so it lacks call"][..],
+        ),
+        (
+            Bug::EnabledFlagLostOnBoot,
+            &["restarts from its disk", "whether auth is enabled"],
+        ),
+        (
+            Bug::PermCacheStaleAfterSnapshotA,
+            &["installs a snapshot", "the permission cache"],
+        ),
+        (Bug::KeyRotationA, &["reloads its JWT key files"]),
+        (Bug::KeyRotationD, &["JWT key file"]),
+        (Bug::RecoveryKeepsTokensA, &["force a new cluster"]),
+        (Bug::RequestOptionsA, &["ignore_lease"]),
+        (Bug::MirrorRevertsMovedClients, &["compact the source"]),
+    ] {
+        let run = failing_run(bug);
+        let lines = race(&run.history, &run.verdict);
+        assert!(lines.len() <= 9, "{bug:?}: {lines:#?}");
+        for part in expected {
+            assert!(
+                lines.iter().any(|line| line.contains(part)),
+                "{bug:?}, {part}: {lines:#?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn race_shows_the_calls_if_the_history_has_no_events_of_members() {
+    let mut run = failing_run(Bug::StaleMemberCheckA);
+    let is_call = |what: &HistoryEventKind| {
+        matches!(
+            what,
+            HistoryEventKind::Invoke { .. } | HistoryEventKind::Return { .. }
+        )
+    };
+    run.history.events.retain(|event| is_call(&event.what));
+    let lines = race(&run.history, &run.verdict);
+    assert!(lines.len() >= 4, "{lines:#?}");
+    assert!(
+        lines
+            .iter()
+            .all(|line| line.contains(" sends call ") || line.contains(" returns: ")),
+        "{lines:#?}"
+    );
+}
+
+#[test]
+fn passing_run_has_no_race() {
+    let run = run(
+        &scenarios::named("race-login").unwrap().plan,
+        1,
+        &RunOptions::default(),
+    );
+    assert!(race(&run.history, &run.verdict).is_empty());
+}

@@ -1,0 +1,219 @@
+//! Command-line tests for the explanation of failures, the summary of a campaign, and the wording of help and errors.
+
+use super::{command, json_lines, simulate, stderr, stdout};
+use std::path::Path;
+use std::process::{Command, Output};
+
+fn run_line(report: &Path, line: &str) -> Output {
+    simulate(report, &Vec::from_iter(line.split(' ')))
+}
+
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "`{part}` is missing from:\n{text}");
+    }
+}
+
+#[test]
+fn scheduled_delay_is_named_by_replay_report_and_why() {
+    let report = tempfile::tempdir().unwrap();
+    let options = "race-stale-follower --bug stale-member-check/a";
+    assert_has(
+        &stderr(&run_line(report.path(), &format!("run {options}"))),
+        &["explore "],
+    );
+    let found = json_lines(&run_line(
+        report.path(),
+        &format!("explore {options} --format json"),
+    ))
+    .remove(0);
+    let (name, history) = (
+        found["run"].as_str().unwrap(),
+        found["history"].as_str().unwrap(),
+    );
+    let why = stdout(&run_line(
+        report.path(),
+        &format!("why {options} --seed {name}"),
+    ));
+    assert_has(
+        &why,
+        &[
+            "caused by the delay at",
+            "confirm a fix with `explore --delays 1`",
+        ],
+    );
+    let replay = stdout(&run_line(
+        report.path(),
+        &format!("replay {options} --seed {name}"),
+    ));
+    let summary = stdout(&simulate(report.path(), &["report", history]));
+    for text in [why, replay, summary] {
+        assert_has(
+            &text,
+            &["is delayed by 250 ms", "is committed, so it lacks call"],
+        );
+        assert!(!text.contains("healed"), "{text}");
+    }
+}
+
+#[test]
+fn campaign_page_counts_every_run_and_shows_each_kind_of_failure() {
+    let report = tempfile::tempdir().unwrap();
+    let read = |name: &str| std::fs::read_to_string(report.path().join(name)).unwrap();
+    run_line(
+        report.path(),
+        "fuzz --seeds 1..4 --profile auth --shard 1/2",
+    );
+    assert_has(
+        &read("index.html"),
+        &["all 2 runs passed", "never reached", "counted if"],
+    );
+    let found = run_line(
+        report.path(),
+        "fuzz --seeds 1..4 --profile auth --bug enabled-flag-lost-on-boot",
+    );
+    run_line(
+        report.path(),
+        "fuzz --seeds 1..3 --profile disk --bug enabled-flag-lost-on-boot",
+    );
+    assert_has(&stdout(&found), &["index.html"]);
+    std::fs::remove_file(report.path().join("index.html")).unwrap();
+    let summary = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+    assert_eq!(summary.status.code(), Some(5), "coverage is incomplete");
+    for text in [read("index.html"), read("summary.md")] {
+        assert_has(&text, &["9 runs, ", "with the planted bug", " replay "]);
+    }
+    let page = read("index.html");
+    assert_has(
+        &page,
+        &["fuzz-auth-1-of-2.runs.jsonl", "whether auth is enabled"],
+    );
+    let link = page
+        .split("href=\"")
+        .nth(1)
+        .unwrap()
+        .split('"')
+        .next()
+        .unwrap();
+    assert_has(&read(link), &["\"race\":[{"]);
+}
+
+#[test]
+fn campaign_page_shows_the_smallest_plan_of_a_real_failure() {
+    let report = tempfile::tempdir().unwrap();
+    let file = |name: &str| report.path().join(name);
+    run_line(report.path(), "fuzz --seeds 1..2 --profile v2");
+    let results = std::fs::read_to_string(file("fuzz-v2.runs.jsonl")).unwrap();
+    let failed = results.replace("\"verdict\":\"ok\"", "\"verdict\":\"violation\"");
+    std::fs::write(file("fuzz-v2.runs.jsonl"), failed).unwrap();
+    std::fs::write(file("fuzz-v2-1.min.toml"), "# a longer plan").unwrap();
+    std::fs::write(file("fuzz-v2-2.min.toml"), "# <small>").unwrap();
+    let summary = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+    assert_eq!(summary.status.code(), Some(1));
+    let page = std::fs::read_to_string(file("index.html")).unwrap();
+    assert_has(
+        &page,
+        &[
+            "2 of 2 runs did not pass",
+            "# &lt;small>",
+            "fuzz-v2-2.min.toml",
+        ],
+    );
+}
+
+#[test]
+fn check_and_report_take_the_initial_value_of_a_register() {
+    let folder = tempfile::tempdir().unwrap();
+    let history = folder.path().join("history.txt");
+    std::fs::write(&history, "0\t:invoke\t:read\tnil\n0\t:ok\t:read\t0\n").unwrap();
+    let (file, directory) = (history.to_str().unwrap(), folder.path().to_str().unwrap());
+    for arguments in [["check", file], ["report", directory]] {
+        let failed = simulate(folder.path(), &arguments);
+        assert_eq!(failed.status.code(), Some(1));
+        assert_has(&stdout(&failed), &["use --initial-value"]);
+        let passed = simulate(
+            folder.path(),
+            &[&arguments[..], &["--initial-value", "0"]].concat(),
+        );
+        assert_eq!(passed.status.code(), Some(0), "{}", stderr(&passed));
+    }
+    assert_eq!(
+        simulate(folder.path(), &["report", file]).status.code(),
+        Some(0)
+    );
+    let page = std::fs::read_to_string(folder.path().join("history.txt.html")).unwrap();
+    assert_has(&page, &["<h1>violation", "use --initial-value"]);
+}
+
+#[test]
+fn replay_works_if_the_default_report_directory_cannot_be_written() {
+    let [folder, temporary] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    // Unlike a missing permission, this also stops root.
+    std::fs::write(folder.path().join("reports"), "").unwrap();
+    let mut replay = Command::new(env!("CARGO_BIN_EXE_gatehouse-sim"));
+    replay.args(["replay", "race-login", "--format", "json"]);
+    let output = replay
+        .current_dir(&folder)
+        .env("TMPDIR", temporary.path())
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    let history = json_lines(&output)[0]["history"]
+        .as_str()
+        .map(Path::new)
+        .map(Path::to_owned)
+        .unwrap();
+    assert!(history.starts_with(&temporary) && history.is_file());
+}
+
+#[test]
+fn help_fits_the_terminal_and_describes_each_planted_bug() {
+    let output = command(Path::new(""), &["bugs", "--help"])
+        .env("COLUMNS", "70")
+        .output()
+        .unwrap();
+    let help = stdout(&output);
+    assert!(
+        help.lines().all(|line| line.chars().count() <= 70),
+        "{help}"
+    );
+    assert_has(
+        &help,
+        &["  token-table-volatile\n          A member forgets all simple tokens"],
+    );
+}
+
+#[test]
+fn error_does_not_repeat_a_long_line_of_input() {
+    let folder = tempfile::tempdir().unwrap();
+    let long = "x".repeat(5_000);
+    for (command, name, text) in [
+        (
+            "run",
+            "plan.toml",
+            format!(
+                "version = 1\nname = \"t\"\n[[client]]\nname = \"c\"\nsteps = [{{ do = \"{long}\" }}]"
+            ),
+        ),
+        (
+            "check",
+            "history.edn",
+            format!("{{:type :invoke :f :{long} :process 1 :value 3}}"),
+        ),
+        (
+            "report",
+            "a.runs.jsonl",
+            format!("{{\"seed\":\"{long}\"}}\n"),
+        ),
+    ] {
+        let file = folder.path().join(name);
+        std::fs::write(&file, text).unwrap();
+        let path = if command == "report" {
+            folder.path()
+        } else {
+            &file
+        };
+        let error = stderr(&simulate(folder.path(), &[command, path.to_str().unwrap()]));
+        assert!(error.contains(name) && error.len() < 2_000, "{error}");
+    }
+}
