@@ -60,7 +60,7 @@ impl AdminClient {
     ///
     /// Call [`AdminClient::read_auth_state`] first, because that method logs in.
     pub(crate) async fn detect_rules(&self) -> Result<RuleSet, LiveError> {
-        let what = "detecting the server (--rules skips this)";
+        let what = "detecting the server (--rules makes this optional)";
         let request = pb::HashKvRequest::default();
         let response = self.request(what, request, |channel, request| async {
             MaintenanceClient::new(channel).hash_kv(request).await

@@ -130,6 +130,9 @@ pub(crate) struct Args {
     /// Output format on stdout: human-readable lines, or one JSON object per plan
     #[arg(long, value_enum, default_value_t)]
     pub(crate) format: OutputFormat,
+    /// Print the verdict and the etcdctl script of each finding at once. They are always saved in the report directory
+    #[arg(long)]
+    pub(crate) verbose: bool,
 }
 
 /// Output format of the results.

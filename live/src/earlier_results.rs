@@ -8,6 +8,9 @@ use std::path::{Path, PathBuf};
 /// Name of the file in the report directory that holds the final table as JSON.
 pub(crate) const FINDINGS_FILE: &str = "findings.json";
 
+/// Name of the file in the report directory that holds the text which only `--verbose` prints.
+pub(crate) const DETAILS_FILE: &str = "details.txt";
+
 /// Saves [`FINDINGS_FILE`] of `directory`, and the files of its findings, in a new subdirectory `earlier-N`. Returns the
 /// subdirectory, or `None` if there are no findings to keep.
 pub(crate) fn keep(directory: &Path) -> Result<Option<PathBuf>, LiveError> {
@@ -31,6 +34,7 @@ pub(crate) fn keep(directory: &Path) -> Result<Option<PathBuf>, LiveError> {
     let paths = findings.into_iter().flatten();
     let paths = paths
         .flat_map(|finding| ["plan", "history", "script"].map(|field| finding[field].as_str()));
+    let paths = paths.chain([Some(DETAILS_FILE)]);
     // These files are copied, not moved, because the commands that the earlier run printed refer to them.
     for name in paths.filter_map(|path| Path::new(path?).file_name()) {
         if directory.join(name).is_file() {
@@ -55,11 +59,13 @@ mod tests {
         };
         assert_eq!(keep_of(r#"{"findings": []}"#), None);
         fs::write(directory.join("a.toml"), "plan").unwrap();
+        fs::write(directory.join(DETAILS_FILE), "verdict").unwrap();
         let json = r#"{"findings": [{"plan": "reports/a.toml", "script": null}]}"#;
         for name in ["earlier-1", "earlier-2"] {
             assert_eq!(keep_of(json), Some(directory.join(name)));
             let read = |file| fs::read_to_string(directory.join(name).join(file)).unwrap();
             assert_eq!([read(FINDINGS_FILE), read("a.toml")], [json, "plan"]);
+            assert_eq!(read(DETAILS_FILE), "verdict");
         }
     }
 }

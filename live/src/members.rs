@@ -153,6 +153,14 @@ impl AdminClient {
         locked(&self.leader_info).ids[self.index_of(member)]
     }
 
+    /// Returns the version that all members report, or `None` if they differ or one of them does not respond.
+    pub(crate) async fn common_version(&self) -> Option<String> {
+        let versions = join_all((1..=self.count()).map(|member| self.status(member))).await;
+        let mut versions: Vec<_> = versions.into_iter().map(Result::ok).collect();
+        versions.dedup();
+        versions.pop()?.filter(|_| versions.is_empty())
+    }
+
     /// Polls all members for the current leader, forever.
     pub(crate) async fn track_leader(&self) {
         loop {
@@ -173,8 +181,8 @@ impl AdminClient {
         channels
     }
 
-    /// Requests a member's status, and records its id and the leader that it reports.
-    async fn status(&self, member: u64) -> Result<(), Status> {
+    /// Requests a member's status, and records its id and the leader that it reports. Returns its version.
+    async fn status(&self, member: u64) -> Result<String, Status> {
         let index = self.index_of(member);
         let channel = self.channels[index].clone();
         let response = with_deadline(CONNECT_TIMEOUT, pb::StatusRequest {}, |request| async {
@@ -187,7 +195,7 @@ impl AdminClient {
         let leader = info.ids.iter().position(|id| *id == Some(response.leader));
         info.leader = leader.map(|index| index as u64 + 1);
         info.has_leader = response.leader != 0;
-        Ok(())
+        Ok(response.version)
     }
 
     /// Waits until every member responds. If `timeout` elapses first, returns an error that holds the member number of

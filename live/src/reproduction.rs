@@ -57,7 +57,7 @@ impl ShrinkCandidateRunner for FindingReproducer<'_> {
 }
 
 /// Saves the plan of `failed`, and returns the file paths and commands with which a user can reproduce the failure. If
-/// shrinking is enabled, also shrinks the plan, and saves and prints the shrunk plan.
+/// shrinking is enabled, also shrinks the plan, and saves the shrunk plan.
 pub(crate) async fn prepare(
     failed: &FailedPlan<'_>,
     cluster: &mut TestCluster,
@@ -113,7 +113,7 @@ pub(crate) async fn prepare(
     Ok(reproduction)
 }
 
-/// Saves and prints the shrunk plan of `failure`, with its history and script. `file` maps an extension to a path.
+/// Saves the shrunk plan of `failure`, with its history and script. `file` maps an extension to a path.
 fn save_shrunk_plan(
     mut shrunk: ShrunkPlan,
     failure: &PlanFailure,
@@ -146,7 +146,7 @@ fn save_shrunk_plan(
     );
     let not_sequential = "the finding did not appear without concurrency and faults, with a fresh login for each call";
     let run = shrunk.etcdctl_run.ok_or_else(|| not_sequential.to_owned());
-    match run.and_then(|run| script(&run, &failure.headline)) {
+    match run.and_then(|run| script(&run, failure)) {
         Ok(script) => {
             write_file(&file("sh"), &script)?;
             reproduction.script = Some(file("sh"));
@@ -155,7 +155,7 @@ fn save_shrunk_plan(
         }
         Err(reason) => reproduction.no_script_because = Some(reason),
     }
-    results.print_text(&text)?;
+    results.add_details("", &text)?;
     Ok(reproduction)
 }
 

@@ -1,10 +1,12 @@
 //! Counts and prints the results of plans, and saves their histories and the table of findings.
 
 use crate::args::{Args, OutputFormat};
-use crate::earlier_results::{self, FINDINGS_FILE};
+use crate::earlier_results::{self, DETAILS_FILE, FINDINGS_FILE};
 use crate::error::LiveError;
 use crate::runner::PlanResult;
-use gatehouse_clients::findings::{FindingRow, FindingTable, PlanFailure, Reproduction};
+use gatehouse_clients::findings::{
+    FindingRow, FindingTable, PlanFailure, Reproduction, Triage, triage_all,
+};
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::history_file::{HistoryError, save_history};
 use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour};
@@ -42,6 +44,8 @@ struct PlanResultJson<'a> {
     history: Option<String>,
     /// Signatures of the plan's findings.
     findings: Vec<&'a str>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    triage: BTreeMap<&'a str, Triage>,
     tolerated: &'a BTreeMap<ToleratedServerBehaviour, u64>,
 }
 
@@ -49,6 +53,8 @@ struct PlanResultJson<'a> {
 #[derive(Serialize)]
 struct JsonSummary<'a> {
     rules: Option<RuleSet>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    etcd_version: Option<&'a str>,
     plans: u64,
     calls: u64,
     /// Time spent on running plans, without the time for shrinking.
@@ -61,6 +67,7 @@ struct JsonSummary<'a> {
 /// Accumulated results of the plans that have run so far.
 pub(crate) struct AccumulatedPlanResults {
     format: OutputFormat,
+    is_verbose: bool,
     directory: PathBuf,
     progress: ProgressBar,
     /// The time of the last progress line that was printed because stderr is not a terminal.
@@ -106,6 +113,9 @@ impl AccumulatedPlanResults {
                 kept.display()
             );
         }
+        if !args.clean {
+            write_file(&directory.join(DETAILS_FILE), "")?;
+        }
         let progress = ProgressBar::new_spinner();
         progress.set_style(
             ProgressStyle::with_template("{spinner} {msg}").expect("the template is valid"),
@@ -113,6 +123,7 @@ impl AccumulatedPlanResults {
         progress.enable_steady_tick(PROGRESS_REFRESH_INTERVAL);
         Ok(AccumulatedPlanResults {
             format,
+            is_verbose: args.verbose,
             directory: directory.to_owned(),
             progress,
             last_progress_line: Cell::new(Instant::now()),
@@ -125,6 +136,11 @@ impl AccumulatedPlanResults {
             tolerated: BTreeMap::new(),
             findings: FindingTable::default(),
         })
+    }
+
+    /// Sets the version of etcd by which findings are triaged. `None` turns the triage off.
+    pub(crate) fn set_etcd_version(&mut self, version: Option<String>) {
+        self.findings.etcd_version = version;
     }
 
     /// Returns the time that the session has spent on running plans, without the time for shrinking.
@@ -186,6 +202,7 @@ impl AccumulatedPlanResults {
                 explanation: &verdict.explanation,
                 history: is_saved.then(|| file.display().to_string()),
                 findings: failures.iter().map(|each| &*each.signature).collect(),
+                triage: triage_all(failures, self.findings.etcd_version.as_deref()),
                 tolerated: &result.tolerated,
             };
             let mut out = io::stdout().lock();
@@ -222,8 +239,17 @@ impl AccumulatedPlanResults {
         Ok(())
     }
 
+    /// Appends `details` to [`DETAILS_FILE`]. Prints them with `--verbose`, and otherwise only `brief`.
+    pub(crate) fn add_details(&self, brief: &str, details: &str) -> Result<(), LiveError> {
+        let file = self.directory.join(DETAILS_FILE);
+        let opened = fs::File::options().create(true).append(true).open(&file);
+        let appended = opened.and_then(|mut opened| opened.write_all(details.as_bytes()));
+        appended.map_err(|cause| LiveError::Report { file, cause })?;
+        self.print_text(if self.is_verbose { details } else { brief })
+    }
+
     /// Prints `text` above the progress line. Does nothing if the output format is JSON.
-    pub(crate) fn print_text(&self, text: &str) -> Result<(), LiveError> {
+    fn print_text(&self, text: &str) -> Result<(), LiveError> {
         if self.format == OutputFormat::Text {
             let write = || io::stdout().write_all(text.as_bytes());
             self.progress.suspend(write)?;
@@ -241,6 +267,9 @@ impl AccumulatedPlanResults {
             );
         }
         let mut lines = Vec::new();
+        if let Some(version) = &self.findings.etcd_version {
+            lines.push(format!("etcd version: {}", version.escape_debug()));
+        }
         if let Some(rules) = self.rules {
             lines.push(format!("checked by the rules of {rules}"));
         }
@@ -255,6 +284,10 @@ impl AccumulatedPlanResults {
         if self.has_findings() {
             self.print_text(&format!("\n{}", self.findings))?;
         }
+        if self.failed != [0; 3] {
+            let file = self.directory.join(DETAILS_FILE);
+            self.print_text(&format!("\nverdicts: {}\n", file.display()))?;
+        }
         Ok(())
     }
 
@@ -262,6 +295,7 @@ impl AccumulatedPlanResults {
     fn save_findings(&self) -> Result<(), LiveError> {
         let summary = JsonSummary {
             rules: self.rules,
+            etcd_version: self.findings.etcd_version.as_deref(),
             plans: self.plans,
             calls: self.calls,
             wall_ms: self.elapsed().as_millis(),
@@ -288,7 +322,7 @@ impl AccumulatedPlanResults {
         }
     }
 
-    /// Prints `label`, the plan's name and seed, and `verdict` with its calls.
+    /// Prints `label` and the plan's name and seed. The details add `verdict` with its calls.
     fn print_verdict(
         &self,
         label: &str,
@@ -296,11 +330,12 @@ impl AccumulatedPlanResults {
         history: &History,
     ) -> Result<(), LiveError> {
         let (header, summary) = (&history.header, VerdictSummary::new(verdict, history));
-        let mut text = format!("{label}{} {}: {summary}\n", header.scenario, header.seed);
+        let plan = format!("{label}{} {}", header.scenario, header.seed);
+        let mut text = format!("{plan}: {summary}\n");
         let file = format!("history: {}", self.history_file(header).display());
         let details = verdict.explanation.iter().chain([&file]);
         text.extend(details.map(|line| format!("    {line}\n")));
-        self.print_text(&text)
+        self.add_details(&format!("{plan}: {}\n", verdict.kind.word()), &text)
     }
 
     fn summary(&self) -> String {

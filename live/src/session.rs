@@ -13,6 +13,7 @@ use crate::runner::PlanRunner;
 use gatehouse_clients::fuzz::{SharedOrDisposableCluster, adapt_to_cluster, generate_live_plan};
 use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_clients::plan::{Plan, PlanStep};
+use gatehouse_judge::live::RuleSet;
 use gatehouse_judge::record::Op;
 use gatehouse_judge::verdict::VerdictKind;
 use std::collections::BTreeSet;
@@ -45,6 +46,7 @@ pub(crate) async fn run(args: &Args) -> Result<AccumulatedPlanResults, LiveError
     }
     ensure_cluster_is_usable(initial, args.beside_others)?;
     warn_about_skipped_faults(&scenarios, &cluster.runner.faults);
+    results.set_etcd_version(etcd_version(&cluster.runner, args).await);
     let outcome = run_plans(args, &scenarios, &mut cluster, &mut results).await;
     cluster.close().await;
     // An error must not hide the findings of the plans before it.
@@ -52,6 +54,19 @@ pub(crate) async fn run(args: &Args) -> Result<AccumulatedPlanResults, LiveError
         results.finish()?;
     }
     outcome.map(|()| results)
+}
+
+/// Returns the version by which findings are triaged, or `None` unless etcd is checked by etcd's rules.
+async fn etcd_version(runner: &PlanRunner, args: &Args) -> Option<String> {
+    // Gatehouse reports a version of etcd, and `--rules etcd` does not prove that the server is etcd.
+    let is_etcd = runner.rules == RuleSet::Etcd
+        && (args.rules.is_none()
+            || !matches!(runner.members.detect_rules().await, Ok(RuleSet::Gatehouse)));
+    if !is_etcd {
+        return None;
+    }
+    let version = runner.members.common_version().await;
+    Some(version.unwrap_or_else(|| "unknown".to_owned()))
 }
 
 /// Runs `scenarios` in turn, or generated plans if there are none, until a limit is reached.

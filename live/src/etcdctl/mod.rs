@@ -1,6 +1,7 @@
 //! Formats a sequential history as a shell script of `etcdctl` commands, for a bug report.
 
 mod command;
+mod conclusion;
 mod script;
 mod words;
 

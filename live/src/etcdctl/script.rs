@@ -1,56 +1,88 @@
 //! Assembles the `etcdctl` script of a history: one command for each call, with the result that it gave in the test.
 
 use super::command::{GrantedLeases, UnsendableCall, command};
+use super::conclusion::{Conclusion, FUNCTIONS, error_of};
 use super::words::{EtcdctlArgument, as_arguments, shell_quoted};
 use crate::agreement::MEMBER_AGREEMENT;
 use crate::namespace::ROOT;
 use crate::shrink::{FailedRun, RecordedCall, recorded_calls};
+use gatehouse_clients::findings::PlanFailure;
 use gatehouse_judge::record::{Op, Outcome};
 use gatehouse_judge::words;
 use std::collections::BTreeSet;
 
-/// Returns a POSIX shell script that repeats the calls of `run` on an empty cluster. `run` must have no concurrent
-/// calls. `headline` describes the finding.
+/// Shell command that succeeds if `etcdctl watch --interactive` ran until the end of its input without a cancellation.
+/// The exit code of `etcdctl` does not tell, because it treats the end of the input as an error.
+const WATCH_STATUS: &str =
+    "case $output in *'watch was canceled'*) false ;; *'request line: EOF'*) ;; *) false ;; esac";
+
+/// Returns a POSIX shell script that repeats the calls of `run` on an empty cluster, and checks whether they show
+/// `failure` again. `run` must have no concurrent calls.
 ///
 /// # Errors
 /// Returns the reason if `etcdctl` cannot send one of the calls.
-pub(crate) fn script(run: &FailedRun, headline: &str) -> Result<String, String> {
-    let calls = recorded_calls(&run.history);
+pub(crate) fn script(run: &FailedRun, failure: &PlanFailure) -> Result<String, String> {
+    let mut calls = recorded_calls(&run.history);
+    let is_blamed = |call: &RecordedCall<'_>| run.verdict.calls.contains(&call.number);
+    let decision = calls.iter().rposition(is_blamed).and_then(|last| {
+        let conclusion = Conclusion::of_decision(failure, &calls[last])?;
+        calls.truncate(last + 1);
+        Some(conclusion)
+    });
     let compares_members = run.verdict.property.as_deref() == Some(MEMBER_AGREEMENT);
     let members: BTreeSet<u64> = match compares_members {
         true => (1..=run.history.header.members).collect(),
         false => calls.iter().map(|call| call.member).collect(),
     };
+    let (members, has_decision) = (Vec::from_iter(members), decision.is_some());
+    let conclusion = decision.unwrap_or_else(|| match compares_members {
+        true => Conclusion::of_disagreement(&members, &root_credentials(&calls)),
+        false => Conclusion::undecided(&run.verdict.sentence),
+    });
     let mut lines = vec![
         "#!/bin/sh".to_owned(),
-        comment(&format!("Finding: {headline}")),
+        comment(&format!("Finding: {}", failure.headline)),
+        comment(&format!("In the test: {}", run.verdict.sentence)),
         comment("Run this on an empty cluster. It enables authentication, with weak passwords."),
+        comment("Exit codes: 1 reproduced, 0 not reproduced, 2 the set-up failed, 5 undecided."),
+        format!("expected={}", shell_quoted(&conclusion.expected)),
+        FUNCTIONS.to_owned(),
     ];
     for (position, member) in (1..).zip(&members) {
         lines.push(format!(
-            "n{member}=${{{position}:?argument {position} must be the URL of a member}}"
+            "n{member}=${{{position}}}; [ -n \"$n{member}\" ] || no_result 'argument {position} must be the URL of a member'"
         ));
     }
     let mut leases = GrantedLeases::new();
-    for (position, call) in (1..).zip(&calls) {
-        // Each command logs in by itself.
-        if matches!(call.op, Op::Login { .. }) && position < calls.len() {
-            continue;
+    // Each command logs in by itself.
+    let steps = (1..).zip(&calls).filter(|(position, call)| {
+        *position == calls.len() || !matches!(call.op, Op::Login { .. })
+    });
+    for (step, (position, call)) in (1..).zip(steps) {
+        let line = command_line(call, &calls, &leases);
+        let line = line.map_err(|what| format!("etcdctl cannot send {what}"))?;
+        let check = match call.outcome {
+            _ if has_decision && position == calls.len() => "show".to_owned(),
+            None | Some(Outcome::Unknown { .. }) => "show".to_owned(),
+            _ if error_of(call).is_some() => format!("must_fail {step}"),
+            _ => format!("must_succeed {step}"),
+        };
+        lines.push(result_line(call, is_blamed(call)));
+        lines.push(format!("{line}; {check}"));
+        if let (Op::LeaseGrant { lease, .. }, Some(Outcome::Ok(_))) = (call.op, call.outcome) {
+            let lease = lease.cast_unsigned();
+            leases.insert(lease);
+            lines.push(format!(
+                "lease{lease}=$(printf '%s\\n' \"$output\" | grep '^lease ' | cut -d' ' -f2)"
+            ));
         }
-        lines.push(result_line(call, run.verdict.calls.contains(&call.number)));
-        let line = command_line(call, &calls, &mut leases);
-        lines.push(line.map_err(|what| format!("etcdctl cannot send {what}"))?);
     }
-    if compares_members {
-        lines.push(comment(&format!("In the test: {}", run.verdict.sentence)));
-        lines.extend(state_listing(&calls, &members));
-    }
+    lines.extend(conclusion.commands);
     Ok(lines.join("\n") + "\n")
 }
 
-/// Returns shell commands that print the keys, users and roles of each member in `members`. If one of `calls` creates
-/// the user `root`, the commands log in as root with the password from that call.
-fn state_listing(calls: &[RecordedCall<'_>], members: &BTreeSet<u64>) -> Vec<String> {
+/// Returns the flags with which `etcdctl` logs in as root, or an empty string if none of `calls` creates that user.
+fn root_credentials(calls: &[RecordedCall<'_>]) -> String {
     let credentials = calls.iter().find_map(|call| match call.op {
         Op::UserAdd { user, password } if user == ROOT => Some(format!(
             " --user {ROOT} --password {}",
@@ -58,17 +90,7 @@ fn state_listing(calls: &[RecordedCall<'_>], members: &BTreeSet<u64>) -> Vec<Str
         )),
         _ => None,
     });
-    let credentials = credentials.unwrap_or_default();
-    let mut lines = Vec::new();
-    for member in members {
-        lines.push(format!("echo \"state of $n{member}:\""));
-        for command in ["get --from-key ''", "user list", "role list"] {
-            lines.push(format!(
-                "etcdctl \"--endpoints=$n{member}\"{credentials} {command}"
-            ));
-        }
-    }
-    lines
+    credentials.unwrap_or_default()
 }
 
 /// Returns the line that says which result `call` gave in the test. The result of a call that failed is printed when
@@ -90,12 +112,12 @@ fn comment(text: &str) -> String {
     format!("# {}", text.replace(char::is_control, " "))
 }
 
-/// Returns the shell command that sends `call`, which is one of `calls`. If the call grants a lease, adds the lease's
-/// id to `leases`.
+/// Returns the shell command that sends `call`, which is one of `calls`. The command stores all its output in the
+/// variable `output`, and succeeds if the call does.
 fn command_line(
     call: &RecordedCall<'_>,
     calls: &[RecordedCall<'_>],
-    leases: &mut GrantedLeases,
+    leases: &GrantedLeases,
 ) -> Result<String, UnsendableCall> {
     let command = command(call.op, leases)?;
     let mut words = vec![EtcdctlArgument::Variable(format!(
@@ -113,25 +135,22 @@ fn command_line(
     }
     words.extend(command.words);
     let arguments = as_arguments(&words).ok_or("an argument that contains a zero byte")?;
-    let etcdctl = format!("etcdctl {arguments}");
+    let etcdctl = format!("etcdctl {arguments} 2>&1");
     let input = format!("printf '%s\\n' {}", command.input.join(" "));
-    Ok(match (call.op, call.outcome) {
-        (Op::LeaseGrant { lease, .. }, Some(Outcome::Ok(_))) => {
-            let lease = lease.cast_unsigned();
-            leases.insert(lease);
-            format!(
-                "granted=$({etcdctl}) && echo \"$granted\" && lease{lease}=$(echo \"$granted\" | cut -d' ' -f2)"
-            )
-        }
-        _ if command.keeps_input_open => format!("{{ {input}; sleep 2; }} | {etcdctl}"),
-        _ if command.input.is_empty() => etcdctl,
-        _ => format!("{input} | {etcdctl}"),
+    Ok(if command.keeps_input_open {
+        format!("output=$({{ {input}; sleep 2; }} | {etcdctl})\n{WATCH_STATUS}")
+    } else if command.input.is_empty() {
+        format!("output=$({etcdctl})")
+    } else {
+        format!("output=$({input} | {etcdctl})")
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use gatehouse_clients::findings::Severity;
+    use gatehouse_judge::live::ViolationImpact;
     use gatehouse_judge::record::{Event, Header, History, HistoryEventKind};
     use gatehouse_judge::verdict::Verdict;
     use serde_json::{Value, json};
@@ -139,7 +158,36 @@ mod tests {
 
     /// Returns the script of a run in which `ops` succeed. Calls after a login use its token.
     fn script_of(ops: &[Value]) -> Result<String, String> {
-        script(&run_of(ops), "first line\necho second line")
+        script(&run_of(ops), &failure(ViolationImpact::DataDisclosed))
+    }
+
+    fn failure(impact: ViolationImpact) -> PlanFailure {
+        PlanFailure {
+            signature: "kv/permission".to_owned(),
+            severity: Severity::Violation(impact),
+            headline: "first line\necho second line".to_owned(),
+            verdict: Verdict::ok(),
+        }
+    }
+
+    /// Runs `script` with a fake `etcdctl`, whose body is `etcdctl`. Returns the exit code and the output.
+    fn execute(script: &str, etcdctl: &str, urls: &[&str]) -> (i32, String) {
+        let program = format!("etcdctl() {{ {etcdctl}; }}; sleep() {{ :; }}\n{script}");
+        let mut shell = Command::new("sh");
+        let output = shell.args(["-c", &program, "sh"]).args(urls).output();
+        let output = output.unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stderr), "");
+        let text = String::from_utf8(output.stdout).unwrap();
+        (output.status.code().unwrap(), text)
+    }
+
+    fn refuse_last_call(run: &mut FailedRun, message: &str) {
+        let (call, code) = (run.history.events.len() as u64 / 2, "Code".into());
+        let outcome = Outcome::Refused {
+            code,
+            message: message.into(),
+        };
+        run.history.events.last_mut().unwrap().what = HistoryEventKind::Return { call, outcome };
     }
 
     fn run_of(ops: &[Value]) -> FailedRun {
@@ -165,20 +213,81 @@ mod tests {
                 header: Header::new("test", 1),
                 events: events.collect(),
             },
-            verdict: Verdict::violation("P1", String::new(), vec![1]),
+            verdict: Verdict::violation("P1", "'\n$(exit 9)".to_owned(), vec![ops.len() as u64]),
         }
     }
 
-    /// Generates the shell script for `ops`, runs it and returns its output. The script calls a fake `etcdctl`, which
+    /// Returns the output of the script for `ops`, without its conclusion. The script calls a fake `etcdctl`, which
     /// prints its arguments and its standard input.
     fn output_of(ops: &[Value]) -> String {
-        let stand_in = r#"etcdctl() { case $* in *'lease grant'*) echo 'lease abc granted' ;;
-            *) printf '[%s]' "$@"; echo; cat ;; esac; }; sleep() { :; }"#;
-        let program = format!("{stand_in}\n{}", script_of(ops).unwrap());
-        let output = Command::new("sh")
-            .args(["-c", &program, "sh", "URL"])
-            .output();
-        String::from_utf8(output.unwrap().stdout).unwrap()
+        let etcdctl = r#"case $* in *'lease grant'*) echo 'lease abc granted' ;;
+            *) printf '[%s]' "$@"; echo; sed 's/^$/(empty)/' ;; esac"#;
+        let (_, output) = execute(&script_of(ops).unwrap(), etcdctl, &["URL"]);
+        let (calls, _) = output.split_once("\nexpected: ").unwrap();
+        calls.replace("(empty)", "")
+    }
+
+    #[test]
+    fn script_concludes_from_the_decision_on_its_last_call() {
+        use ViolationImpact::{DataDisclosed, StaleRead, WrongRefusal};
+        let (denied, odd) = ("permission denied", "it's $(odd) *");
+        // The impact, the error of the last call in the test and in the script, and the exit code.
+        let rows = [
+            (DataDisclosed, None, None, 1),
+            (DataDisclosed, None, Some(denied), 0),
+            (DataDisclosed, None, Some("authentication failed"), 2),
+            (DataDisclosed, Some(odd), Some(odd), 1),
+            (DataDisclosed, Some(odd), Some("it's $(odd) too"), 2),
+            (WrongRefusal, Some(denied), Some(denied), 1),
+            (WrongRefusal, Some(denied), None, 0),
+            (StaleRead, None, None, 5),
+        ];
+        for (impact, in_test, in_script, expected_code) in rows {
+            let mut run = run_of(&[json!({"do": "user-list"}), json!({"do": "role-list"})]);
+            in_test.inspect(|message| refuse_last_call(&mut run, message));
+            let last = in_script.map_or(format!("echo {denied}"), |error| {
+                format!("echo {} >&2; false", shell_quoted(error))
+            });
+            let etcdctl = format!("case $* in *role*) {last} ;; esac");
+            let text = script(&run, &failure(impact)).unwrap();
+            let (code, output) = execute(&text, &etcdctl, &["URL"]);
+            assert_eq!(code, expected_code, "{text}{output}");
+        }
+    }
+
+    #[test]
+    fn script_ends_with_the_expected_and_the_observed_behaviour() {
+        let watch = json!({"do": "watch", "key": "a", "for_ms": 5});
+        let text = script_of(&[json!({"do": "user-list"}), watch]).unwrap();
+        let watch = |error| {
+            format!("case $* in *watch*) cat; echo '{error}request line: EOF'; false ;; esac")
+        };
+        let (open, cancelled) = (watch(""), watch("watch was canceled (permission denied) "));
+        let rows = [
+            (
+                &*open,
+                &["URL"][..],
+                1,
+                "the server allowed it\nresult:   reproduced\n",
+            ),
+            (
+                &cancelled,
+                &["URL"],
+                0,
+                "the server denied it\nresult:   not reproduced\n",
+            ),
+            ("false", &["URL"], 2, "step 1 failed"),
+            (&open, &[], 2, "argument 1 must be"),
+        ];
+        for (etcdctl, urls, expected_code, observed) in rows {
+            let (code, output) = execute(&text, etcdctl, urls);
+            let ending =
+                format!("expected: the server denies the last call (watch)\nobserved: {observed}");
+            assert!(
+                code == expected_code && output.contains(&ending),
+                "{code} {output}"
+            );
+        }
     }
 
     #[test]
@@ -223,10 +332,9 @@ mod tests {
     fn script_states_the_result_of_every_call() {
         let mut run = run_of(&[json!({"do": "user-list"}), json!({"do": "role-list"})]);
         run.verdict.calls.clear();
-        let (code, message) = ("Code".into(), "no".into());
-        let outcome = Outcome::Refused { code, message };
-        run.history.events[3].what = HistoryEventKind::Return { call: 2, outcome };
-        let text = script(&run, "").unwrap();
+        refuse_last_call(&mut run, "no");
+        let text = script(&run, &failure(ViolationImpact::StaleRead)).unwrap();
+        assert_eq!(execute(&text, "true", &["URL"]).0, 2);
         assert!(
             text.contains("# In the test, the next call succeeded\n"),
             "{text}"
@@ -242,9 +350,11 @@ mod tests {
         let mut run = run_of(&[json!({"do": "user-add", "user": "root", "password": "p"})]);
         run.history.header.members = 2;
         run.verdict.property = Some(MEMBER_AGREEMENT.to_owned());
-        let text = script(&run, "").unwrap();
+        let text = script(&run, &failure(ViolationImpact::MembersDisagree)).unwrap();
         let read = "etcdctl \"--endpoints=$n2\" --user root --password p get --from-key ''";
-        assert!(text.contains("n2=${2:?") && text.contains(read), "{text}");
+        assert!(text.contains(read), "{text}");
+        assert_eq!(execute(&text, "echo $1", &["A", "B"]).0, 1);
+        assert_eq!(execute(&text, "echo same", &["A", "B"]).0, 0);
     }
 
     #[test]

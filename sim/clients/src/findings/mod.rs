@@ -1,5 +1,9 @@
 //! Groups the failures of all plans by cause, ranks the groups, and formats them as a table.
 
+mod triage;
+
+pub use triage::Triage;
+
 use crate::plural::counted;
 use gatehouse_judge::live::{Finding, ViolationImpact};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -88,6 +92,17 @@ impl PlanFailure {
     }
 }
 
+/// Returns the triage of each of `failures` by its signature, or nothing if the server is not etcd.
+pub fn triage_all<'f>(
+    failures: &'f [PlanFailure],
+    etcd_version: Option<&str>,
+) -> BTreeMap<&'f str, Triage> {
+    let signatures = failures.iter().map(|failure| failure.signature.as_str());
+    signatures
+        .filter_map(|signature| Some((signature, Triage::of(signature, etcd_version?))))
+        .collect()
+}
+
 /// Size and failure rate of a shrunk plan.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct ShrunkPlanStats {
@@ -164,11 +179,17 @@ pub struct FindingRow {
     example_impact: Option<Severity>,
     #[serde(flatten)]
     reproduction: Reproduction,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    triage: Option<Triage>,
 }
 
 /// The failures of all plans so far, with one row per signature (identifier of a cause). `Display` prints the table.
 #[derive(Default)]
-pub struct FindingTable(BTreeMap<String, FindingRow>);
+pub struct FindingTable {
+    rows: BTreeMap<String, FindingRow>,
+    /// Version of the etcd under test, as [`Triage::of`] takes it. If this is `None`, findings are not triaged.
+    pub etcd_version: Option<String>,
+}
 
 impl FindingTable {
     /// Counts a failure of the plan `scenario` with `seed`. Returns whether it is the first failure with its signature.
@@ -178,7 +199,7 @@ impl FindingTable {
         (scenario, seed): (&str, u64),
         found_after_ms: u128,
     ) -> bool {
-        let row = self.0.entry(failure.signature.clone());
+        let row = self.rows.entry(failure.signature.clone());
         let row = row.or_insert_with(|| FindingRow {
             signature: failure.signature.clone(),
             impact: failure.severity,
@@ -189,6 +210,8 @@ impl FindingTable {
             found_after_ms,
             example_impact: None,
             reproduction: Reproduction::default(),
+            triage: (self.etcd_version.as_ref())
+                .map(|version| Triage::of(&failure.signature, version)),
         });
         row.count += 1;
         row.impact = row.impact.min(failure.severity);
@@ -202,7 +225,7 @@ impl FindingTable {
     /// - A later plan with an equally severe failure qualifies if the best shrunk plan so far has more than [`SHRUNK_CALLS_GOAL`] calls. At most
     ///   [`SHRUNK_PLANS_MAX`] plans qualify for one cause.
     pub fn needs_reproduction(&self, failure: &PlanFailure) -> bool {
-        self.0.get(&failure.signature).is_some_and(|row| {
+        self.rows.get(&failure.signature).is_some_and(|row| {
             let is_large = row.reproduction.calls() > Some(SHRUNK_CALLS_GOAL);
             failure.severity == row.impact
                 && (row.example_impact != Some(row.impact)
@@ -217,7 +240,7 @@ impl FindingTable {
         failure: &PlanFailure,
         reproduction: Reproduction,
     ) -> Reproduction {
-        let Some(row) = self.0.get_mut(&failure.signature) else {
+        let Some(row) = self.rows.get_mut(&failure.signature) else {
             return reproduction;
         };
         let is_smaller = (row.reproduction.calls())
@@ -233,7 +256,7 @@ impl FindingTable {
 
     /// Returns the rows with the most severe first. Rows of equal severity are in the order in which they were found.
     pub fn ranked(&self) -> Vec<&FindingRow> {
-        let mut rows: Vec<&FindingRow> = self.0.values().collect();
+        let mut rows: Vec<&FindingRow> = self.rows.values().collect();
         rows.sort_by_key(|row| (row.impact, row.found_after_ms));
         rows
     }
@@ -242,7 +265,15 @@ impl FindingTable {
 impl fmt::Display for FindingTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rows = self.ranked();
-        let heading = ["impact", "finding", "plans", "first plan", "shrunk plan"];
+        let triage = self.etcd_version.as_ref().map_or("", |_| "triage");
+        let heading = [
+            "impact",
+            "finding",
+            "plans",
+            "first plan",
+            "shrunk plan",
+            triage,
+        ];
         let mut lines = vec![heading.map(str::to_owned)];
         lines.extend(rows.iter().map(|row| row.cells()));
         let width = |column: usize| {
@@ -257,6 +288,9 @@ impl fmt::Display for FindingTable {
         for row in rows {
             let reproduction = &row.reproduction;
             writeln!(f, "\n{}: {}", row.signature, row.headline)?;
+            if let Some(triage) = &row.triage {
+                writeln!(f, "    triage:  {}", triage.advice)?;
+            }
             writeln!(f, "    repeat:  {}", reproduction.repeat)?;
             writeln!(f, "    page:    {}", reproduction.page)?;
             if let Some(script) = &reproduction.script {
@@ -271,7 +305,7 @@ impl fmt::Display for FindingTable {
 }
 
 impl FindingRow {
-    fn cells(&self) -> [String; 5] {
+    fn cells(&self) -> [String; 6] {
         let shrunk_plan = self.reproduction.shrunk_plan;
         let first_plan = format!("{} {}", self.scenario, self.seed);
         let origin = match &self.reproduction.from_plan {
@@ -284,6 +318,7 @@ impl FindingRow {
             self.count.to_string(),
             first_plan,
             shrunk_plan.map_or("-".to_owned(), |figures| figures.to_string()) + &origin,
+            (self.triage.as_ref()).map_or_else(String::new, |triage| triage.label.clone()),
         ]
     }
 }
@@ -371,7 +406,7 @@ mod tests {
         let shrunk = "20 calls, not reproduced in 10 runs (from live 2)";
         assert_eq!(
             table.ranked()[0].cells(),
-            ["data disclosed", "a", "3", "live 1", shrunk]
+            ["data disclosed", "a", "3", "live 1", shrunk, ""]
         );
     }
 
@@ -408,5 +443,30 @@ mod tests {
         let json = serde_json::to_value(table.ranked()).unwrap();
         assert_eq!(json[0]["impact"], "data-disclosed");
         assert_eq!(json[2]["impact"], "no-progress");
+        assert!(json[0].get("triage").is_none() && !text.contains("triage"));
+    }
+
+    #[test]
+    fn findings_on_etcd_are_triaged_in_the_table_and_in_json() {
+        let failure = PlanFailure {
+            signature: "txn/nested".to_owned(),
+            severity: Severity::Violation(ViolationImpact::DataDisclosed),
+            headline: String::new(),
+            verdict: Verdict::ok(),
+        };
+        let mut table = FindingTable {
+            etcd_version: Some("3.6.8".to_owned()),
+            ..FindingTable::default()
+        };
+        table.count(&failure, ("live", 1), 0);
+        let text = table.to_string();
+        assert!(
+            text.contains("  CVE-2026-33343, fixed in 3.6.9\n"),
+            "{text}"
+        );
+        assert!(text.contains("triage:  matches CVE-2026-33343"), "{text}");
+        let json = serde_json::to_value(table.ranked()).unwrap();
+        assert_eq!(json[0]["triage"]["status"], "known");
+        assert_eq!(json[0]["triage"]["advisory"]["fixed_in"][2], "3.6.9");
     }
 }
