@@ -1,6 +1,7 @@
 //! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
 use crate::cli::member_states::{self, MemberSummary};
+use gatehouse_clients::findings::{Triage, triage_all};
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -42,6 +43,9 @@ struct RunJsonLine<'r> {
     /// Signatures of all failures of a run on etcd.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     findings: Vec<&'r str>,
+    /// Triage of each of `findings`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    triage: BTreeMap<&'r str, Triage>,
 }
 
 /// Formats the hash of a run's event trace as 16 hex digits.
@@ -62,6 +66,7 @@ pub(crate) fn json_run(
     run: &FinishedRun,
     history: Option<&Path>,
 ) -> io::Result<()> {
+    let etcd = run.history.header.etcd.as_ref();
     json_line(
         out,
         &RunJsonLine {
@@ -85,13 +90,14 @@ pub(crate) fn json_run(
             commit: COMMIT,
             variation: &run.history.header.variation,
             members: member_states::summaries(run),
-            etcd: run.history.header.etcd.as_ref(),
+            etcd,
             findings: run
                 .notes
                 .failures
                 .iter()
                 .map(|failure| failure.signature.as_str())
                 .collect(),
+            triage: triage_all(&run.notes.failures, etcd.map(|etcd| etcd.version.as_str())),
         },
     )
 }

@@ -50,7 +50,8 @@ pub struct Triage {
     /// Short form of `advice`, for a column of the table.
     #[serde(skip)]
     pub(super) label: String,
-    pub(super) advice: String,
+    /// A sentence for the user.
+    pub advice: String,
 }
 
 impl Triage {

@@ -122,7 +122,10 @@ impl<'s> FuzzResultHandler<'s> {
             is_timed_out() || (self.should_stop)()
         }) {
             Ok(MinimisationOutcome::Stored(stored)) => {
-                report.print_text(&stored.text(self.args))?;
+                // On etcd, the table of findings names the plan.
+                if run.notes.failures.is_empty() {
+                    report.print_text(&stored.text(self.args))?;
+                }
                 let finding = run
                     .notes
                     .failures

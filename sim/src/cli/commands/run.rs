@@ -170,6 +170,8 @@ impl<'r, W: Write> RunReporter<'r, W> {
     ) -> Result<RunReporter<'r, W>, CommandError> {
         let directory = ReportDirectory::new(args.report.clone())?;
         let jobs = u32::try_from(args.jobs.min(runs).max(1)).unwrap_or(1);
+        let mut findings = FindingTable::default();
+        findings.etcd_version = args.simulated_etcd().map(|etcd| etcd.version);
         Ok(RunReporter {
             args,
             out,
@@ -181,7 +183,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
             status: BatchStatus::default(),
             found_bugs: Vec::new(),
             with_bug: false,
-            findings: FindingTable::default(),
+            findings,
             new_examples: Vec::new(),
             runs: 0,
             expects_full_coverage: false,
@@ -210,7 +212,9 @@ impl<'r, W: Write> RunReporter<'r, W> {
         }
         self.table.add(&RunSummary::of(run), self.jobs);
         let is_known = self.add_findings(run, replay_args, history.as_deref());
-        let is_shown = self.args.details || run.verdict.kind != VerdictKind::Ok && !is_known;
+        // In a large batch, the table of findings replaces their verdicts.
+        let is_in_table = is_known || self.expects_full_coverage && !run.notes.failures.is_empty();
+        let is_shown = self.args.details || run.verdict.kind != VerdictKind::Ok && !is_in_table;
         match self.args.format {
             OutputFormat::Json => {
                 json_run(self.out, run, history.as_deref())?;
@@ -249,9 +253,13 @@ impl<'r, W: Write> RunReporter<'r, W> {
         self.new_examples.clear();
         self.runs += 1;
         for failure in failures {
-            is_known &= !self
-                .findings
-                .count(failure, (&run.scenario, run.seed), self.runs);
+            let plan = (&*run.scenario, run.seed);
+            let is_new = self.findings.count(failure, plan, self.runs);
+            is_known &= !is_new;
+            if is_new && self.expects_full_coverage && self.args.format == OutputFormat::Text {
+                let note = format!("new finding {} in {} {}", failure.signature, plan.0, plan.1);
+                self.warn(&note, ExitStatus::Success);
+            }
             if let Some(history) = history.filter(|_| self.findings.needs_reproduction(failure)) {
                 let example = reproduction(self.args, replay_args, history);
                 self.findings.set_reproduction(failure, example);

@@ -8,6 +8,7 @@ use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::etcd;
 use crate::cli::file_error::with_path;
 use crate::cli::quoting::quoted;
+use gatehouse_clients::findings::Triage;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,6 +51,13 @@ impl Campaign {
             example.race = gatehouse_sim::report::race(&history, &verdict);
             example.page = Some(write_page(&file, &history, &verdict, args)?);
             example.replay = Some(replay_commands(&file, &history, args).join("\n"));
+        }
+        if let Some(signature) = group.finding {
+            let builds = group.runs.iter().filter_map(|run| run.etcd.as_ref());
+            for version in BTreeSet::from_iter(builds.map(|etcd| &etcd.version)) {
+                let advice = Triage::of(signature, version).advice;
+                example.headline += &format!(". On {version}: {advice}");
+            }
         }
         let minimised = group.runs.iter().filter_map(|run| {
             let file =
