@@ -3,7 +3,7 @@
 {
   const shown = [...document.querySelectorAll("#race, section")].map(part => part.textContent).join();
   const failures = Object.entries({
-    "the key is shown as text": shown.includes("put </script></pre><img"),
+    "the key is shown as text": shown.includes("put <\/script></pre><img"),
     "the client is shown as text": shown.includes("<b>{{body}}&amp;"),
     "no markup takes effect": !document.querySelector("img, b") && !window.injected,
     "nothing is wider than the screen": document.documentElement.scrollWidth <= window.innerWidth,

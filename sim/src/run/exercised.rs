@@ -337,8 +337,8 @@ mod tests {
             ("revoke-in-flight", ["P1", "P2", "P3"], ["P5", "P19", "P20"]),
             (
                 "login-vs-change-password",
-                ["P5", "P6", "P7"],
-                ["P2", "P15", "P25"],
+                ["P4", "P5", "P7"],
+                ["P2", "P6", "P25"],
             ),
             ("locks", ["P3", "P9", "P19"], ["P20", "P29", "P32"]),
         ] {
