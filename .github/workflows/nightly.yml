@@ -1,4 +1,5 @@
-# Runs generated plans with new seeds every night, on four machines. Failures and coverage reports are kept for 30 days.
+# Every night, runs generated plans with new seeds on four machines, and each job of `.ci/nightly --list` on a machine
+# of its own. Failures and coverage reports are kept for 30 days.
 name: nightly
 
 on:
@@ -23,16 +24,7 @@ jobs:
         shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v4
-        with:
-          # The API check compares with earlier commits.
-          fetch-depth: 0
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.26"
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-client etcd-server protobuf-compiler libprotobuf-dev
-      - uses: mamba-org/setup-micromamba@v2
-        if: matrix.shard == 1
       - run: bash .ci/nightly "${{ inputs.minutes || '60' }}" "${{ matrix.shard }}/4"
       - uses: actions/upload-artifact@v4
         if: always()
@@ -41,20 +33,7 @@ jobs:
           path: |
             reports/nightly
             scenarios/found
-            target/kubernetes/run/*.log
-            target/robustness
-            target/etcd-suite/*/with-*/*.log
           retention-days: 30
-
-  # Installs the binaries the way a new user would, and tests the .deb.
-  packages:
-    runs-on: ubuntu-latest
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v4
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-client
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" bash packages/try
 
   # Aggregates the shards. Fails if any shard found a failure, or if no shard reached some coverage point.
   sum:
@@ -71,9 +50,68 @@ jobs:
           path: shards
           merge-multiple: true
       - run: bash .ci/nightly sum shards/reports/nightly
+      - run: cat shards/reports/nightly/summary.md >>"$GITHUB_STEP_SUMMARY"
+        if: always()
       - uses: actions/upload-artifact@v4
         if: always()
         with:
           name: report
           path: shards/reports/nightly
+          retention-days: 30
+
+  list:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      jobs: ${{ steps.list.outputs.jobs }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        # An explicit shell turns on pipefail.
+        shell: bash
+        run: |
+          jobs=$(bash .ci/nightly --list | jq --raw-input --null-input --compact-output '[inputs | split(" ")[0]]')
+          echo "jobs=$jobs" >>"$GITHUB_OUTPUT"
+
+  check:
+    name: ${{ matrix.job }}
+    needs: list
+    runs-on: ubuntu-latest
+    # The jobs install Debian's packages as root, and `etcd-bugs` needs the etcd 3.4.23 of Debian 12.
+    container:
+      image: rust:1.95-bookworm
+      # The tests kill members, and an init process must reap those whose parent has exited.
+      options: --init
+    timeout-minutes: 340
+    strategy:
+      fail-fast: false
+      matrix:
+        job: ${{ fromJSON(needs.list.outputs.jobs) }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The API check compares with earlier commits.
+          fetch-depth: 0
+      # The checkout belongs to the runner's user, not to root.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+          cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.job == 'kubernetes'
+        with:
+          init-shell: none
+      - run: bash .ci/nightly --only "${{ matrix.job }}"
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: job-${{ matrix.job }}
+          path: |
+            reports/nightly
+            reports/latest
+            target/kubernetes/run/*.log
+            target/robustness
+            target/etcd-suite/*/with-*/*.log
+          if-no-files-found: ignore
           retention-days: 30
