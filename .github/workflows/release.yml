@@ -11,16 +11,24 @@ permissions:
 
 jobs:
   packages:
-    # Build on the oldest supported system, so that the binaries also run on newer ones.
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-latest
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
       - name: Check that the tag matches the version in Cargo.toml
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - run: bash packages/build packages/out
-      - run: cd packages/out && sha256sum * > SHA256SUMS
+      # The simulator is linked dynamically, so the glibc of the build is the oldest on which it is sure to run.
+      - name: Build with glibc 2.35
+        run: |
+          mkdir packages/out
+          docker run --rm --volume "$PWD:/source" --volume "$(rustc --print sysroot):/rust:ro" --workdir /source \
+            ubuntu:22.04 bash -euc '
+              apt-get update
+              DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends build-essential ca-certificates git
+              git config --global --add safe.directory /source
+              PATH=/rust/bin:$PATH bash packages/build packages/out'
+      - run: cd packages/out && sha256sum -- * > SHA256SUMS
       - run: gh release create "$GITHUB_REF_NAME" --title "$GITHUB_REF_NAME" --notes "See CHANGELOG.md." packages/out/*
         env:
           GH_TOKEN: ${{ github.token }}
