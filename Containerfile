@@ -9,7 +9,8 @@ RUN cargo install --path . --locked --root /installed
 FROM docker.io/library/debian:bookworm-slim
 RUN useradd --system --uid 2379 --home-dir /data gatehouse && install -d -o gatehouse -m 0700 /data
 COPY --from=build /installed/bin/gatehouse /usr/local/bin/
-USER gatehouse
+# Kubernetes can verify `runAsNonRoot` only if the user is a number.
+USER 2379
 VOLUME /data
 EXPOSE 2379 2380
 # The defaults are environment variables rather than flags, so users who pass their own flags need not repeat them.
