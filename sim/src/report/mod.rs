@@ -12,7 +12,7 @@ use data::HtmlReportData;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words::seconds;
-use race::{Importance, RaceStep};
+use race::RaceStep;
 use serde::Serialize;
 use story::SummarisedCallOrFault;
 
@@ -121,7 +121,6 @@ pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
 /// fail, or if nothing in the history is related to the verdict.
 pub fn race(history: &History, verdict: &Verdict) -> Vec<String> {
     let steps = race::steps(history, verdict, TERMINAL_STEPS_MAX).into_iter();
-    let steps = steps.filter(|step| step.importance < Importance::Replication);
     steps
         .map(|step| format!("{:>9}  {}", seconds(step.at_us), step.text))
         .collect()

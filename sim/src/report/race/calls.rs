@@ -122,9 +122,11 @@ impl<'h> CallScan<'_, 'h> {
     fn request(&self, number: u64, token: Option<u64>) -> Option<RaceStep> {
         let call = self.subjects.named_call(number)?;
         let op = shortened(&words::describe_op(call.op));
-        let token = token
-            .map(|login| format!(", with the token from call {login}"))
-            .unwrap_or_default();
+        let token = match token.map(|token| (token, self.subjects.is_login(token))) {
+            Some((login, true)) => format!(", with the token from call {login}"),
+            Some((_, false)) => ", with a JWT that was signed outside the cluster".to_owned(),
+            None => String::new(),
+        };
         let text = format!(
             "{} sends call {number} to n{}: {op}{token}",
             call.client, call.member

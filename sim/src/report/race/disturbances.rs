@@ -32,6 +32,10 @@ pub(super) fn steps(history: &History, subjects: &Subjects<'_>, span: (u64, u64)
     for mut step in all.filter(|step| step.at_us <= span.1 && is_subject(step)) {
         let is_origin =
             step.importance == Importance::Decision && (step.from == blamed || step.from.is_none());
+        // A reload ends the effect of a damaged key file.
+        if step.label == "key file" && (!is_origin || seen.contains("new keys")) {
+            continue;
+        }
         if is_origin && seen.insert(step.label.clone()) {
             steps.push(step);
         } else if step.at_us.saturating_add(FAULT_LEAD_US) >= span.0 && faults < FAULTS_MAX {
@@ -51,6 +55,21 @@ pub(super) fn inconsistency(history: &History, subjects: &Subjects<'_>) -> Optio
     Some(RaceStep {
         is_blamed: true,
         ..annotated(first, "check", "differs", Importance::Cause)
+    })
+}
+
+/// Returns the first restart or snapshot of the blamed member after `after_us`.
+pub(super) fn next_replacement(
+    history: &History,
+    subjects: &Subjects<'_>,
+    after_us: u64,
+) -> Option<RaceStep> {
+    let blamed = Some(Participant::Member(*subjects.members.first()?));
+    let mut all = member_events(history, &subjects.members).into_iter();
+    all.find(|step| {
+        step.at_us > after_us
+            && step.from == blamed
+            && ["restart", "snapshot"].contains(&&*step.label)
     })
 }
 

@@ -17,7 +17,7 @@ use subjects::Subjects;
 
 /// Importance of a step, highest first. If there are too many steps, the least important ones are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Importance {
+enum Importance {
     /// A decision that the verdict blames, or a scheduled delay.
     Cause,
     /// The decision of another call, a proposal from a state that may be outdated, or the last change of where the
@@ -49,7 +49,7 @@ pub(super) struct RaceStep {
     /// Whether the step belongs to the call that the verdict blames.
     is_blamed: bool,
     #[serde(skip)]
-    pub(super) importance: Importance,
+    importance: Importance,
     /// Position of the step's event in the history, which orders steps of the same time.
     #[serde(skip)]
     event: usize,
@@ -88,6 +88,10 @@ pub(super) fn steps(history: &History, verdict: &Verdict, count: usize) -> Vec<R
     };
     steps.extend(disturbances::steps(history, &subjects, span));
     steps.retain(|step| step.at_us <= span.1);
+    // Such a verdict is about what became of a call later, as with a record that a member lost.
+    if subjects.blamed.is_some() && !verdict.sentence.contains("call ") {
+        steps.extend(disturbances::next_replacement(history, &subjects, span.1));
+    }
     steps.sort_by_key(|step| (step.importance, Reverse((step.at_us, step.event))));
     steps.truncate(count);
     steps.sort_by_key(|step| (step.at_us, step.event));

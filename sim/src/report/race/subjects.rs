@@ -67,6 +67,12 @@ impl<'h> Subjects<'h> {
         }
     }
 
+    pub(super) fn is_login(&self, number: u64) -> bool {
+        self.calls
+            .get(&number)
+            .is_some_and(|call| matches!(call.op, Op::Login { .. }))
+    }
+
     pub(super) fn named_call(&self, number: u64) -> Option<&Call<'h>> {
         self.calls
             .get(&number)

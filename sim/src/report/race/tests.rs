@@ -47,6 +47,7 @@ fn race_names_the_cause_in_at_most_nine_lines() {
             Bug::PermCacheStaleAfterSnapshotA,
             &["installs a snapshot", "the permission cache"],
         ),
+        (Bug::AuditSyncedAfterStore, &["restarts from its disk"]),
         (Bug::KeyRotationA, &["reloads its JWT key files"]),
         (Bug::KeyRotationD, &["JWT key file"]),
         (Bug::RecoveryKeepsTokensA, &["force a new cluster"]),

@@ -93,7 +93,7 @@ impl JwtKeyRotator {
         for member in 1..=cluster.size() {
             if self.rng.between(1, 100) <= self.plan.half_written_percent {
                 if let Some(defect) = files.damage(member, self.rng.draw()) {
-                    let text = format!("n{member}'s JWT key file {defect}");
+                    let text = format!("fault: n{member}'s JWT key file {defect}");
                     context
                         .recorder
                         .annotate(AnnotationKind::FileChange, member, text);
