@@ -3,19 +3,30 @@
 //! A *delay point* is one opportunity for a delay in a run: a raft message is sent, or a member reaches a place in its
 //! code where the simulator can hold it up. Delay points are numbered in the order in which they occur.
 //!
-//! A *schedule* is an ascending list of the delay points to delay. A delay changes what happens after it, so the points
-//! that can extend a schedule are known only once that schedule has run. The search therefore runs all schedules with
-//! one delay, then all with two, and so on. The first failure that it finds has the fewest delays.
+//! A *schedule* is an ascending list of the delay points at which to delay, or to crash a member. Each such step changes
+//! what happens after it, so the points that can extend a schedule are known only once that schedule has run. The search
+//! therefore runs all schedules with one step, then all with two, and so on. The first failure has the fewest steps.
 
 use crate::run::{FinishedRun, RunOptions, RunSpec, run_each};
-use gatehouse_clients::plan::Plan;
+use gatehouse_clients::plan::{Plan, ScheduledCrash};
 use gatehouse_judge::verdict::VerdictKind;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// The delays to inject into one run, as an ascending list of delay point numbers. A delay point is one opportunity for
-/// a delay, such as the sending of a raft message. A run numbers these points from 1 as they occur.
+/// a delay, such as the sending of a raft message. A run numbers these points from 1 as they occur. A crash has its
+/// member's number in the bits from `MEMBER_SHIFT` upwards.
 pub type Schedule = Vec<u64>;
+
+const MEMBER_SHIFT: u32 = 48;
+
+/// The largest numbers of delays and of crashes in one schedule.
+#[derive(Clone, Copy)]
+struct Bound {
+    delays: usize,
+    /// Number of members that may crash, one in each schedule.
+    members: u64,
+}
 
 /// Callbacks through which the caller of [`explore`] controls the search over combinations of delays. They restrict the
 /// search to a shard, store results so that it can be resumed, and show progress.
@@ -65,6 +76,25 @@ pub fn explore(
     jobs: usize,
     monitor: &mut impl DelaySearchCallbacks,
 ) -> DelaySearchResult {
+    explore_with_crash(base, (delays_max, false), jobs, monitor)
+}
+
+/// Like [`explore`]. With `may_crash`, each schedule is also tried with a power cut and restart of each member at each
+/// other delay point.
+pub fn explore_with_crash(
+    base: &RunSpec,
+    (delays_max, may_crash): (usize, bool),
+    jobs: usize,
+    monitor: &mut impl DelaySearchCallbacks,
+) -> DelaySearchResult {
+    let bound = Bound {
+        delays: delays_max,
+        members: if may_crash {
+            base.plan.cluster.members
+        } else {
+            0
+        },
+    };
     let mut result = DelaySearchResult {
         passed: 0,
         delay_points: 0,
@@ -72,7 +102,7 @@ pub fn explore(
         failing: None,
     };
     let mut schedules = vec![Schedule::new()];
-    for delays in 0..=delays_max {
+    for delays in 0..=delays_max + usize::from(may_crash) {
         let (mut passed, mut to_run) = (Vec::new(), Vec::new());
         for schedule in schedules {
             match monitor.recorded(&schedule) {
@@ -107,26 +137,48 @@ pub fn explore(
         }
         // A resumed search must continue in the same order as an uninterrupted one.
         passed.sort_unstable();
-        let parents = passed.iter().filter(|_| delays < delays_max);
-        let extended = parents.flat_map(|(schedule, points)| extensions(schedule, *points));
+        let extended = passed
+            .iter()
+            .flat_map(|(schedule, points)| extensions(schedule, *points, bound));
         schedules = extended
-            .filter(|schedule| monitor.covers(schedule[0]))
+            .filter(|schedule| monitor.covers(decode(schedule[0]).0))
             .collect();
     }
     result.is_complete = true;
     result
 }
 
-/// Returns every way to extend `schedule`, a list of delays, by one later delay. `points` is the number of
-/// opportunities for a delay in the run that used `schedule`.
-fn extensions(schedule: &Schedule, points: u64) -> impl Iterator<Item = Schedule> {
-    let first = schedule.last().map_or(1, |last| last + 1);
-    (first..=points).map(|point| [&schedule[..], &[point]].concat())
+/// Returns the delay point of a schedule's step, and the member that crashes there, or 0 for a delay.
+fn decode(step: u64) -> (u64, u64) {
+    (step & ((1 << MEMBER_SHIFT) - 1), step >> MEMBER_SHIFT)
+}
+
+/// Returns every way to extend `schedule` by one later step within `bound`. `points` is the number of delay points in the
+/// run that used `schedule`.
+fn extensions(schedule: &Schedule, points: u64, bound: Bound) -> impl Iterator<Item = Schedule> {
+    let first = schedule.last().map_or(1, |last| decode(*last).0 + 1);
+    let delays = schedule.iter().filter(|step| decode(**step).1 == 0).count();
+    let members = u64::from(delays == bound.delays)..=if delays == schedule.len() {
+        bound.members
+    } else {
+        0
+    };
+    let steps = (first..=points).flat_map(move |point| {
+        members
+            .clone()
+            .map(move |member| member << MEMBER_SHIFT | point)
+    });
+    steps.map(|step| [&schedule[..], &[step]].concat())
 }
 
 fn spec(base: &RunSpec, schedule: &Schedule) -> RunSpec {
     let mut plan = Plan::clone(&base.plan);
-    plan.variation.delays.clone_from(schedule);
+    for (point, member) in schedule.iter().copied().map(decode) {
+        match member {
+            0 => plan.variation.delays.push(point),
+            _ => plan.variation.crash = Some(ScheduledCrash::new(point, member)),
+        }
+    }
     RunSpec {
         plan: Arc::new(plan),
         seed: base.seed,
@@ -143,9 +195,32 @@ mod tests {
 
     #[test]
     fn delay_combination_is_extended_only_with_later_delays() {
-        let all = |schedule: Schedule, points| extensions(&schedule, points).collect::<Vec<_>>();
+        let bound = Bound {
+            delays: 2,
+            members: 0,
+        };
+        let all = |schedule: Schedule, points| Vec::from_iter(extensions(&schedule, points, bound));
         assert_eq!(all(vec![], 2), [[1], [2]]);
         assert_eq!(all(vec![2], 4), [[2, 3], [2, 4]]);
         assert_eq!(all(vec![4], 4), Vec::<Schedule>::new());
+    }
+
+    #[test]
+    fn schedule_has_at_most_one_crash_before_or_after_its_delays() {
+        let bound = Bound {
+            delays: 1,
+            members: 2,
+        };
+        let next = |schedule: Schedule| {
+            Vec::from_iter(
+                extensions(&schedule, 2, bound).map(|steps| decode(*steps.last().unwrap())),
+            )
+        };
+        assert_eq!(
+            next(vec![]),
+            [(1, 0), (1, 1), (1, 2), (2, 0), (2, 1), (2, 2)]
+        );
+        assert_eq!(next(vec![1]), [(2, 1), (2, 2)]);
+        assert_eq!(next(vec![2 << MEMBER_SHIFT | 1]), [(2, 0)]);
     }
 }

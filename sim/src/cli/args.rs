@@ -179,8 +179,11 @@ pub(crate) struct ExploreArgs {
     pub(crate) what: PlanSelectionArgs,
     /// Largest number of delays in one run. If N messages and server steps can be delayed, the search takes about
     /// N^D / D! runs
-    #[arg(long, value_name = "D", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=4))]
+    #[arg(long, value_name = "D", default_value_t = 1, value_parser = clap::value_parser!(u8).range(0..=4))]
     pub(crate) delays: u8,
+    /// With 1, also tries a power cut and restart of each member at each point, alone and with the delays
+    #[arg(long, value_name = "C", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=1))]
+    pub(crate) crashes: u8,
     /// Splits the combinations of delays into N shards by their first delay, and runs shard I
     #[arg(long, value_name = "I/N", value_parser = parse_shard)]
     pub(crate) shard: Option<SeedShard>,

@@ -62,7 +62,8 @@ impl ReportDirectory {
             .name()
             .replace('/', "-b")
             .replace(':', "-")
-            .replace('+', "-d");
+            .replace('+', "-d")
+            .replace('@', "-c");
         let server = super::etcd::file_suffix(run.history.header.etcd.as_ref());
         let name = format!("{}-{seed}{bug}{server}", run.scenario);
         let path = self.reserve_path(&name);

@@ -200,8 +200,8 @@ pub(super) fn unmet_run_expectation(
     history: &History,
     marks: &CoverageCounts,
 ) -> Option<Verdict> {
-    // The section describes a run without chosen delays.
-    if !plan.variation.delays.is_empty() {
+    // The section describes a run without chosen delays or crashes.
+    if plan.variation.has_schedule() {
         return None;
     }
     if let Some(max_gap_ms) = plan.expect.max_gap_ms.filter(|_| !general)

@@ -391,7 +391,7 @@ async fn run_phases(
 /// Runs the first phase of a run, in which clients make calls while faults are injected. Returns when every client has
 /// finished.
 async fn run_safety_phase(context: &Arc<RunContext>) {
-    delay_points::start(&context.plan, &context.labels, &context.recorder);
+    delay_points::start(context);
     let mut faults = faults::start(context);
     faults.extend(faults::key_rotation::start(context));
     let machine = context.cluster.clients();

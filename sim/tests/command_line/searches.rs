@@ -264,3 +264,29 @@ fn failing_schedule_passes_without_the_planted_bug() {
     );
     assert_eq!(json_result(report.path(), &replay, 0)["verdict"], "ok");
 }
+
+#[test]
+fn explore_command_finds_bugs_that_need_a_crash() {
+    let report = tempfile::tempdir().unwrap();
+    let search = "explore race-restart --delays 0 --crashes 1";
+    let clean = json_result(report.path(), search, 0);
+    assert_eq!(
+        clean["schedules"],
+        3 * clean["delay_points"].as_u64().unwrap() + 1
+    );
+    // A member's comparison of its memory with its store reveals the second bug even before a crash.
+    for (bug, prefix) in [
+        ("serves-while-starting/a", "1@"),
+        ("token-table-volatile", "1"),
+    ] {
+        let found = json_result(report.path(), &format!("{search} --bug {bug}"), 0);
+        let name = found["run"].as_str().unwrap();
+        assert!(name.starts_with(prefix), "{found}");
+        let replayed = json_result(
+            report.path(),
+            &format!("replay race-restart --seed {name} --bug {bug}"),
+            0,
+        );
+        assert_eq!(replayed["property"], found["property"]);
+    }
+}

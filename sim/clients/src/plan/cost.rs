@@ -165,7 +165,7 @@ impl Plan {
             && self.mirror.is_none()
             && self.greedy.is_none()
             && self.windows.is_empty()
-            && self.variation.delays.is_empty()
+            && !self.variation.has_schedule()
             && network.loss == 0.0
             && cluster.drift_ppm.is_empty()
             && cluster.versions.is_empty();

@@ -37,7 +37,7 @@ pub use mirror::{MirrorFault, MirrorFaultKind, MirrorSide, MirrorSpec, MovingCli
 pub use read::{PlanReadError, read};
 pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS, TokenForgery};
 pub use suggestions::{bug_names, no_such_bug};
-pub use variation::{DelayExplorationSettings, RngReseedPoint, RunVariation};
+pub use variation::{DelayExplorationSettings, RngReseedPoint, RunVariation, ScheduledCrash};
 pub use write::text;
 
 use gatehouse::config::{SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES};

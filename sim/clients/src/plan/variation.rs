@@ -2,7 +2,8 @@
 //!
 //! A variation is written after the seed. `7/120:3` equals the run of seed 7 for the first 120 events, and then
 //! continues with alternative random sequence number 3. `7+4+17` is the run of seed 7 with delays at the delay points 4
-//! and 17. A delay point is one opportunity for a delay, such as the sending of a raft message.
+//! and 17. A delay point is one opportunity for a delay, such as the sending of a raft message. In `7+4@9n2`, member 2
+//! also loses power at delay point 9.
 
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display, Formatter};
@@ -25,10 +26,28 @@ pub struct RngReseedPoint {
     pub key: u64,
 }
 
-/// Changes that make a simulated run differ from the normal run of its seed. There are two kinds:
+/// A power cut of one member at a delay point, followed by its restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct ScheduledCrash {
+    /// Number of the delay point.
+    pub point: u64,
+    /// Number of the member.
+    pub member: u64,
+}
+
+impl ScheduledCrash {
+    /// Returns the crash of `member` at `point`.
+    pub fn new(point: u64, member: u64) -> ScheduledCrash {
+        ScheduledCrash { point, member }
+    }
+}
+
+/// Changes that make a simulated run differ from the normal run of its seed. There are three kinds:
 ///
 /// - a switch to other random numbers in the middle of the run;
-/// - a delay of one chosen raft message or server step.
+/// - a delay of one chosen raft message or server step;
+/// - a crash of one member at such a message or step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 #[non_exhaustive]
@@ -41,12 +60,19 @@ pub struct RunVariation {
     /// server's code. A run numbers these points from 1 as they occur. [`DelayExplorationSettings`] can restrict the
     /// numbering to a part of the run.
     pub delays: Vec<u64>,
+    /// The crash that the simulator injects.
+    pub crash: Option<ScheduledCrash>,
 }
 
 impl RunVariation {
     /// Whether this variation changes nothing, so that the run is the normal run of its seed.
     pub fn is_empty(&self) -> bool {
-        self.branches.is_empty() && self.delays.is_empty()
+        self.branches.is_empty() && !self.has_schedule()
+    }
+
+    /// Whether this variation has delays or a crash.
+    pub fn has_schedule(&self) -> bool {
+        !self.delays.is_empty() || self.crash.is_some()
     }
 
     /// Returns a copy of `self` that also makes the run switch to different random numbers after `event` events. `key`
@@ -69,7 +95,10 @@ impl Display for RunVariation {
         }
         self.delays
             .iter()
-            .try_for_each(|point| write!(f, "+{point}"))
+            .try_for_each(|point| write!(f, "+{point}"))?;
+        self.crash
+            .iter()
+            .try_for_each(|ScheduledCrash { point, member }| write!(f, "@{point}n{member}"))
     }
 }
 
@@ -77,6 +106,10 @@ impl FromStr for RunVariation {
     type Err = String;
 
     fn from_str(text: &str) -> Result<RunVariation, String> {
+        let (text, crash) = match text.split_once('@') {
+            Some((text, crash)) => (text, Some(parse_crash(crash)?)),
+            None => (text, None),
+        };
         let mut parts = text.split('+');
         let mut branches = parts.next().unwrap_or_default().split('/');
         if branches.next() != Some("") {
@@ -104,8 +137,22 @@ impl FromStr for RunVariation {
                  each be in ascending order"
             ));
         }
-        Ok(RunVariation { branches, delays })
+        Ok(RunVariation {
+            branches,
+            delays,
+            crash,
+        })
     }
+}
+
+fn parse_crash(text: &str) -> Result<ScheduledCrash, String> {
+    let number = |text: &str| text.parse().ok().filter(|number| *number > 0);
+    let crash = text
+        .split_once('n')
+        .and_then(|(point, member)| Some(ScheduledCrash::new(number(point)?, number(member)?)));
+    crash.ok_or_else(|| {
+        format!("expected a delay point and a member at the end, as in 1+7@12n2, not \"@{text}\"")
+    })
 }
 
 fn parse_branch(text: &str) -> Result<RngReseedPoint, String> {
@@ -180,7 +227,15 @@ mod tests {
 
     #[test]
     fn seed_suffix_round_trips_through_text() {
-        for text in ["", "/0:1", "/120:3/200:1", "+4+17", "/9:2+1"] {
+        for text in [
+            "",
+            "/0:1",
+            "/120:3/200:1",
+            "+4+17",
+            "/9:2+1",
+            "@3n1",
+            "/9:2+1@3n2",
+        ] {
             assert_eq!(text.parse::<RunVariation>().unwrap().to_string(), text);
         }
     }
@@ -193,6 +248,8 @@ mod tests {
             ("/120:0", "K from 1"),
             ("/1:99999999999", "K from 1"),
             ("+0", "to delay (1 or more)"),
+            ("@3n1+4", "a member at the end"),
+            ("@3n0", "a member at the end"),
             ("+3+3", "ascending order"),
             ("/5:1/4:1", "ascending order"),
         ] {

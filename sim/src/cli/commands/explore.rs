@@ -14,7 +14,9 @@ use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
-use gatehouse_sim::explore::{DelaySearchCallbacks, DelaySearchResult, Schedule, explore};
+use gatehouse_sim::explore::{
+    DelaySearchCallbacks, DelaySearchResult, Schedule, explore_with_crash,
+};
 use gatehouse_sim::plan;
 use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, run};
 use serde::Serialize;
@@ -30,6 +32,7 @@ struct ExploreCommandJsonOutput<'e> {
     seed: u64,
     bug: Option<&'e str>,
     delays: u8,
+    crashes: u8,
     delay_ms: u64,
     delay_points: u64,
     schedules: usize,
@@ -68,8 +71,7 @@ impl DelaySearchCallbacks for ExploreCommandMonitor<'_> {
     }
 
     fn passed(&mut self, schedule: &Schedule, delay_points: u64) -> ControlFlow<()> {
-        self.progress
-            .advance(|| format!("; schedules with {}", delay_count(self.delays)));
+        self.progress.advance(|| format!("; round {}", self.delays));
         self.write_result = self.log.add(schedule, delay_points);
         match self.write_result.is_err() || self.interrupt.is_set() {
             true => ControlFlow::Break(()),
@@ -90,7 +92,12 @@ pub(crate) fn execute(
 ) -> Result<ExitStatus, CommandError> {
     let selected = select_run(&command.what, args)?;
     let spec = selected.spec(args, single_bug(args, "explore")?);
-    if !spec.plan.variation.delays.is_empty() {
+    if (command.delays, command.crashes) == (0, 0) {
+        return Err(CommandError::Usage(
+            "--delays 0 needs --crashes 1".to_owned(),
+        ));
+    }
+    if spec.plan.variation.has_schedule() {
         let problem =
             "`explore` chooses the delays itself; give it a seed and a plan without delay points";
         return Err(CommandError::Usage(problem.to_owned()));
@@ -116,7 +123,12 @@ pub(crate) fn execute(
             "nothing to resume in {directory}; starting from the beginning"
         ));
     }
-    let mut result = explore(&spec, command.delays.into(), args.jobs, &mut monitor);
+    let mut result = explore_with_crash(
+        &spec,
+        (command.delays.into(), command.crashes > 0),
+        args.jobs,
+        &mut monitor,
+    );
     monitor.progress.clear();
     monitor.write_result?;
     // The search used the checker's fast mode, so repeat the failing run to get the full explanation.
@@ -139,6 +151,7 @@ pub(crate) fn execute(
         seed: spec.seed,
         bug,
         delays: command.delays,
+        crashes: command.crashes,
         delay_ms: spec.plan.race.delay_ms,
         delay_points: result.delay_points,
         schedules: result.passed + usize::from(failed.is_some()),
@@ -220,7 +233,15 @@ fn print_failure(
         args,
     )?;
     let delays = delay_count(run.notes.variation.delays.len());
-    writeln!(out, "schedule {} fails, with {delays}", output.schedules)?;
+    let crash = run.notes.variation.crash;
+    let crash =
+        crash.map(|crash| format!(" and a crash of n{} at point {}", crash.member, crash.point));
+    writeln!(
+        out,
+        "schedule {} fails, with {delays}{}",
+        output.schedules,
+        crash.unwrap_or_default()
+    )?;
     for delay in run.notes.delays.iter().filter(|delay| delay.is_scheduled) {
         writeln!(
             out,
@@ -266,9 +287,14 @@ fn print_bound(
         1 => "the only schedule".to_owned(),
         _ => format!("all {schedules} schedules"),
     };
+    let crash = if output.crashes > 0 {
+        " and 1 crash"
+    } else {
+        ""
+    };
     writeln!(
         out,
-        "no violation in {schedules}{shard} with up to {delays} of {delay_ms} ms ({delay_points} delay points)"
+        "no violation in {schedules}{shard} with up to {delays} of {delay_ms} ms{crash} ({delay_points} delay points)"
     )?;
     match output.bug {
         Some(bug) => writeln!(out, "no schedule found the planted bug: {bug}"),

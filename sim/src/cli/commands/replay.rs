@@ -42,7 +42,7 @@ pub(crate) fn execute(
         if run.notes.variation != spec.plan.variation {
             let (seed, wanted, name) = (run.seed, &spec.plan.variation, run.name());
             let warning = format!(
-                "run {seed}{wanted} ends before its last branch or delay point, so it is the same as run {name}"
+                "run {seed}{wanted} ends before its last branch or delay point, or lacks that member, so it is the same as run {name}"
             );
             report.warn(&warning, ExitStatus::Success);
         }

@@ -206,11 +206,12 @@ fn print_confirmation(
         seeds_to_confirm,
         ..
     } = explanation;
-    if !run.notes.variation.delays.is_empty() {
+    if run.notes.variation.has_schedule() {
+        let crash = run.notes.variation.crash.map_or("", |_| " --crashes 1");
         return writeln!(
             out,
-            "without scheduled delays, the plan fails on {other_failures} of {other_seeds} other seeds; confirm a fix \
-             with `explore --delays {}`, because a change of the code renumbers the delay points",
+            "without its schedule, the plan fails on {other_failures} of {other_seeds} other seeds; confirm a fix \
+             with `explore --delays {}{crash}`, because a change of the code renumbers the delay points",
             run.notes.variation.delays.len()
         );
     }

@@ -3,7 +3,7 @@
 use super::notes::InjectedDelay;
 use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, micros, now_us};
 use gatehouse::window::ServerDelayPoint;
-use gatehouse_clients::plan::RunVariation;
+use gatehouse_clients::plan::{RunVariation, ScheduledCrash};
 use gatehouse_judge::record::{Annotation, AnnotationKind};
 use std::time::Duration;
 
@@ -42,6 +42,16 @@ impl HistoryRecorder {
             notes.variation.delays.push(notes.delay_points);
         }
         is_delayed
+    }
+
+    /// Returns whether the delay point that was counted last is that of `crash`, and if so notes that it takes effect.
+    pub(crate) fn note_crash_if_due(&self, crash: ScheduledCrash) -> bool {
+        let notes = &mut self.record().collector.notes;
+        let is_due = notes.delay_points == crash.point;
+        if is_due {
+            notes.variation.crash = Some(crash);
+        }
+        is_due
     }
 
     /// Adds a delay that begins now to the run's list of injected delays. `is_scheduled` is true if the plan requested
