@@ -153,6 +153,9 @@ pub(crate) fn add_file(
         let verb = match site.mutation {
             Mutation::NeverTrue => "never",
             Mutation::Skip => "skip",
+            Mutation::Boundary(_) => "move the boundary of",
+            Mutation::DropAnd | Mutation::DropOr => "drop the operand",
+            Mutation::DropIncrement(_) => "drop + 1 from",
         };
         let code = on_one_line(&source[site.bytes.clone()]);
         let mut name = format!("{file}: {}: {verb} {code}", site.function);

@@ -1,26 +1,36 @@
 //! Finds the places in one source file that can be mutated, and inserts a run-time switch at each.
 //!
-//! A switch is evaluated only where the mutant would change the execution: after the condition has turned out true, or
-//! just before the statement. A run that evaluates no switch of a mutant is therefore the same with that mutant.
+//! A switch is evaluated only where the mutant would change the execution: after the condition has turned out true, if
+//! the compared values are equal, or just before the statement. A run that evaluates no switch of a mutant is therefore the same with that mutant.
 
+use std::cmp::Reverse;
+use std::mem::discriminant;
 use std::ops::Range;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 use syn::{
-    Arm, Attribute, BinOp, Block, Expr, ExprIf, ExprMatch, ImplItemFn, Item, ItemFn, Pat,
-    Signature, Stmt, UnOp,
+    Arm, Attribute, BinOp, Block, Expr, ExprBinary, ExprIf, ExprMatch, ImplItemFn, Item, ItemFn,
+    Pat, Signature, Stmt, UnOp,
 };
 
 /// Change that a mutant makes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Mutation {
     /// The condition of an `if` or of a match arm is never true.
     NeverTrue,
     /// A call or an assignment that stands as a statement is skipped.
     Skip,
+    /// A comparison gives the other result for equal values. The ranges are those of its operands.
+    Boundary([Range<usize>; 2]),
+    /// An operand of `&&` is always true.
+    DropAnd,
+    /// An operand of `||` is always false.
+    DropOr,
+    /// A sum lacks its `+ 1`. The range is that of the literal.
+    DropIncrement(Range<usize>),
 }
 
-/// A condition or a statement that can be mutated.
+/// An expression or a statement that can be mutated.
 #[derive(Clone, Debug)]
 pub(crate) struct MutationSite {
     pub(crate) mutation: Mutation,
@@ -47,25 +57,47 @@ pub(crate) fn find(source: &str) -> syn::Result<Vec<MutationSite>> {
 /// Returns `source` with a switch at each of `sites`, which are paired with their mutants' numbers. Every line keeps
 /// its number.
 pub(crate) fn insert_switches(source: &str, sites: &[(usize, &MutationSite)]) -> String {
-    // The second field orders insertions at one position: the end of a site comes before the start of the next.
+    // At one position, wrappers end from the inside outwards, and then begin from the outside inwards.
     let mut insertions = Vec::new();
     for (number, site) in sites {
-        let is_original = format!("!crate::mutant::is_active({number})");
-        let (before, after) = match (site.mutation, site.needs_parentheses) {
-            (Mutation::Skip, _) => (format!("if {is_original} {{ "), " }".to_owned()),
-            (Mutation::NeverTrue, true) => ("(".to_owned(), format!(") && {is_original}")),
-            (Mutation::NeverTrue, false) => (String::new(), format!(" && {is_original}")),
-        };
-        insertions.extend([(site.bytes.start, 1, before), (site.bytes.end, 0, after)]);
+        for (bytes, before, after) in wrappers(*number, site) {
+            insertions.push((bytes.start, Some(Reverse(bytes.len())), 0, before));
+            insertions.push((bytes.end, None, bytes.len(), after));
+        }
     }
     insertions.sort();
     let (mut result, mut copied) = (String::new(), 0);
-    for (position, _, text) in insertions {
+    for (position, _, _, text) in insertions {
         result.push_str(&source[copied..position]);
         result.push_str(&text);
         copied = position;
     }
     result + &source[copied..]
+}
+
+/// Returns the pieces of code that the switch of `site` encloses, each with the text before and after it.
+fn wrappers(number: usize, site: &MutationSite) -> Vec<(Range<usize>, String, String)> {
+    let is_active = format!("crate::mutant::is_active({number})");
+    let wrap = |bytes: &Range<usize>, before: &str, after: &str| {
+        (bytes.clone(), before.to_owned(), after.to_owned())
+    };
+    let whole = |before: &str, after: &str| vec![wrap(&site.bytes, before, after)];
+    match &site.mutation {
+        Mutation::Skip => whole(&format!("if !{is_active} {{ "), " }"),
+        Mutation::NeverTrue if site.needs_parentheses => whole("(", &format!(") && !{is_active}")),
+        Mutation::NeverTrue => whole("", &format!(" && !{is_active}")),
+        Mutation::DropAnd => whole("(", &format!(" || {is_active})")),
+        Mutation::DropOr => whole("(", &format!(" && !{is_active})")),
+        Mutation::DropIncrement(one) => vec![wrap(
+            one,
+            &format!("(if {is_active} {{ 0 }} else {{ "),
+            " })",
+        )],
+        Mutation::Boundary([left, right]) => vec![
+            wrap(left, &format!("crate::mutant::Boundary({number}, &("), "))"),
+            wrap(right, "&(", ")"),
+        ],
+    }
 }
 
 #[derive(Default)]
@@ -94,6 +126,20 @@ impl SiteFinder {
         let has_or = matches!(condition, Expr::Binary(binary) if matches!(binary.op, BinOp::Or(_)));
         self.add(Mutation::NeverTrue, condition, has_or);
         self.visit_expr(condition);
+    }
+
+    /// Adds the operands of `&&` or `||`. Those of a longer chain are added when the chain's inner part is visited.
+    fn add_operands(&mut self, expression: &ExprBinary, mutation: &Mutation) {
+        for operand in [&*expression.left, &*expression.right] {
+            let is_chain = matches!(operand, Expr::Binary(inner) if discriminant(&inner.op) == discriminant(&expression.op));
+            // A `let` binds names that the rest needs.
+            let is_fixed = matches!(operand, Expr::Let(_))
+                || matches!(operand, Expr::Macro(call) if call.mac.path.is_ident("cfg"))
+                || value_without_planted_bugs(operand).is_some();
+            if !is_chain && !is_fixed {
+                self.add(mutation.clone(), operand, false);
+            }
+        }
     }
 
     fn visit_function(&mut self, attributes: &[Attribute], signature: &Signature, body: &Block) {
@@ -160,6 +206,34 @@ impl<'ast> Visit<'ast> for SiteFinder {
             None => {}
         }
         self.visit_expr(&arm.body);
+    }
+
+    fn visit_expr(&mut self, expression: &'ast Expr) {
+        match expression {
+            Expr::Binary(_) if value_without_planted_bugs(expression).is_some() => {}
+            // Constants cannot call a switch.
+            Expr::Const(_) => {}
+            Expr::Repeat(array) => self.visit_expr(&array.expr),
+            _ => visit::visit_expr(self, expression),
+        }
+    }
+
+    fn visit_type(&mut self, _: &'ast syn::Type) {}
+
+    fn visit_expr_binary(&mut self, expression: &'ast ExprBinary) {
+        let [left, right] =
+            [&expression.left, &expression.right].map(|operand| operand.span().byte_range());
+        let is_one = matches!(&*expression.right, Expr::Lit(syn::ExprLit { lit: syn::Lit::Int(number), .. }) if number.base10_digits() == "1");
+        match expression.op {
+            BinOp::Lt(_) | BinOp::Le(_) | BinOp::Gt(_) | BinOp::Ge(_) => {
+                self.add(Mutation::Boundary([left, right]), expression, false)
+            }
+            BinOp::And(_) => self.add_operands(expression, &Mutation::DropAnd),
+            BinOp::Or(_) => self.add_operands(expression, &Mutation::DropOr),
+            BinOp::Add(_) if is_one => self.add(Mutation::DropIncrement(right), expression, false),
+            _ => {}
+        }
+        visit::visit_expr_binary(self, expression);
     }
 
     fn visit_stmt(&mut self, statement: &'ast Stmt) {
@@ -280,7 +354,10 @@ mod tests {
         let numbered: Vec<_> = sites.iter().enumerate().collect();
         let result = insert_switches(source, &numbered);
         syn::parse_file(&result).unwrap();
-        result.replace("!crate::mutant::is_active", "off")
+        let result = result.replace("!crate::mutant::is_active", "off");
+        result
+            .replace("crate::mutant::is_active", "on")
+            .replace("crate::mutant::", "")
     }
 
     #[test]
@@ -289,7 +366,15 @@ mod tests {
             mutated(
                 "fn f() { if a || b { 1 } else if let Some(é) = c { 2 } else { match d { 3 if e => 4, _ => 5 } } }"
             ),
-            "fn f() { if (a || b) && off(0) { 1 } else if let Some(é) = c && off(1) { 2 } else { match d { 3 if e && off(2) => 4, _ => 5 } } }"
+            "fn f() { if ((a && off(1)) || (b && off(2))) && off(0) { 1 } else if let Some(é) = c && off(3) { 2 } else { match d { 3 if e && off(4) => 4, _ => 5 } } }"
+        );
+    }
+
+    #[test]
+    fn comparisons_operands_and_increments_have_nested_switches() {
+        assert_eq!(
+            mutated("fn f() -> bool { a < b + 1 && c && d }"),
+            "fn f() -> bool { (Boundary(1, &(a)) < &(b + (if on(2) { 0 } else { 1 })) || on(0)) && (c || on(3)) && (d || on(4)) }"
         );
     }
 
@@ -309,6 +394,7 @@ mod tests {
             "fn f() { match planted(B) { true => { b(); } false => {} } }",
             "fn f() { if a { tracing::warn!(\"a\"); } }",
             "fn f() { self.planted_queue.drain(); if let Some(a) = self.planted_a() { b(); } }",
+            "fn f() { let a: [u8; N + 1] = [0; N + 1]; let b = c < d && planted(B); }",
             "fn planted_f() { a(); } const fn g() { a(); }",
             "#[cfg(test)] mod tests { fn f() { a(); } } #[cfg(not(simulated))] fn g() { a(); }",
         ] {
@@ -322,7 +408,7 @@ mod tests {
             mutated(
                 "fn f() { if planted(B) { a(); } else { b(); } if c && !planted(B) { return; } }"
             ),
-            "fn f() { if planted(B) { a(); } else { if off(0) { b(); } } if c && !planted(B) && off(1) { return; } }"
+            "fn f() { if planted(B) { a(); } else { if off(0) { b(); } } if (c || on(2)) && !planted(B) && off(1) { return; } }"
         );
     }
 }
