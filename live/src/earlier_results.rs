@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 pub(crate) const FINDINGS_FILE: &str = "findings.json";
 
 /// Name of the file in the report directory that holds the text which only `--verbose` prints.
-pub(crate) const DETAILS_FILE: &str = "details.txt";
+/// `gatehouse-sim check` would take a `.txt` or `.log` file for a history.
+pub(crate) const DETAILS_FILE: &str = "details.out";
 
 /// Saves [`FINDINGS_FILE`] of `directory`, and the files of its findings, in a new subdirectory `earlier-N`. Returns the
 /// subdirectory, or `None` if there are no findings to keep.

@@ -11,6 +11,7 @@ use gatehouse_clients::plan::{self, Plan};
 use gatehouse_judge::history_file::save_history;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -149,6 +150,8 @@ fn save_shrunk_plan(
     match run.and_then(|run| script(&run, failure)) {
         Ok(script) => {
             write_file(&file("sh"), &script)?;
+            // Without the permission, the script still runs with `sh`.
+            let _ = std::fs::set_permissions(file("sh"), PermissionsExt::from_mode(0o755));
             reproduction.script = Some(file("sh"));
             reproduction.own_files.push(file("sh"));
             text.extend(script.lines().map(|line| format!("    {line}\n")));

@@ -80,7 +80,7 @@ pub fn explore(
 }
 
 /// Like [`explore`]. With `may_crash`, each schedule is also tried with a power cut and restart of each member at each
-/// other delay point.
+/// delay point.
 pub fn explore_with_crash(
     base: &RunSpec,
     (delays_max, may_crash): (usize, bool),
@@ -90,7 +90,7 @@ pub fn explore_with_crash(
     let bound = Bound {
         delays: delays_max,
         members: if may_crash {
-            base.plan.cluster.members
+            base.plan.cluster.members + base.plan.cluster.spares
         } else {
             0
         },
@@ -156,19 +156,18 @@ fn decode(step: u64) -> (u64, u64) {
 /// Returns every way to extend `schedule` by one later step within `bound`. `points` is the number of delay points in the
 /// run that used `schedule`.
 fn extensions(schedule: &Schedule, points: u64, bound: Bound) -> impl Iterator<Item = Schedule> {
-    let first = schedule.last().map_or(1, |last| decode(*last).0 + 1);
+    let last = schedule.last().map_or((0, u64::MAX), |last| decode(*last));
     let delays = schedule.iter().filter(|step| decode(**step).1 == 0).count();
     let members = u64::from(delays == bound.delays)..=if delays == schedule.len() {
         bound.members
     } else {
         0
     };
-    let steps = (first..=points).flat_map(move |point| {
-        members
-            .clone()
-            .map(move |member| member << MEMBER_SHIFT | point)
-    });
-    steps.map(|step| [&schedule[..], &[step]].concat())
+    let steps =
+        (last.0..=points).flat_map(move |point| members.clone().map(move |member| (point, member)));
+    // A crash may share its point with the delay before it.
+    let steps = steps.filter(move |step| *step > last);
+    steps.map(|(point, member)| [&schedule[..], &[member << MEMBER_SHIFT | point]].concat())
 }
 
 fn spec(base: &RunSpec, schedule: &Schedule) -> RunSpec {
@@ -220,7 +219,7 @@ mod tests {
             next(vec![]),
             [(1, 0), (1, 1), (1, 2), (2, 0), (2, 1), (2, 2)]
         );
-        assert_eq!(next(vec![1]), [(2, 1), (2, 2)]);
+        assert_eq!(next(vec![1]), [(1, 1), (1, 2), (2, 1), (2, 2)]);
         assert_eq!(next(vec![2 << MEMBER_SHIFT | 1]), [(2, 0)]);
     }
 }

@@ -574,6 +574,9 @@ fn freeze_generated(history: &record::History) -> History {
 fn freeze(history: &record::History) -> Result<History, (usize, serde_json::Error)> {
     let header = freeze_header(&history.header).map_err(|cause| (1, cause))?;
     let events = (2..).zip(&history.events);
+    // No check reads annotations.
+    let events = events
+        .filter(|(_, event)| !matches!(event.what, record::HistoryEventKind::Annotations { .. }));
     let events = events.map(|(line, event)| convert(event).map_err(|cause| (line, cause)));
     Ok(History {
         header,

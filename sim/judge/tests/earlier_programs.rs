@@ -126,6 +126,19 @@ fn deprecated_and_current_history_types_share_one_file_format() {
 }
 
 #[test]
+fn deprecated_reader_skips_annotations() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let mut history = record::History::from(&wrongly_denied_put());
+    let mut last = history.ending(None);
+    last.what = record::HistoryEventKind::Annotations {
+        annotations: Box::default(),
+    };
+    history.events.push(last);
+    gatehouse_judge::history_file::save_history(file.path(), &history).unwrap();
+    assert_eq!(read_history(file.path()).unwrap(), wrongly_denied_put());
+}
+
+#[test]
 fn deprecated_functions_give_the_same_results_for_a_generated_history() {
     let history = synthetic::history(500, 2);
     assert_eq!(examine_briefly(&history).verdict.kind, VerdictKind::Ok);

@@ -112,7 +112,7 @@ pub(crate) enum SimulatorCommand {
     },
     /// Enables each planted (deliberate) bug in turn. Reports which correctness property detected the bug, and how
     /// quickly
-    #[command(after_help = planted_bugs_help())]
+    #[command(after_long_help = planted_bugs_help())]
     Bugs(BugsCommandArgs),
     /// Writes an HTML report for a history file. If given a directory of results from `run` or `fuzz`, summarises them
     /// instead

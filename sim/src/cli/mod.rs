@@ -19,7 +19,7 @@ mod report_directory;
 mod results_file;
 mod run_name;
 
-use args::{SeedArgs, SimulatorArgs, SimulatorCommand};
+use args::{ExploreArgs, SeedArgs, SimulatorArgs, SimulatorCommand};
 use checked_args::ValidatedArgs;
 use clap::Parser as _;
 use commands::{
@@ -116,6 +116,7 @@ fn execute(args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, Comm
             SimulatorCommand::Run { .. }
                 | SimulatorCommand::Replay { .. }
                 | SimulatorCommand::Why { .. }
+                | SimulatorCommand::Explore(ExploreArgs { resume: false, .. })
         )
     );
     if stores_histories && options.kept.report.is_none() {

@@ -1,6 +1,7 @@
 //! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
 use crate::cli::member_states::{self, MemberSummary};
+use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_clients::findings::{Triage, triage_all};
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::SimulatedEtcd;
@@ -105,7 +106,7 @@ pub(crate) fn json_run(
 /// Prints the explanation of a verdict as indented lines.
 pub(crate) fn print_explanation(out: &mut impl Write, verdict: &Verdict) -> io::Result<()> {
     for line in &verdict.explanation {
-        writeln!(out, "    {line}")?;
+        writeln!(out, "    {}", abbreviated(line))?;
     }
     Ok(())
 }
@@ -198,11 +199,12 @@ impl ResultsTable {
         row.seeds += 1;
         *row.verdicts.entry(run.verdict.word()).or_default() += 1;
         self.failed += u64::from(run.verdict != VerdictKind::Ok);
-        row.ops += run.ops;
-        row.virtual_time += run.virtual_time;
-        row.wall += run.wall_time / jobs;
+        row.ops = row.ops.saturating_add(run.ops);
+        row.virtual_time = row.virtual_time.saturating_add(run.virtual_time);
+        row.wall = row.wall.saturating_add(run.wall_time / jobs);
         for (name, count) in run.marks {
-            *self.marks.entry(name.clone()).or_default() += count;
+            let total = self.marks.entry(name.clone()).or_default();
+            *total = total.saturating_add(*count);
         }
     }
 

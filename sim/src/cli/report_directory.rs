@@ -4,7 +4,7 @@ use super::progress::print_stderr;
 use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
 use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::plan::{Plan, text};
+use gatehouse_sim::plan::{self, Plan, scenarios, text};
 use gatehouse_sim::run::FinishedRun;
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -160,6 +160,25 @@ fn is_from_different_plan(stored: &History, new: &History) -> bool {
         })
     });
     stored.header.commit == new.header.commit && !a.eq(b)
+}
+
+/// Makes sure that `plan` is the one that belongs to `history`: the plan next to it, or else the scenario of its name.
+pub(crate) fn keep_plan(history: &Path, plan: &Plan) -> Result<(), HistoryError> {
+    let known = match plan::read(&history.with_extension("toml")) {
+        Ok(stored) => Some(stored),
+        Err(_) => scenarios::named(&plan.name)
+            .ok()
+            .map(|scenario| Plan::clone(&scenario.plan)),
+    };
+    // The run's name has the variation.
+    let known = known.map(|known| Plan {
+        variation: plan.variation.clone(),
+        ..known
+    });
+    if known.as_ref() != Some(plan) {
+        write_plan(history, plan)?;
+    }
+    Ok(())
 }
 
 /// Writes `plan` to a file next to the history file `history`, and returns the path of the new file. With this file,

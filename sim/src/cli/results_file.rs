@@ -6,8 +6,8 @@ use super::output::{RunSummary, json_run};
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{Event, History, HistoryEventKind, SimulatedEtcd};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_sim::run::FinishedRun;
-use serde::Deserialize;
+use gatehouse_sim::run::{FinishedRun, PROPERTY_SITUATIONS};
+use serde::{Deserialize, Deserializer};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
@@ -38,9 +38,12 @@ pub(crate) struct StoredRunResult {
     virtual_ms: u64,
     wall_ms: u64,
     pub(crate) marks: CoverageCounts,
-    /// Ids of the properties that the run has exercised.
+    /// One bit for each row of [`PROPERTY_SITUATIONS`], because a campaign holds all its runs in memory.
+    #[serde(default, deserialize_with = "property_bits")]
+    pub(crate) exercised: u64,
+    /// The suffix of the run's name.
     #[serde(default)]
-    pub(crate) exercised: Vec<String>,
+    pub(crate) variation: String,
     /// Commit of the build that executed the run.
     #[serde(default)]
     commit: Option<String>,
@@ -51,13 +54,23 @@ pub(crate) struct StoredRunResult {
     pub(crate) findings: Vec<String>,
 }
 
+fn property_bits<'de, D: Deserializer<'de>>(ids: D) -> Result<u64, D::Error> {
+    let ids = Vec::<String>::deserialize(ids)?;
+    let rows = ids.iter().filter_map(|id| {
+        PROPERTY_SITUATIONS
+            .iter()
+            .position(|(known, _)| known == id)
+    });
+    Ok(rows.fold(0, |bits, row| bits | 1 << row))
+}
+
 impl StoredRunResult {
     /// Builds the result of a run from its history. `file` is the path of the history file, and `verdict` comes from
     /// checking the history again.
     pub(crate) fn from_history(
         history: &History,
         verdict: Verdict,
-        file: PathBuf,
+        file: Option<PathBuf>,
     ) -> StoredRunResult {
         let header = &history.header;
         let is_call = |event: &&Event| matches!(event.what, HistoryEventKind::Invoke { .. });
@@ -70,12 +83,13 @@ impl StoredRunResult {
             sentence: verdict.sentence,
             calls: verdict.calls,
             explanation: verdict.explanation,
-            history: Some(file),
+            history: file,
             ops: history.events.iter().filter(is_call).count() as u64,
             virtual_ms: history.events.last().map_or(0, |event| event.at_us / 1_000),
             wall_ms: 0,
             marks: marks::count(history),
-            exercised: Vec::new(),
+            exercised: 0,
+            variation: header.variation.clone(),
             commit: header.commit.clone(),
             etcd: header.etcd.clone(),
             findings: Vec::new(),

@@ -2,9 +2,9 @@
 function drawProbability() {
   id("inevitable").hidden = !d.why;
   if (!d.why) return;
-  const { samples, decisive, decisive_delays, is_inevitable_from_start } = d.why;
+  const { samples, decisive, decisive_delay, is_inevitable_from_start } = d.why;
   const counts = ({ branches, failed_without, failed_with }) => `${failed_without} of ${branches} branches fail without it, and ${failed_with} with it.`;
-  const lines = decisive_delays.map(delay => `At ${s(delay.at_us)}, ${delay.sentence}: ${counts(delay.comparison)}`);
+  const lines = (decisive_delay ? [decisive_delay] : []).map(delay => `At ${s(delay.at_us)}, ${delay.sentence}: ${counts(delay.comparison)}`);
   if (decisive) lines.push(`The decisive event is number ${decisive.event}, at ${s(decisive.at_us)}: ${decisive.sentence}. ${counts(decisive.comparison)}`);
   else if (!is_inevitable_from_start) lines.push("No single event decides the failure.");
   else if (!lines.length) lines.push("Almost every branch fails, so the failure does not depend on timing.");

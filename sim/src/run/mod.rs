@@ -227,10 +227,13 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         };
         let mut checked = run_checker(|| check(&history)).unwrap_or_else(judgement);
         if checked.verdict.kind != VerdictKind::Violation {
-            checked.verdict = run_failure
+            let failure = run_failure
                 .or(step_failure)
-                .or_else(|| unmet_run_expectation(plan, options.general, &history, &marks))
-                .unwrap_or(checked.verdict);
+                .or_else(|| unmet_run_expectation(plan, options.general, &history, &marks));
+            // The history keeps a failed expectation too, so that `check` and `report` repeat the verdict.
+            history.events.pop();
+            history.events.push(history.ending(failure.as_ref()));
+            checked.verdict = failure.unwrap_or(checked.verdict);
         }
         checked
     };

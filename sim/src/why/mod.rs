@@ -13,6 +13,7 @@ use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use crate::shrink::can_shrink;
 use gatehouse_clients::plan::{Plan, RunVariation};
 use gatehouse_judge::record::{Event, HistoryEventKind, Op};
+use gatehouse_judge::verdict::Verdict;
 use search::{FailureCausingEventSearch, RerunExecutor};
 use serde::Serialize;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -29,10 +30,6 @@ const OTHER_FAILURES_MAX: usize = 12;
 /// pass to confirm a fix. It chooses that number so that an unfixed bug passes them all with at most this probability.
 const MISS_PROBABILITY: f64 = 0.01;
 
-/// Maximum time between the failures of a rerun and of the original run that still counts as the same failure, in
-/// microseconds. It applies only if the verdict names no call.
-const SAME_FAILURE_US: u64 = 250_000;
-
 /// Result of the `why` command's analysis of a failing run: the event that made the failure inevitable, and how often
 /// the plan fails with other seeds.
 #[derive(Clone, Debug, Serialize)]
@@ -43,8 +40,8 @@ pub struct FailureExplanation {
     pub decisive: Option<FailureCausingEvent>,
     /// Whether almost every rerun fails, wherever it begins to differ from the run.
     pub is_inevitable_from_start: bool,
-    /// The run's scheduled delays without which it fails significantly less often.
-    pub decisive_delays: Vec<FailureCausingDelay>,
+    /// The last step of the run's schedule, if the run fails significantly less often without it.
+    pub decisive_delay: Option<FailureCausingDelay>,
     /// Number of failed reruns for each event that was tested, in event order. A rerun repeats the failing run up
     /// to the tested event, and then makes different random choices.
     pub samples: Vec<RerunFailureCount>,
@@ -57,7 +54,7 @@ pub struct FailureExplanation {
     pub seeds_to_confirm: u64,
 }
 
-/// A scheduled delay, such as one that `explore` found, that makes a failure more likely.
+/// A scheduled delay or crash, such as one that `explore` found, that makes a failure more likely.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct FailureCausingDelay {
@@ -170,13 +167,13 @@ pub fn explain(
     if let Some(variation) = runner.divergent.take() {
         return Err(NondeterministicRerunError(variation));
     }
-    let decisive_delays = runner.find_decisive_delays();
+    let decisive_delay = runner.find_decisive_delay();
     let (other_seeds, other_failures) = runner.measure_failure_rate();
     Ok(FailureExplanation {
         decisive: decisive
             .map(|(event, comparison)| describe_decisive(original, event, comparison)),
         is_inevitable_from_start: inevitable == 0,
-        decisive_delays,
+        decisive_delay,
         samples,
         other_seeds,
         other_failures,
@@ -291,10 +288,11 @@ impl<'r> FailureFingerprint<'r> {
     }
 
     fn recurs_in(&self, run: &FinishedRun) -> bool {
+        let wording = |verdict: &Verdict| verdict.sentence.replace(char::is_numeric, "");
         let (verdict, other) = (&self.run.verdict, FailureFingerprint::of(run));
         (verdict.kind, &verdict.property) == (run.verdict.kind, &run.verdict.property)
             && self.call == other.call
-            && (self.call.is_some() || other.at_us.abs_diff(self.at_us) <= SAME_FAILURE_US)
+            && (self.call.is_some() || wording(verdict) == wording(&run.verdict))
     }
 }
 
@@ -312,34 +310,33 @@ struct SimulatorRerunExecutor<'b> {
 }
 
 impl SimulatorRerunExecutor<'_> {
-    /// Compares branches with and without each scheduled delay. They begin after the last of these delays, because an
-    /// earlier branch would give its number to another message.
-    fn find_decisive_delays(&mut self) -> Vec<FailureCausingDelay> {
-        let (base, notes) = (self.base, &self.failure.run.notes);
-        let delays = Vec::from_iter(notes.delays.iter().filter(|delay| delay.is_scheduled));
-        let event = delays.last().map_or(0, |delay| delay.after_events + 1);
-        let mut decisive = Vec::new();
-        for (delay, point) in delays.into_iter().zip(&notes.variation.delays) {
-            let comparison = significance::confirm(|has_delay, keys| {
-                let variations = keys.map(|key| {
-                    let mut variation = base.plan.variation.branched(event, key);
-                    variation.delays.retain(|other| has_delay || other != point);
-                    variation
-                });
-                let mut outcomes = Vec::new();
-                self.run_variations(&Vec::from_iter(variations), 0, &mut |failed| {
-                    outcomes.push(failed);
-                    ControlFlow::Continue(())
-                });
-                outcomes
-            });
-            decisive.extend(comparison.map(|comparison| FailureCausingDelay {
-                at_us: delay.at_us,
-                sentence: delay.description.clone(),
-                comparison,
-            }));
+    /// Compares branches with and without the last scheduled delay or crash. They begin after it, because an earlier
+    /// branch would give its number to another message. So would leaving out an earlier step of the schedule.
+    fn find_decisive_delay(&mut self) -> Option<FailureCausingDelay> {
+        let notes = &self.failure.run.notes;
+        let last = notes.delays.iter().rfind(|delay| delay.is_scheduled)?;
+        let with = &notes.variation;
+        let mut without = with.clone();
+        match with.crash {
+            Some(crash) if Some(&crash.point) > with.delays.last() => without.crash = None,
+            _ => drop(without.delays.pop()),
         }
-        decisive
+        let comparison = significance::confirm(|has_step, keys| {
+            let variation = if has_step { with } else { &without };
+            let variations =
+                Vec::from_iter(keys.map(|key| variation.branched(last.after_events + 1, key)));
+            let mut outcomes = Vec::new();
+            self.run_variations(&variations, 0, &mut |failed| {
+                outcomes.push(failed);
+                ControlFlow::Continue(())
+            });
+            outcomes
+        })?;
+        Some(FailureCausingDelay {
+            at_us: last.at_us,
+            sentence: last.description.clone(),
+            comparison,
+        })
     }
 
     /// Runs `variations`, which must repeat the first `shared` events, and tells `each` whether the failure recurs.

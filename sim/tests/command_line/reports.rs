@@ -38,7 +38,7 @@ fn scheduled_delay_is_named_by_replay_report_and_why() {
     assert_has(
         &why,
         &[
-            "caused by the delay at",
+            "scheduled cause at",
             "confirm a fix with `explore --delays 1`",
         ],
     );
@@ -66,7 +66,12 @@ fn campaign_page_counts_every_run_and_shows_each_kind_of_failure() {
     );
     assert_has(
         &read("index.html"),
-        &["all 2 runs passed", "never reached", "counted if"],
+        &[
+            "2 of 2 runs passed",
+            "no results from fuzz-auth-2-of-2",
+            "never reached",
+            "counted if",
+        ],
     );
     let found = run_line(
         report.path(),
@@ -114,7 +119,7 @@ fn campaign_page_shows_the_smallest_plan_of_a_real_failure() {
     assert_has(
         &page,
         &[
-            "2 of 2 runs did not pass",
+            "failed: 0 of 2 runs passed",
             "# &lt;small>",
             "fuzz-v2-2.min.toml",
         ],
@@ -216,4 +221,42 @@ fn error_does_not_repeat_a_long_line_of_input() {
         let error = stderr(&simulate(folder.path(), &[command, path.to_str().unwrap()]));
         assert!(error.contains(name) && error.len() < 2_000, "{error}");
     }
+}
+
+#[test]
+fn report_repeats_a_failure_of_an_edited_scenario_beside_fuzz_results() {
+    let report = tempfile::tempdir().unwrap();
+    let file = |name: &str| report.path().join(name);
+    let scenario = include_str!("../../../scenarios/race-token-lag.toml");
+    std::fs::write(
+        file("mine.toml"),
+        scenario.replace("after_ms = 20", "expect = \"denied\""),
+    )
+    .unwrap();
+    std::fs::write(file("index.html"), "mine").unwrap();
+    run_line(report.path(), "fuzz --seed 1 --profile v2");
+    let run = simulate(report.path(), &["run", file("mine.toml").to_str().unwrap()]);
+    assert_eq!(run.status.code(), Some(1));
+    let summary = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+    assert_eq!(summary.status.code(), Some(1), "{}", stdout(&summary));
+    let read = |name: &str| std::fs::read_to_string(file(name)).unwrap();
+    assert_eq!(read("index.html"), "mine");
+    assert_has(
+        &read("gatehouse-index.html"),
+        &[
+            "failed: 1 of 2 runs passed",
+            "race-token-lag-1.toml --seed 1",
+        ],
+    );
+    assert_has(&read("race-token-lag-1.toml"), &["denied"]);
+}
+
+#[test]
+fn why_names_no_event_if_every_branch_fails_without_a_call() {
+    let report = tempfile::tempdir().unwrap();
+    let why = stdout(&run_line(
+        report.path(),
+        "why race-restart --bug token-table-volatile",
+    ));
+    assert_has(&why, &["inevitable from the start"]);
 }

@@ -230,7 +230,7 @@ fn describe_valid_token(
     }
     let (member, issued) = (call.member, token.index);
     format!(
-        "{valid}: n{member} had applied the log up to index {seen}, and the token was issued at index {issued}"
+        "{valid}: n{member} served the state at index {seen}, and the token was issued at index {issued}"
     )
 }
 

@@ -43,8 +43,10 @@ impl Annotation {
 pub enum AnnotationKind {
     /// A delay that the run's name selects, as in `1+7`.
     ScheduledDelay,
-    /// A delay in one of the plan's delay windows.
+    /// A delay of one call in one of the plan's delay windows.
     RandomDelay,
+    /// A delay in one of these windows that affects all calls of the member.
+    RandomMemberDelay,
     /// A change of the member's configuration files.
     FileChange,
     /// A difference between the member's memory and its store.

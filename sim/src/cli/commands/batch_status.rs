@@ -2,32 +2,41 @@
 
 use super::ExitStatus;
 use crate::cli::output::RunSummary;
+use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
+use std::collections::BTreeMap;
 
-/// Share of the generated plans that may prove nothing.
+/// Share of a profile's generated plans that may prove nothing.
 const EMPTY_PLANS_PERCENT_MAX: u64 = 1;
 
 /// The combined verdict of runs without a planted bug.
 #[derive(Default)]
 pub(super) struct BatchStatus {
     worst: ExitStatus,
-    generated: u64,
-    /// Number of generated plans that passed every check, but had too few answered calls to prove anything.
-    empty: u64,
+    /// For each profile, the number of its plans, and of those that passed every check but had too few answered calls to
+    /// prove anything.
+    generated: BTreeMap<String, (u64, u64)>,
 }
 
 impl BatchStatus {
     pub(super) fn add(&mut self, run: &RunSummary<'_>) {
-        let is_generated = run.scenario.starts_with("fuzz-");
-        self.generated += u64::from(is_generated);
-        match (run.verdict, run.property) {
-            (VerdictKind::Undecided, Some("coverage")) if is_generated => self.empty += 1,
-            (kind, _) => self.worst = self.worst.worse(ExitStatus::of(kind)),
+        let mut status = ExitStatus::of(run.verdict);
+        if run.scenario.starts_with("fuzz-") {
+            let (plans, empty) = self.generated.entry(run.scenario.to_owned()).or_default();
+            *plans += 1;
+            if (run.verdict, run.property) == (VerdictKind::Undecided, Some("coverage")) {
+                (*empty, status) = (*empty + 1, ExitStatus::Success);
+            }
         }
+        self.worst = self.worst.worse(status);
     }
 
     pub(super) fn exit_status(&self) -> ExitStatus {
-        match self.empty * 100 > self.generated * EMPTY_PLANS_PERCENT_MAX {
+        match self
+            .generated
+            .values()
+            .any(|(plans, empty)| empty * 100 > plans * EMPTY_PLANS_PERCENT_MAX)
+        {
             true => self.worst.worse(ExitStatus::Undecided),
             false => self.worst,
         }
@@ -35,11 +44,10 @@ impl BatchStatus {
 
     /// Returns a sentence about the generated plans that proved nothing, if there are any.
     pub(super) fn empty_plans(&self) -> Option<String> {
-        (self.empty > 0).then(|| {
-            format!(
-                "{} of {} generated plans proved nothing; up to {EMPTY_PLANS_PERCENT_MAX} % may",
-                self.empty, self.generated
-            )
+        let empty: u64 = self.generated.values().map(|(_, empty)| empty).sum();
+        let plans = counted(empty, "generated plan");
+        (empty > 0).then(|| {
+            format!("{plans} proved nothing; up to {EMPTY_PLANS_PERCENT_MAX} % of a profile may")
         })
     }
 }
@@ -53,6 +61,9 @@ mod tests {
     /// Returns the status of one undecided run and `passed` others.
     fn status(scenario: &str, property: &str, passed: usize) -> ExitStatus {
         let mut status = BatchStatus::default();
+        status
+            .generated
+            .insert("fuzz-other".to_owned(), (10_000, 0));
         for verdict in [VerdictKind::Undecided]
             .into_iter()
             .chain(vec![VerdictKind::Ok; passed])

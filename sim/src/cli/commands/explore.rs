@@ -11,7 +11,7 @@ use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use crate::cli::progress::{ProgressDisplay, print_stderr};
-use crate::cli::report_directory::ReportDirectory;
+use crate::cli::report_directory::{ReportDirectory, keep_plan};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
 use gatehouse_sim::explore::{
@@ -146,6 +146,10 @@ pub(crate) fn execute(
         return Ok(ExitStatus::Nondeterminism);
     }
     let history = failed.as_ref().map(|run| directory.store_if_needed(run));
+    let history = history.transpose()?.flatten();
+    if let Some(history) = &history {
+        keep_plan(history, &spec.plan)?;
+    }
     let output = ExploreCommandJsonOutput {
         scenario: &spec.plan.name,
         seed: spec.seed,
@@ -161,7 +165,7 @@ pub(crate) fn execute(
             .as_ref()
             .and_then(|run| run.verdict.property.as_deref()),
         run: failed.as_ref().map(FinishedRun::name),
-        history: history.transpose()?.flatten(),
+        history,
     };
     match (args.format, &failed) {
         (OutputFormat::Json, _) => json_line(out, &output)?,
@@ -233,14 +237,11 @@ fn print_failure(
         args,
     )?;
     let delays = delay_count(run.notes.variation.delays.len());
-    let crash = run.notes.variation.crash;
-    let crash =
-        crash.map(|crash| format!(" and a crash of n{} at point {}", crash.member, crash.point));
+    let crash = run.notes.variation.crash.map_or("", |_| " and a crash");
     writeln!(
         out,
-        "schedule {} fails, with {delays}{}",
-        output.schedules,
-        crash.unwrap_or_default()
+        "schedule {} fails, with {delays}{crash}",
+        output.schedules
     )?;
     for delay in run.notes.delays.iter().filter(|delay| delay.is_scheduled) {
         writeln!(

@@ -57,19 +57,20 @@ impl FuzzArgs {
         args: &ValidatedArgs,
         report: &mut RunReporter<'_, W>,
     ) -> Result<(Option<FuzzResultsFile>, Vec<StoredRunResult>), CommandError> {
-        if !args.bugs.is_empty() || args.backwards {
-            if self.resume {
-                let problem = "--resume cannot be used with --bug";
-                return Err(CommandError::Usage(problem.to_owned()));
-            }
-            // These results only feed the summary, so several commands may share the directory.
-            let file =
-                (!args.backwards).then(|| FuzzResultsFile::create(&self.results_path(args)).ok());
-            return Ok((file.flatten().map(|(file, _)| file), Vec::new()));
+        if (!args.bugs.is_empty() || args.backwards) && self.resume {
+            let problem = "--resume cannot be used with --bug";
+            return Err(CommandError::Usage(problem.to_owned()));
+        }
+        if args.backwards {
+            return Ok((None, Vec::new()));
         }
         let path = self.results_path(args);
         if !self.resume {
-            let (file, backup) = FuzzResultsFile::create(&path)?;
+            let (file, backup) = match FuzzResultsFile::create(&path) {
+                // With a planted bug, the results only feed the summary, so several commands may share the directory.
+                Err(_) if !args.bugs.is_empty() => return Ok((None, Vec::new())),
+                created => created?,
+            };
             if let Some(backup) = backup {
                 let note = format!(
                     "backed up the results of an earlier `fuzz` command to {}",

@@ -42,7 +42,7 @@ pub(super) fn write_jepsen_page(
     history: &JepsenHistory,
     verdict: &Verdict,
 ) -> io::Result<PathBuf> {
-    let summary = jepsen::summary(verdict).to_string();
+    let summary = jepsen::summary(verdict);
     let (headline, details) = summary.split_once('\n').unwrap_or((&summary, ""));
     let (model, calls) = (history.model.name(), history.len());
     let subtitle = format!("{}: {calls} calls, checked as {model}", file.display());
@@ -59,22 +59,33 @@ pub(super) fn write_jepsen_page(
     Ok(page)
 }
 
-/// Returns the `replay` and `shrink` command lines for the run in `history`, which is stored in `file`.
+/// Returns the command lines that repeat and minimise the run in `history`, which is stored in `file`.
 pub(super) fn replay_commands(file: &Path, history: &History, args: &ValidatedArgs) -> Vec<String> {
     let header = &history.header;
-    let bug = header.bug.as_ref().map(|slug| format!(" --bug {slug}"));
+    let bug = header
+        .bug
+        .as_ref()
+        .map(|slug| format!(" --bug {}", quoted(slug)));
     let options = bug.unwrap_or_default() + &etcd::arguments(header.etcd.as_ref());
-    let plan = file.with_extension("toml");
+    let (plan, name) = (file.with_extension("toml"), quoted(header.run_name()));
+    if header.rules.is_some() && header.etcd.is_none() {
+        // The simulator cannot repeat a run on a real cluster.
+        let command = format!(
+            "gatehouse-live --server SERVER --seed {name} {}",
+            quoted(&plan)
+        );
+        return Vec::from_iter(plan.is_file().then_some(command));
+    }
     let plan_args = match header.scenario.strip_prefix("fuzz-") {
         Some(profile) if gatehouse_sim::fuzz::FuzzProfile::named(profile).is_some() => {
-            format!("{} --profile {profile}", header.run_name())
+            format!("{name} --profile {profile}")
         }
+        _ if plan.is_file() => format!("{} --seed {name}", quoted(&plan)),
         _ if scenarios::named(&header.scenario).is_ok() => {
-            format!("{} --scenario {}", header.run_name(), header.scenario)
+            format!("{name} --scenario {}", header.scenario)
         }
-        _ if plan.is_file() => format!("{} --seed {}", quoted(&plan), header.run_name()),
         // The history records only the plan's name, so the path of any other plan is unknown.
-        _ => format!("PLAN.toml --seed {}", header.run_name()),
+        _ => format!("PLAN.toml --seed {name}"),
     };
     ["replay", "shrink"]
         .map(|command| format!("{} {command} {plan_args}{options}", args.program))

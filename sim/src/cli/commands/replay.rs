@@ -2,12 +2,12 @@
 //! member at a chosen time.
 
 use super::run::RunReporter;
-use super::selection::{PlanSource, select_run};
+use super::selection::select_run;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::member_states;
-use crate::cli::report_directory::write_plan;
+use crate::cli::report_directory::keep_plan;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::run::run;
 use std::io::Write;
@@ -47,10 +47,8 @@ pub(crate) fn execute(
             report.warn(&warning, ExitStatus::Success);
         }
         let history = report.add_run(&run, &selected.replay_args(&run))?;
-        if let (PlanSource::Generated(_), Some(history)) = (&selected.source, &history)
-            && run.verdict.kind != VerdictKind::Ok
-        {
-            write_plan(history, &spec.plan)?;
+        if let Some(history) = history.filter(|_| run.verdict.kind != VerdictKind::Ok) {
+            keep_plan(&history, &spec.plan)?;
         }
         if let Some(until) = until {
             report.print_text(&member_states::text(&run, until))?;

@@ -11,9 +11,10 @@ use crate::cli::options::{JepsenOptions, OutputFormat};
 use crate::cli::output::{ResultsTable, json_line, print_explanation, print_race};
 use crate::cli::progress::print_stderr;
 use crate::cli::results_file::{RESULTS_SUFFIX, StoredRunResult};
+use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_judge::assess;
-use gatehouse_judge::history_file::load_history;
-use gatehouse_judge::record::History;
+use gatehouse_judge::jepsen::JepsenHistory;
+use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::report;
@@ -47,68 +48,47 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    if !path.is_dir() {
-        report_file(path, jepsen, args, out)?;
-        return Ok(ExitStatus::Success);
+    if path.is_dir() {
+        return summarise_directory(path, jepsen, args, out);
     }
-    if !files_with_suffix(path, ".jsonl")?.is_empty() && jepsen.model.is_none() {
-        return summarise_directory(path, args, out);
+    match read_history(path, jepsen, &|_| None)? {
+        AnyHistory::Native(history) => {
+            report_history(path, &history, &assess(&history).verdict, args, out)?
+        }
+        AnyHistory::Jepsen(history) => drop(report_jepsen(path, &history, args, out)?),
     }
-    let files = find_histories(&[path.to_owned()]).map_err(|_| nothing_to_report(path))?;
-    files.iter().try_fold(ExitStatus::Success, |exit, file| {
-        Ok(exit.worse(report_file(file, jepsen, args, out)?))
-    })
+    Ok(ExitStatus::Success)
 }
 
-fn nothing_to_report(directory: &Path) -> CommandError {
-    CommandError::Usage(format!(
-        "{}: the directory contains neither `fuzz` results nor history files",
-        directory.display()
-    ))
-}
-
-/// Writes the page of the history in `file`, and returns the status of its verdict.
-fn report_file(
+/// Writes the page of a Jepsen history, and prints and returns its verdict.
+fn report_jepsen(
     file: &Path,
-    jepsen: &JepsenOptions,
+    history: &JepsenHistory,
     args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<ExitStatus, CommandError> {
-    match read_history(file, jepsen)? {
-        AnyHistory::Native(history) => {
-            let verdict = assess(&history).verdict;
-            report_history(file, &history, &verdict, args, out)?;
-            // With a planted bug, a violation is the expected result.
-            Ok(history
-                .header
-                .bug
-                .map_or(ExitStatus::of(verdict.kind), |_| ExitStatus::Success))
-        }
-        AnyHistory::Jepsen(history) => {
-            let verdict = history.judge();
-            let page = write_jepsen_page(file, &history, &verdict)?;
-            match args.format {
-                OutputFormat::Json => json_line(
-                    out,
-                    &serde_json::json!({
-                        "history": file.to_string_lossy(), "verdict": verdict.kind, "property": verdict.property,
-                        "sentence": verdict.sentence, "page": page.to_string_lossy(),
-                    }),
-                )?,
-                OutputFormat::Text => {
-                    writeln!(
-                        out,
-                        "{}: {}",
-                        file.display(),
-                        check::jepsen::summary(&verdict)
-                    )?;
-                    print_explanation(out, &verdict)?;
-                    writeln!(out, "page: {}", page.display())?;
-                }
-            }
-            Ok(ExitStatus::of(verdict.kind))
+) -> Result<Verdict, CommandError> {
+    let verdict = history.judge();
+    let page = write_jepsen_page(file, history, &verdict)?;
+    match args.format {
+        OutputFormat::Json => json_line(
+            out,
+            &serde_json::json!({
+                "history": file.to_string_lossy(), "verdict": verdict.kind, "property": verdict.property,
+                "sentence": verdict.sentence, "page": page.to_string_lossy(),
+            }),
+        )?,
+        OutputFormat::Text => {
+            writeln!(
+                out,
+                "{}: {}",
+                file.display(),
+                check::jepsen::summary(&verdict)
+            )?;
+            print_explanation(out, &verdict)?;
+            writeln!(out, "page: {}", page.display())?;
         }
     }
+    Ok(verdict)
 }
 
 /// Writes the HTML report for a history, next to the history file. Then prints the verdict, the run's most important
@@ -159,37 +139,72 @@ fn report_history(
     Ok(())
 }
 
-/// Writes the page of each history in `directory`, and adds the runs that `campaign` lacks.
+/// Writes the pages of the histories in `directory`, and adds the runs that `campaign` lacks. Beside the results of a
+/// search without a planted bug, it leaves out that search's histories, of which there may be thousands.
 fn add_histories(
-    directory: &Path,
+    (directory, jepsen): (&Path, &JepsenOptions),
     campaign: &mut Campaign,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
+    let has_search = campaign.clean_runs().next().is_some();
     let known = campaign
         .runs
         .iter()
         .filter_map(|run| run.history.as_deref()?.file_name());
     let known = BTreeSet::from_iter(known.map(OsStr::to_owned));
-    for file in files_with_suffix(directory, ".jsonl")? {
-        if file.to_string_lossy().ends_with(RESULTS_SUFFIX) {
+    let mut files = files_with_suffix(directory, ".jsonl")?;
+    let has_own_files = !files.is_empty();
+    // Subdirectories of a report directory belong to other commands, such as the canaries of the nightly run.
+    let others = find_histories(&[directory.to_owned()])
+        .unwrap_or_default()
+        .into_iter();
+    files
+        .extend(others.filter(|file| !has_own_files || file.extension() != Some("jsonl".as_ref())));
+    for file in files {
+        let name = file.file_name().unwrap_or_default();
+        let is_known = known.contains(name);
+        if name.to_string_lossy().ends_with(RESULTS_SUFFIX)
+            || has_search && (is_known || name.to_string_lossy().starts_with("fuzz-"))
+        {
             continue;
         }
-        let history = load_history(&file)?;
-        let verdict = assess(&history).verdict;
-        if verdict.kind == VerdictKind::Ok && args.format == OutputFormat::Text {
-            // The details of a passing run are only shown on its page.
-            let page = write_page(&file, &history, &verdict, args)?;
-            writeln!(out, "page: {}", page.display())?;
-        } else {
-            report_history(&file, &history, &verdict, args, out)?;
-        }
-        if !file.file_name().is_some_and(|name| known.contains(name)) {
-            let mut run = StoredRunResult::from_history(&history, verdict, file);
-            // Stored histories are a sample of the runs, so their coverage says nothing.
-            run.marks.clear();
-            campaign.runs.push(run);
-        }
+        let mut run = match read_history(&file, jepsen, &|_| None) {
+            Ok(AnyHistory::Native(history)) => {
+                let verdict = assess(&history).verdict;
+                if verdict.kind == VerdictKind::Ok && args.format == OutputFormat::Text {
+                    // The details of a passing run are only shown on its page.
+                    let page = write_page(&file, &history, &verdict, args)?;
+                    writeln!(out, "page: {}", page.display())?;
+                } else {
+                    report_history(&file, &history, &verdict, args, out)?;
+                }
+                StoredRunResult::from_history(&history, verdict, Some(file))
+            }
+            Ok(AnyHistory::Jepsen(history)) => {
+                let verdict = report_jepsen(&file, &history, args, out)?;
+                let header = Header::new(file.to_string_lossy(), 0);
+                StoredRunResult::from_history(
+                    &History {
+                        header,
+                        events: Vec::new(),
+                    },
+                    verdict,
+                    None,
+                )
+            }
+            // A report directory may also hold logs and notes.
+            Err(error)
+                if has_search || has_own_files && file.extension() != Some("jsonl".as_ref()) =>
+            {
+                print_stderr(&format!("skipping {}", abbreviated(&error.to_string())));
+                continue;
+            }
+            Err(error) => return Err(error),
+        };
+        // Stored histories are a sample of the runs, so their coverage says nothing.
+        run.marks.clear();
+        campaign.runs.extend(Some(run).filter(|_| !is_known));
     }
     Ok(())
 }
@@ -221,21 +236,25 @@ fn report_failures(
     Ok(())
 }
 
-/// Summarises the fuzz results of all shards in `directory`. If these have no run without a planted bug, it also reports
-/// each stored history.
+/// Summarises the fuzz results of all shards in `directory`, and its other histories.
 fn summarise_directory(
     directory: &Path,
+    jepsen: &JepsenOptions,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let mut campaign = Campaign::read(directory)?;
     let has_clean_results = campaign.clean_runs().next().is_some();
-    match has_clean_results {
-        true => report_failures(&campaign, args, out)?,
-        false => add_histories(directory, &mut campaign, args, out)?,
+    if has_clean_results {
+        report_failures(&campaign, args, out)?;
     }
+    add_histories((directory, jepsen), &mut campaign, args, out)?;
     if campaign.runs.is_empty() {
-        return Err(nothing_to_report(directory));
+        let problem = "the directory contains neither `fuzz` results nor history files";
+        return Err(CommandError::Usage(format!(
+            "{}: {problem}",
+            directory.display()
+        )));
     }
     let page = campaign.write_pages(args);
     let coverage = campaign.coverage();
@@ -250,6 +269,9 @@ fn summarise_directory(
         table.print(out, false)?;
         if let Some(sentence) = campaign.status().empty_plans() {
             writeln!(out, "{sentence}")?;
+        }
+        for shard in campaign.missing_shards() {
+            writeln!(out, "no results from {shard}")?;
         }
         // Unreached coverage points do not indicate a server bug, only that too little was tested.
         if !missed.is_empty() {

@@ -10,7 +10,7 @@ use crate::cli::output::{
 };
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::quoting::quoted;
-use crate::cli::report_directory::ReportDirectory;
+use crate::cli::report_directory::{ReportDirectory, keep_plan};
 use gatehouse_clients::findings::{FindingTable, PlanFailure, Reproduction};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
@@ -99,15 +99,23 @@ pub(crate) fn execute(
     let mut report = RunReporter::new(args, work.len(), None, out)?;
     // A single scenario is not expected to reach every coverage point.
     report.expects_full_coverage = scenarios.len() > 1;
-    let mut files = files.iter();
+    let mut files = files.iter().zip(&work);
     let mut failure = None;
     run_all(&work, args.jobs, |run| {
-        let file = files
+        let (file, spec) = files
             .next()
             .expect("`run_all` yields one result per requested run, in order");
         let replay_args = format!("{} --seed {}", quoted(file), run.name());
-        match report.add_run(&run, &replay_args) {
-            Ok(_) => ControlFlow::Continue(()),
+        let stored = report
+            .add_run(&run, &replay_args)
+            .and_then(|history| match history {
+                Some(history) if run.verdict.kind != VerdictKind::Ok => {
+                    Ok(keep_plan(&history, &spec.plan)?)
+                }
+                _ => Ok(()),
+            });
+        match stored {
+            Ok(()) => ControlFlow::Continue(()),
             Err(error) => {
                 failure = Some(error);
                 ControlFlow::Break(())

@@ -81,7 +81,7 @@ pub(crate) fn execute(
         selected.replay_args(&run),
         args.replay_options(run.bug)
     );
-    let page = plan_file.with_extension("html");
+    let page = plan_file.with_extension("why.html");
     let html = report::page_with_explanation(
         &run.history,
         &run.verdict,
@@ -126,7 +126,7 @@ fn print_explanation(
     let summary = VerdictSummary::new(&run.verdict, &run.history);
     writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
     print_race(out, &report::race(&run.history, &run.verdict))?;
-    for delay in &explanation.decisive_delays {
+    if let Some(delay) = &explanation.decisive_delay {
         let BranchComparison {
             branches,
             failed_without,
@@ -135,8 +135,8 @@ fn print_explanation(
         } = delay.comparison;
         writeln!(
             out,
-            "caused by the delay at {}: {}\n    branches that fail: {failed_without} of {branches} without this \
-             delay, {failed_with} of {branches} with it",
+            "scheduled cause at {}: {}\n    branches that fail: {failed_without} of {branches} without it, \
+             {failed_with} of {branches} with it",
             seconds(delay.at_us),
             delay.sentence
         )?;
@@ -183,7 +183,7 @@ fn print_explanation(
     } else if let Some(first) = explanation
         .samples
         .first()
-        .filter(|_| explanation.decisive_delays.is_empty())
+        .filter(|_| explanation.decisive_delay.is_none())
     {
         writeln!(
             out,

@@ -175,7 +175,17 @@ impl<'h> CallScan<'_, 'h> {
     fn read(&self, number: u64, index: u64) -> Option<RaceStep> {
         let member = self.subjects.named_call(number)?.member;
         let (subject, lag) = (self.describe(number), self.lag(index));
-        let text = format!("n{member} decides {subject} on its own state at index {index}{lag}");
+        let applied = self
+            .applied
+            .get(&member)
+            .filter(|applied| **applied > index);
+        let hidden = applied.map(|applied| {
+            format!("; it has applied index {applied}, but this call does not see that")
+        });
+        let text = format!(
+            "n{member} decides {subject} on its own state at index {index}{lag}{}",
+            hidden.unwrap_or_default()
+        );
         Some(self.decision(Some(number), member, format!("decides at {index}"), text))
     }
 
@@ -233,7 +243,7 @@ impl<'h> CallScan<'_, 'h> {
             "n{member} applies {subject} at index {index}: {}{details}",
             result(entry)
         );
-        let mut step = self.decision(number, member, format!("applies {index}"), text);
+        let mut step = self.decision(number, member, format!("applies entry {index}"), text);
         step.kind = "entry";
         if divergence.is_some() {
             (step.importance, self.has_divergence) = (Importance::Cause, true);
@@ -302,6 +312,8 @@ fn divergence(first: &EntryAppliedEvent, entry: &EntryAppliedEvent) -> Option<St
                 ", at revision {}; {who} had {}",
                 entry.kv_revision, first.kv_revision
             )
+        } else if first.digest != entry.digest {
+            format!("; {who} had another state there")
         } else {
             return None;
         },

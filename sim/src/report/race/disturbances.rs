@@ -17,7 +17,10 @@ const FAULT_LEAD_US: u64 = 2_000_000;
 /// A shorter random delay is within the variation of ordinary latencies.
 const RANDOM_DELAY_MIN_US: u64 = 15_000;
 
-/// Returns the disturbances of the race, whose first and last steps are at the times in `span`.
+/// Longest time between the end of a delay and the step that it has delayed.
+const DELAYED_STEP_US: u64 = 10_000;
+
+/// Returns the faults of the race, whose first and last steps are at the times in `span`.
 pub(super) fn steps(history: &History, subjects: &Subjects<'_>, span: (u64, u64)) -> Vec<RaceStep> {
     let is_subject = |step: &RaceStep| match step.from {
         Some(Participant::Member(member)) => subjects.members.contains(&member),
@@ -43,7 +46,6 @@ pub(super) fn steps(history: &History, subjects: &Subjects<'_>, span: (u64, u64)
             steps.push(step);
         }
     }
-    steps.extend(delays(history, subjects));
     steps
 }
 
@@ -73,10 +75,11 @@ pub(super) fn next_replacement(
     })
 }
 
-/// Returns the last `count` faults. Of those that differ only in their numbers, it returns the last.
-pub(super) fn last_faults(history: &History, count: usize) -> Vec<RaceStep> {
+/// Returns the last `count` faults, of `member` or of all. Of those that differ only in their numbers, it returns the last.
+pub(super) fn last_faults(history: &History, member: Option<u64>, count: usize) -> Vec<RaceStep> {
     let mut seen = BTreeSet::new();
-    let all = member_events(history, &[]).into_iter().rev();
+    let all = member_events(history, member.as_slice()).into_iter().rev();
+    let all = all.filter(|step| member.is_none() || step.from == member.map(Participant::Member));
     let distinct = all.filter(|step| seen.insert(step.text.replace(char::is_numeric, "")));
     let mut steps = Vec::from_iter(distinct.take(count));
     steps.reverse();
@@ -169,43 +172,37 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
     steps
 }
 
-/// Returns the scheduled delays, and the longest random delays of different kinds that a member had during a named call.
-fn delays(history: &History, subjects: &Subjects<'_>) -> Vec<RaceStep> {
-    let overlaps = |delay: &Annotation, number: u64| {
-        let call = &subjects.calls[&number];
-        call.member == delay.member
-            && delay.from_us <= call.interval.1
-            && delay.until_us >= call.interval.0
-    };
+/// Returns the scheduled delays, and the longest random delays of the members' `steps`. A delay does not name its call, so
+/// a step is matched with the delay that ended just before it, or with one that stalled its member at that time.
+pub(super) fn delays(history: &History, steps: &[RaceStep]) -> Vec<RaceStep> {
     let length = |delay: &Annotation| delay.until_us.saturating_sub(delay.from_us);
-    let mut random = Vec::from_iter(annotations(history, AnnotationKind::RandomDelay).filter(
-        |delay| {
-            length(delay) >= RANDOM_DELAY_MIN_US
-                && subjects
-                    .named_calls
-                    .iter()
-                    .any(|number| overlaps(delay, *number))
-        },
-    ));
-    random.sort_by_key(|delay| {
-        Reverse((
-            subjects
-                .blamed
-                .is_some_and(|number| overlaps(delay, number)),
-            length(delay),
-        ))
-    });
-    let mut seen = BTreeSet::new();
-    random.retain(|delay| {
-        seen.insert((
-            delay.member,
-            delay.description.replace(char::is_numeric, ""),
-        ))
-    });
+    let mut random = Vec::new();
+    for step in steps
+        .iter()
+        .filter(|step| ["check", "response"].contains(&step.kind))
+    {
+        let is_near = |delay: &&Annotation| {
+            step.from == Some(Participant::Member(delay.member))
+                && (delay.from_us..=delay.until_us.saturating_add(DELAYED_STEP_US))
+                    .contains(&step.at_us)
+        };
+        let of_calls = annotations(history, AnnotationKind::RandomDelay).filter(is_near);
+        let own = of_calls
+            .filter(|delay| delay.until_us <= step.at_us)
+            .max_by_key(|delay| delay.until_us);
+        let stall = annotations(history, AnnotationKind::RandomMemberDelay).find(is_near);
+        let found = own
+            .into_iter()
+            .chain(stall)
+            .filter(|delay| length(delay) >= RANDOM_DELAY_MIN_US);
+        random.extend(found.map(|delay| (step.is_blamed, delay)));
+    }
+    random.sort_by_key(|(is_blamed, delay)| Reverse((*is_blamed, length(delay))));
+    random.dedup_by_key(|(_, delay)| *delay);
     let random = random
         .into_iter()
         .take(RANDOM_DELAYS_MAX)
-        .map(|delay| (delay, Importance::Disturbance));
+        .map(|(_, delay)| (delay, Importance::Disturbance));
     let scheduled = annotations(history, AnnotationKind::ScheduledDelay)
         .map(|delay| (delay, Importance::Cause));
     let step = |(delay, importance)| annotated(delay, "delay", "delayed", importance);

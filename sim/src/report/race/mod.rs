@@ -76,16 +76,19 @@ pub(super) fn steps(history: &History, verdict: &Verdict, count: usize) -> Vec<R
         .filter(|step| step.importance < Importance::Replication);
     let times = decisive.map(|step| step.at_us);
     let Some(span) = times.clone().min().zip(times.max()) else {
-        // Without the members' events, as in a run of the mirror, nothing tells which faults matter.
+        // A verdict that names a member but no call is often about what the member kept in a crash. Without the members'
+        // events, as in a run of the mirror, nothing tells which faults matter.
         let has_entries = history
             .events
             .iter()
             .any(|event| matches!(event.what, HistoryEventKind::Applied(_)));
-        return match has_entries {
-            true => Vec::new(),
-            false => disturbances::last_faults(history, count),
+        return match (has_entries, subjects.members.first()) {
+            (true, None) => Vec::new(),
+            (true, member) => disturbances::last_faults(history, member.copied(), count),
+            (false, _) => disturbances::last_faults(history, None, count),
         };
     };
+    steps.extend(disturbances::delays(history, &steps));
     steps.extend(disturbances::steps(history, &subjects, span));
     steps.retain(|step| step.at_us <= span.1);
     // Such a verdict is about what became of a call later, as with a record that a member lost.

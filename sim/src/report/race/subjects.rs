@@ -22,7 +22,7 @@ pub(super) struct Call<'h> {
 pub(super) struct Subjects<'h> {
     /// All calls of the history.
     pub(super) calls: BTreeMap<u64, Call<'h>>,
-    /// The first call that the verdict names.
+    /// The first call that the verdict's sentence, or else its list of calls, names.
     pub(super) blamed: Option<u64>,
     pub(super) named_calls: BTreeSet<u64>,
     /// The members that the verdict names, and those that received the named calls. The first is the blamed one.
@@ -41,7 +41,11 @@ impl<'h> Subjects<'h> {
             ..Subjects::default()
         };
         let mentioned = numbers_after("call ", sentence).chain(numbers_after("login ", sentence));
-        for number in verdict.calls.iter().copied().chain(mentioned) {
+        for number in numbers_after("call ", sentence)
+            .take(1)
+            .chain(verdict.calls.iter().copied())
+            .chain(mentioned)
+        {
             subjects.name(number);
         }
         let writes = disputed_keys(sentence).map(|keys| subjects.last_writes(&keys));

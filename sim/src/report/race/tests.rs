@@ -48,6 +48,8 @@ fn race_names_the_cause_in_at_most_nine_lines() {
             &["installs a snapshot", "the permission cache"],
         ),
         (Bug::AuditSyncedAfterStore, &["restarts from its disk"]),
+        (Bug::JournalUnsynced, &["fault: power of n"]),
+        (Bug::AuthIndexNotAtomic, &["before its restart"]),
         (Bug::KeyRotationA, &["reloads its JWT key files"]),
         (Bug::KeyRotationD, &["JWT key file"]),
         (Bug::RecoveryKeepsTokensA, &["force a new cluster"]),
@@ -84,6 +86,30 @@ fn race_shows_the_calls_if_the_history_has_no_events_of_members() {
             .all(|line| line.contains(" sends call ") || line.contains(" returns: ")),
         "{lines:#?}"
     );
+}
+
+#[test]
+fn random_delay_is_shown_only_if_a_step_of_the_race_follows_its_end() {
+    let run = failing_run(Bug::AuthRevisionIgnoredA);
+    let steps = super::steps(&run.history, &run.verdict, 24);
+    let delays = Vec::from_iter(
+        steps
+            .iter()
+            .filter(|step| step.text.contains("proposing the write")),
+    );
+    assert!(!delays.is_empty(), "{steps:#?}");
+    for delay in delays {
+        let ms: u64 = super::subjects::numbers_after("by ", &delay.text)
+            .next()
+            .unwrap();
+        let end_ms = delay.at_us / 1_000 + ms;
+        assert!(
+            steps
+                .iter()
+                .any(|step| (end_ms..end_ms + 12).contains(&(step.at_us / 1_000))),
+            "{steps:#?}"
+        );
+    }
 }
 
 #[test]

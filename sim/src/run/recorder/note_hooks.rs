@@ -46,10 +46,18 @@ impl HistoryRecorder {
 
     /// Returns whether the delay point that was counted last is that of `crash`, and if so notes that it takes effect.
     pub(crate) fn note_crash_if_due(&self, crash: ScheduledCrash) -> bool {
-        let notes = &mut self.record().collector.notes;
-        let is_due = notes.delay_points == crash.point;
+        let RecordedRun {
+            events, collector, ..
+        } = &mut *self.record();
+        let is_due = collector.notes.delay_points == crash.point;
         if is_due {
-            notes.variation.crash = Some(crash);
+            collector.notes.variation.crash = Some(crash);
+            collector.notes.delays.push(InjectedDelay {
+                after_events: events.len(),
+                at_us: now_us(),
+                is_scheduled: true,
+                description: format!("n{} loses power and restarts", crash.member),
+            });
         }
         is_due
     }
@@ -77,10 +85,13 @@ impl HistoryRecorder {
                 ),
             ),
         };
-        let kind = if is_scheduled {
-            AnnotationKind::ScheduledDelay
-        } else {
-            AnnotationKind::RandomDelay
+        let kind = match subject {
+            _ if is_scheduled => AnnotationKind::ScheduledDelay,
+            DelaySubject::Window(
+                _,
+                ServerDelayPoint::CommitToPublish | ServerDelayPoint::SnapshotPartToNext,
+            ) => AnnotationKind::RandomMemberDelay,
+            _ => AnnotationKind::RandomDelay,
         };
         let mut annotation = Annotation::new(kind, now_us(), member, description.clone());
         (annotation.to, annotation.until_us) = (to, now_us() + micros(delay));

@@ -22,7 +22,7 @@ pub struct RunDiagnostics {
     /// section selects.
     pub delay_points: u64,
     /// The delays that the simulator injected, in the order in which they began. The list has the random delays inside
-    /// the server, and the delays that the plan's `variation` requests.
+    /// the server, and the delays and the crash that the plan's `variation` requests.
     pub delays: Vec<InjectedDelay>,
     /// State of each member at the virtual time `RunOptions::inspect_at`, keyed by member number. The map is empty if
     /// that option is not set.

@@ -9,12 +9,15 @@ use crate::cli::etcd;
 use crate::cli::file_error::with_path;
 use crate::cli::quoting::quoted;
 use gatehouse_clients::findings::Triage;
+use gatehouse_clients::plural::counted;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+
+/// Last line of the summaries, by which they are told from a user's files.
+const SIGNATURE: &str = "<!-- summary written by gatehouse-sim -->\n";
 
 /// Number of seeds that are listed for a group of failures.
 const SEEDS_SHOWN_MAX: usize = 10;
@@ -87,60 +90,79 @@ impl Campaign {
             let example = self.example(&group, args)?;
             failures.push((group, example));
         }
-        let index = self.directory.join("index.html");
-        replace(
-            &self.directory.join("summary.md"),
-            &self.markdown(&failures),
-        )?;
-        replace(&index, &self.html(&failures))?;
-        Ok(index)
+        replace(&self.directory, "summary.md", &self.markdown(&failures))?;
+        Ok(replace(
+            &self.directory,
+            "index.html",
+            &self.html(&failures),
+        )?)
     }
 
     /// Returns whether the campaign passed, and a sentence that says so.
     fn verdict(&self) -> (bool, String) {
-        let clean = self.clean_runs().count();
-        let failed = self
+        let (status, clean) = (self.status(), self.clean_runs().count());
+        if clean == 0 {
+            return self.planted_bug_verdict();
+        }
+        let passed = self
             .clean_runs()
-            .filter(|run| run.verdict != VerdictKind::Ok)
+            .filter(|run| run.verdict == VerdictKind::Ok)
             .count();
-        let missed = self.coverage().values().filter(|runs| **runs == 0).count();
-        let found = self
-            .runs
-            .iter()
-            .filter(|run| run.verdict != VerdictKind::Ok)
-            .count();
-        let passed = match self.status().empty_plans() {
-            Some(sentence) => format!("{} runs passed ({sentence})", clean - failed),
-            None if clean < self.runs.len() => {
-                format!("all {clean} runs without a planted bug passed")
-            }
-            None => format!("all {clean} runs passed"),
+        let kind = if clean < self.runs.len() {
+            " without a planted bug"
+        } else {
+            ""
         };
-        match self.status().exit_status() {
-            _ if clean == 0 => (
-                found > 0,
-                format!(
-                    "{found} of {} runs with a planted bug failed",
-                    self.runs.len()
-                ),
-            ),
-            ExitStatus::Success if missed == 0 => (true, format!("ok: {passed}")),
+        let empty = status
+            .empty_plans()
+            .map(|sentence| format!(" ({sentence})"))
+            .unwrap_or_default();
+        let runs = format!(
+            "{passed} of {}{kind} passed{empty}",
+            counted(clean as u64, "run")
+        );
+        let missed = self.coverage().values().filter(|runs| **runs == 0).count() as u64;
+        match status.exit_status() {
+            ExitStatus::Success if missed == 0 => (true, format!("ok: {runs}")),
             ExitStatus::Success => (
                 false,
-                format!("undecided: {passed}, but none reached {missed} of the coverage points"),
+                format!(
+                    "undecided: {runs}, but they missed {}",
+                    counted(missed, "coverage point")
+                ),
             ),
-            _ => (false, format!("{failed} of {clean} runs did not pass")),
+            ExitStatus::Undecided => (false, format!("undecided: {runs}")),
+            _ => (false, format!("failed: {runs}")),
         }
+    }
+
+    fn planted_bug_verdict(&self) -> (bool, String) {
+        let mut found: BTreeMap<_, bool> = BTreeMap::new();
+        for run in &self.runs {
+            *found.entry(&run.bug).or_default() |=
+                matches!(run.verdict, VerdictKind::Violation | VerdictKind::Stuck);
+        }
+        let count = found.values().filter(|is_found| **is_found).count();
+        (
+            count == found.len(),
+            format!(
+                "found {count} of {}",
+                counted(found.len() as u64, "planted bug")
+            ),
+        )
     }
 
     fn totals(&self) -> String {
         let summaries = || self.runs.iter().map(|run| run.summary());
-        let calls: u64 = summaries().map(|run| run.ops).sum();
+        let calls = summaries().map(|run| run.ops).fold(0, u64::saturating_add);
         let minutes = summaries()
-            .map(|run| run.virtual_time)
-            .sum::<Duration>()
-            .as_secs_f64()
+            .map(|run| run.virtual_time.as_secs_f64())
+            .sum::<f64>()
             / 60.0;
+        let missing = match self.missing_shards() {
+            missing if missing.is_empty() => String::new(),
+            missing => format!("; no results from {}", missing.join(", ")),
+        };
         let commits = BTreeSet::from_iter(
             self.runs
                 .iter()
@@ -150,8 +172,8 @@ impl Campaign {
         let etcd = String::from_iter(etcd.into_iter().map(|etcd| format!(", etcd {etcd}")));
         let commits = Vec::from_iter(commits).join(" and ");
         format!(
-            "{} runs, {calls} calls, {minutes:.1} simulated minutes; commit {commits}{etcd}",
-            self.runs.len()
+            "{}, {calls} calls, {minutes:.1} simulated minutes; commit {commits}{etcd}{missing}",
+            counted(self.runs.len() as u64, "run")
         )
     }
 
@@ -250,7 +272,7 @@ fn failure_html(group: &FailureGroup<'_>, example: &FailureExample) -> String {
         .runs
         .iter()
         .take(SEEDS_SHOWN_MAX)
-        .map(|run| format!("{} {}", run.scenario, run.seed));
+        .map(|run| format!("{} {}{}", run.scenario, run.seed, run.variation));
     let more = if group.runs.len() > SEEDS_SHOWN_MAX {
         ", …"
     } else {
@@ -290,9 +312,17 @@ fn failure_html(group: &FailureGroup<'_>, example: &FailureExample) -> String {
     format!("<section>{html}</section>\n")
 }
 
-/// Replaces `file` atomically, because several shards may write to the same directory.
-fn replace(file: &Path, text: &str) -> io::Result<()> {
+/// Writes the summary `name` atomically, because several shards may share `directory`. Returns its path, which has a
+/// prefix if the name is taken by another file.
+fn replace(directory: &Path, name: &str, text: &str) -> io::Result<PathBuf> {
+    let mut file = directory.join(name);
+    if std::fs::read(&file).is_ok_and(|present| !present.ends_with(SIGNATURE.as_bytes())) {
+        file = directory.join(format!("gatehouse-{name}"));
+    }
     let temporary = file.with_extension(format!("{}.tmp", std::process::id()));
-    let written = std::fs::write(&temporary, text).and_then(|()| std::fs::rename(&temporary, file));
-    written.map_err(with_path(file))
+    let written = std::fs::write(&temporary, format!("{text}\n{SIGNATURE}"));
+    written
+        .and_then(|()| std::fs::rename(&temporary, &file))
+        .map_err(with_path(&file))?;
+    Ok(file)
 }

@@ -9,7 +9,7 @@ use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::run::PROPERTY_SITUATIONS;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -90,25 +90,43 @@ impl Campaign {
 
     /// Returns each property with its situation and the number of runs that exercised it, or nothing if no run says so.
     pub(super) fn exercised(&self) -> Vec<(&'static str, &'static str, usize)> {
-        let runs = |id| {
+        let runs = |row: usize| {
             self.clean_runs()
-                .filter(|run| run.exercised.iter().any(|other| other == id))
+                .filter(|run| run.exercised & 1 << row != 0)
                 .count()
         };
-        let rows = PROPERTY_SITUATIONS.map(|(id, situation)| (id, situation, runs(id)));
+        let rows = PROPERTY_SITUATIONS.into_iter().enumerate();
+        let rows = Vec::from_iter(rows.map(|(row, (id, situation))| (id, situation, runs(row))));
         match rows.iter().any(|(.., runs)| *runs > 0) {
-            true => rows.into(),
+            true => rows,
             false => Vec::new(),
         }
     }
 
+    /// Returns the names of the results files that are absent although another shard of the same series is present.
+    pub(crate) fn missing_shards(&self) -> Vec<String> {
+        let names = BTreeSet::from_iter(self.shards.iter().map(|shard| shard.file_name.as_str()));
+        let series = BTreeSet::from_iter(names.iter().filter_map(|name| {
+            let (start, count) = name.strip_suffix(RESULTS_SUFFIX)?.rsplit_once("-of-")?;
+            Some((start.rsplit_once('-')?.0, count.parse::<u16>().ok()?))
+        }));
+        let all = series.into_iter().flat_map(|(name, count)| {
+            (1..=count).map(move |shard| format!("{name}-{shard}-of-{count}"))
+        });
+        all.filter(|shard| !names.contains(&*format!("{shard}{RESULTS_SUFFIX}")))
+            .collect()
+    }
+
     /// Returns the number of runs that reached each coverage point.
     pub(crate) fn coverage(&self) -> CoverageCounts {
-        let mut coverage = CoverageCounts::new();
+        let mut coverage: BTreeMap<&str, u64> = BTreeMap::new();
         for (name, count) in self.clean_runs().flat_map(|run| run.summary().marks) {
-            *coverage.entry(name.clone()).or_default() += u64::from(*count > 0);
+            *coverage.entry(name).or_default() += u64::from(*count > 0);
         }
         coverage
+            .into_iter()
+            .map(|(name, runs)| (name.to_owned(), runs))
+            .collect()
     }
 
     pub(crate) fn failure_groups(&self) -> Vec<FailureGroup<'_>> {

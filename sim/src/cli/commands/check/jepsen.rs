@@ -4,6 +4,7 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::options::{JepsenOptions, OutputFormat};
 use crate::cli::output::{json_line, print_explanation};
+use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::VerdictSummary;
@@ -36,12 +37,12 @@ pub(super) fn is_json(prefix: &[u8]) -> bool {
 }
 
 /// Returns the summary of a verdict. Its explanation lists the calls, so the summary needs no history to describe them.
-pub(crate) fn summary(verdict: &Verdict) -> VerdictSummary {
+pub(crate) fn summary(verdict: &Verdict) -> String {
     let no_calls = History {
         header: Header::new("", 0),
         events: Vec::new(),
     };
-    VerdictSummary::new(verdict, &no_calls)
+    abbreviated(&VerdictSummary::new(verdict, &no_calls).to_string())
 }
 
 /// Checks `recording`, which was read from `file`, and prints the verdict.

@@ -10,7 +10,7 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::{JepsenOptions, OutputFormat};
 use files::FORMAT_PREFIX_BYTES;
 pub(super) use files::find_histories;
-use gatehouse_judge::history_file::HistoryError;
+use gatehouse_judge::history_file::{HeaderCheck, HistoryError, load_history_from};
 use gatehouse_judge::input_file;
 use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::record::History;
@@ -76,7 +76,7 @@ fn check_file(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CommandError> {
-    match read_history(file, jepsen)? {
+    match read_history(file, jepsen, &native::unknown_bug_error)? {
         AnyHistory::Native(history) => native::check(file, &history, is_only_file, args, out),
         AnyHistory::Jepsen(history) => jepsen::check(file, &history, jepsen, args, out),
     }
@@ -92,6 +92,7 @@ pub(super) enum AnyHistory {
 pub(super) fn read_history(
     file: &Path,
     options: &JepsenOptions,
+    check_header: HeaderCheck<'_>,
 ) -> Result<AnyHistory, CommandError> {
     let io_error = |cause| HistoryError::Io {
         file: file.to_owned(),
@@ -106,7 +107,11 @@ pub(super) fn read_history(
     let input = prefix.as_slice().chain(BufReader::new(input));
     let (model, initial) = (options.model, options.initial_value.as_deref());
     match (model, initial) {
-        (None, None) if is_native => Ok(AnyHistory::Native(Box::new(native::read(file, input)?))),
+        (None, None) if is_native => Ok(AnyHistory::Native(Box::new(load_history_from(
+            file,
+            input,
+            check_header,
+        )?))),
         (Some(_), _) if is_native && !prefix.is_empty() => {
             Err(native::model_not_allowed_error(file).into())
         }

@@ -6,14 +6,14 @@ use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, print_explanation};
 use gatehouse::planted::Bug;
-use gatehouse_judge::history_file::{HistoryError, load_history_from};
+use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::record::{Header, History, HistoryEventKind};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{Judgement, assess};
 use gatehouse_sim::plan::no_such_bug;
 use serde::Serialize;
-use std::io::{BufRead, Write};
+use std::io::Write;
 use std::path::Path;
 
 /// JSON output line for one checked Gatehouse history.
@@ -35,7 +35,7 @@ struct HistoryVerdictJsonLine<'c> {
 
 /// Returns an error if a history's `header` names a planted bug that does not exist. The error consists of the name of
 /// the header field and a message. Returns `None` if the header names a known bug or no bug.
-fn unknown_bug_error(header: &Header) -> Option<(&'static str, String)> {
+pub(super) fn unknown_bug_error(header: &Header) -> Option<(&'static str, String)> {
     let slug = header.bug.as_deref()?;
     Bug::named(slug)
         .is_empty()
@@ -60,10 +60,6 @@ pub(super) fn model_not_allowed_error(file: &Path) -> HistoryError {
         what: "--model cannot be used with a history in Gatehouse's own JSON lines format"
             .to_owned(),
     }
-}
-
-pub(super) fn read(file: &Path, input: impl BufRead) -> Result<History, HistoryError> {
-    load_history_from(file, input, &unknown_bug_error)
 }
 
 /// Checks `history`, which was read from `file`, and prints the verdict.
@@ -118,13 +114,11 @@ pub(super) fn check(
             if let (Some(bug), VerdictKind::Ok) = (&header.bug, verdict.kind) {
                 writeln!(out, "this history does not show the planted bug {bug}")?;
             }
-            if verdict.kind == VerdictKind::Ok && is_only_file {
-                let expected = "not checked here, but by the `run` command: the expectations in the scenario file";
-                let liveness_note = match history.end() {
-                    Some(_) => "",
-                    None => ", and whether the cluster recovered after the faults",
-                };
-                writeln!(out, "{expected}{liveness_note}")?;
+            if verdict.kind == VerdictKind::Ok && is_only_file && history.end().is_none() {
+                writeln!(
+                    out,
+                    "not checked: the scenario's expectations, and whether the cluster recovered after the faults"
+                )?;
             }
             if staleness.calls > 0 {
                 writeln!(

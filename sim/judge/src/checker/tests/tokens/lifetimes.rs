@@ -240,9 +240,8 @@ fn verdict_names_the_lagging_member_that_rejected_a_new_token() {
     let issued = script.model().token(alice).unwrap().index;
     let call = script.invoke("alice", 3, Some(alice), get("/app/x"));
     script.respond(call, Err(Refusal::InvalidToken));
-    let words = format!(
-        "n3 had applied the log up to index {seen}, and the token was issued at index {issued}"
-    );
+    let words =
+        format!("n3 served the state at index {seen}, and the token was issued at index {issued}");
     assert_violates(&script.history(), "P7", &[call], &[&words]);
 }
 
