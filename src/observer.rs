@@ -125,6 +125,14 @@ pub trait Observer: Send + Sync + 'static {
     /// raft log entries from index `first` to `last` are then not durable, and a crash can lose them.
     fn audit_log_lagged(&self, _first: u64, _last: u64) {}
 
+    /// Called in a simulation if a recount at the applied index `index` contradicts the member's memory or its store.
+    #[doc(hidden)]
+    fn recount_failed(&self, _index: u64, _problem: &str) {}
+
+    /// Called in a simulation if the member treats `subject` as durable although a power cut could lose it.
+    #[doc(hidden)]
+    fn not_durable(&self, _subject: &str, _problem: &str) {}
+
     /// Called when a member that keeps an audit log begins to handle a call, or a request on a stream. `call` is the
     /// client's `x-request-id`, empty if it sent none.
     fn audited_call_received(&self, _call: &str) {}

@@ -202,6 +202,16 @@ bugs! {
     JournalUnsynced = "journal-unsynced" [P11],
     /// The file of large values, to which the write-ahead log refers, is written but not synced.
     BlobsUnsynced = "blobs-unsynced" [P11],
+    /// The marker that announces a sync of the store is written to the write-ahead log but not synced.
+    JournalMarkUnsynced = "journal-mark-unsynced" [P11],
+    /// A truncation of the raft log leaks the blocks of the removed entries in the file of large values.
+    StorageMiscountA = "storage-miscount/a" [P10],
+    /// The size of all key versions still includes those that a compaction has removed.
+    StorageMiscountB = "storage-miscount/b" [P10],
+    /// The size of the raft log's cache still includes the entries that a truncation has removed.
+    StorageMiscountC = "storage-miscount/c" [P10],
+    /// The key index still counts the tombstone of a key that has been created again.
+    StorageMiscountD = "storage-miscount/d" [P10],
     /// Replay of the write-ahead log discards the last record as if it were torn.
     JournalReplayMissesLast = "journal-replay-misses-last" [P11],
     /// Replay of the write-ahead log does not verify the checksums of records.

@@ -102,6 +102,8 @@ pub(super) struct LogEntryApplier {
     /// Otherwise a crash could lose an audit record for good, because a restart does not apply entries again that the
     /// store already has.
     pub(super) audit: AuditLog,
+    /// Receiver of the results of the self-checks.
+    pub(super) observer: Arc<dyn Observer>,
 }
 
 impl LogEntryApplier {
@@ -133,7 +135,8 @@ impl LogEntryApplier {
         log.set_hard_state(hard_state);
         log.installed(snapshot);
         proposals.fail_sent_after_snapshot();
-        self.restore(image, observer)?;
+        self.restore(image, observer);
+        self.compare_derived(log)?;
         Ok(AppliedBatchResults {
             applied: true,
             installed: true,
@@ -389,18 +392,16 @@ impl LogEntryApplier {
     /// Waits until the store's write with the sequence number `number` is durable on disk.
     async fn wait_until_durable(&self, number: u64) -> Result<(), MemberError> {
         if planted(Bug::CommitSkipsSync) {
+            self.check_durable(number);
             return Ok(());
         }
         self.disk.barrier().await.map_err(MemberError::Disk)?;
+        self.check_durable(number);
         self.commits.record(number).map_err(MemberError::Disk)
     }
 
     /// Replaces the in-memory state with `image`, the contents of the raft snapshot that has just been installed.
-    fn restore(
-        &mut self,
-        image: PersistedStateRecords,
-        observer: &dyn Observer,
-    ) -> Result<(), MemberError> {
+    fn restore(&mut self, image: PersistedStateRecords, observer: &dyn Observer) {
         let installed = State::restore(image);
         let before = std::mem::replace(&mut self.state, installed);
         if planted(Bug::PermCacheStaleAfterSnapshotA) {
@@ -413,25 +414,6 @@ impl LogEntryApplier {
         self.digests.installed(&meta);
         tracing::info!(index = meta.applied_index, "installed a snapshot");
         observer.observe(ObservedEvent::Installed { meta });
-        self.compare_derived(observer)
-    }
-
-    /// Checks that the in-memory state equals the state that a restart would derive from the store, and reports the
-    /// result to `observer`. The check runs only in simulation builds.
-    ///
-    /// # Errors
-    /// Returns an error if the store cannot be written or read.
-    pub(super) fn compare_derived(&self, observer: &dyn Observer) -> Result<(), MemberError> {
-        if cfg!(simulated) {
-            self.storage.flush_write_buffer()?;
-            let restored = State::restore(self.storage.image()?);
-            let (equal, index) = (restored == self.state, self.state.meta().applied_index);
-            if !equal {
-                observer.state_differs(index, &self.state.differences(&restored));
-            }
-            observer.observe(ObservedEvent::Compared { index, equal });
-        }
-        Ok(())
     }
 
     /// Returns the command in `entry`, or `None` for one of raft's own entries. Fails if the entry cannot be decoded, or

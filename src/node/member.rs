@@ -13,6 +13,7 @@ use super::open_store::{initial_members, open, open_as};
 use super::peer::PeerTransport;
 use super::proposal::ProposalTracker;
 use super::recovery::{self, ForceNewClusterInputs};
+use super::self_check::check_synced;
 use super::shared::SharedNodeState;
 use super::snapshot::inbox::SnapshotInbox;
 use super::snapshot::offers::OutgoingSnapshots;
@@ -191,8 +192,9 @@ impl RunningMember {
             clock: clock.clone(),
             metrics: Arc::clone(&common.metrics),
             audit,
+            observer: Arc::clone(&observer),
         };
-        applier.compare_derived(observer.as_ref())?;
+        applier.compare_derived(raft.store())?;
         let event_loop = EventLoop {
             raft,
             applier,
@@ -337,6 +339,7 @@ async fn prepare_store(
         }
     });
     let loaded = recovery::apply_flag(forced, (&storage, &commits, disk), loaded).await?;
+    check_synced("the recovered store", disk, observer);
     (config.cluster_id, config.member_id) = (loaded.cluster_id, loaded.member_id);
     Ok((storage, loaded, commits))
 }

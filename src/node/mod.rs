@@ -26,6 +26,7 @@ mod peer;
 mod proposal;
 mod recovery;
 mod root_password;
+mod self_check;
 mod shared;
 mod snapshot;
 mod startup;

@@ -86,7 +86,7 @@ pub use watched_value::{WatchChannelReceiver, WatchChannelSender, watched};
 pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
 
 pub(crate) use cost::{charge_reads, charge_rows, scaled, wait_for_reads};
-pub(crate) use disk::{AppendFile, ReplacedFileSpace};
+pub(crate) use disk::{AppendFile, DataFile, OverlayFile, ReplacedFileSpace};
 pub(crate) use hangup::HangupSignal;
 pub(crate) use memory::{drop_in_background, release_memory};
 pub(crate) use net::{ClientAddress, ConnectionId, ConnectionLimit};

@@ -4,6 +4,7 @@
 mod background_sync;
 mod backup;
 mod certificate_check;
+mod check;
 mod config_file;
 mod data_dir;
 mod error;
@@ -51,6 +52,7 @@ pub(crate) fn run() -> ExitCode {
         let done = match command {
             CliSubcommand::Restore(args) => restore::run(*args),
             CliSubcommand::Snapshot { command } => backup::run(command),
+            CliSubcommand::Check(args) => return check::run(&args),
             CliSubcommand::Mirror(args) => mirror::run(*args),
             CliSubcommand::ResetRootPassword(args) => root_password::run(&args),
         };

@@ -382,6 +382,11 @@ impl State {
         self.kv.version_count()
     }
 
+    /// Checks the counts in the key index, which equality ignores, and describes the first wrong one.
+    pub(crate) fn recount_keys(&self) -> Result<(), String> {
+        self.kv.recount()
+    }
+
     /// Returns all live leases by id, without a permission check. Used to track lease expiry.
     pub fn leases(&self) -> BTreeMap<i64, LeaseRecord> {
         self.kv.leases.records()

@@ -64,8 +64,7 @@ impl DatabaseCommitCounter {
         register: DatabaseCommitCounterFileHandle,
         loaded: &LoadedStore,
     ) -> Result<DatabaseCommitCounter, StorageError> {
-        let state = decode_slots(register.read().map_err(redb::Error::Io)?);
-        check(state, loaded)?;
+        DatabaseCommitCounter::verify(register.read().map_err(redb::Error::Io)?, loaded)?;
         let commits = DatabaseCommitCounter {
             register,
             store_id: loaded.store_id,
@@ -73,6 +72,14 @@ impl DatabaseCommitCounter {
         let content = commits.encode(loaded.commit);
         commits.register.replace(content).map_err(redb::Error::Io)?;
         Ok(commits)
+    }
+
+    /// Checks that the `loaded` store has all transactions that the `slots` of the counter file have counted.
+    pub(super) fn verify(
+        slots: Option<[CommitRegisterSlot; 2]>,
+        loaded: &LoadedStore,
+    ) -> Result<(), StorageError> {
+        check(decode_slots(slots), loaded)
     }
 
     /// Records in the counter file that the database transaction with this `number` is durable. The counter file is

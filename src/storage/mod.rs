@@ -8,6 +8,7 @@
 
 mod blobs;
 mod changed_rows;
+mod check;
 mod commit_counter;
 mod defragment;
 mod error;
@@ -30,6 +31,7 @@ mod truncate;
 #[cfg(test)]
 mod tests;
 
+pub use check::{DataDirCheckError, DataDirSummary, check_data_dir};
 pub use error::StorageError;
 pub use reader::KvValueReader;
 pub use snapshot::backup::{BackupError, BackupFile, BackupStatus, BackupStream};

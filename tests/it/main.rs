@@ -236,6 +236,10 @@ mod mirror;
 #[cfg(not(simulated))]
 mod corruption;
 
+/// Tests of `gatehouse check`, which checks the data directory of a stopped member.
+#[cfg(not(simulated))]
+mod data_dir_check;
+
 /// Tests of disaster recovery: `--force-new-cluster`, and resetting the root password.
 #[cfg(not(simulated))]
 mod recovery;

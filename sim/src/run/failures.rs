@@ -123,12 +123,15 @@ pub(super) fn extra_check_failure(
     record: &RecordedRun,
     log: &CapturedLog,
 ) -> Option<Verdict> {
-    if let Some(sentence) = record.states.first_inconsistency.clone() {
-        return Some(failure_verdict(
-            VerdictKind::Violation,
-            DERIVED_DATA,
-            sentence,
-        ));
+    let findings = [
+        (DERIVED_DATA, &record.states.first_inconsistency),
+        (DURABILITY, &record.first_not_durable),
+        (DERIVED_DATA, &record.first_failed_recount),
+    ];
+    for (property, sentence) in findings {
+        if let Some(sentence) = sentence.clone() {
+            return Some(failure_verdict(VerdictKind::Violation, property, sentence));
+        }
     }
     let log = plan.checks.contains(&ExtraCheck::Log).then_some(log);
     let check_log = || log?.check(&record.events, &record.tokens, results.key_log_lines);

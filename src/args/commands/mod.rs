@@ -1,10 +1,12 @@
 //! Subcommands, which run instead of the server.
 
 pub(crate) mod backup;
+pub(crate) mod check;
 pub(crate) mod mirror;
 pub(crate) mod root_password;
 
 use backup::{RestoreArgs, SnapshotCommand};
+use check::CheckArgs;
 use clap::Subcommand;
 use mirror::MirrorArgs;
 use root_password::ResetRootPasswordArgs;
@@ -20,6 +22,9 @@ pub(crate) enum CliSubcommand {
         #[command(subcommand)]
         command: SnapshotCommand,
     },
+    /// Checks the data directory of a stopped member for damage, without changing it. Exits with 0 if there is none,
+    /// with 1 if there is, and with 2 if the directory cannot be checked.
+    Check(CheckArgs),
     /// Copies keys from one running cluster to another and follows every change until it is stopped.
     Mirror(Box<MirrorArgs>),
     /// Reads a new password for the user root from standard input. The member sets it for the whole cluster at its next

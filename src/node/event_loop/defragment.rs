@@ -8,6 +8,7 @@ use crate::node::defragment_tasks::{
 };
 use crate::node::defragmentation::DefragmentPhase;
 use crate::node::failure::MemberError;
+use crate::node::self_check::check_synced;
 use crate::planted::{Bug, planted};
 use crate::platform::{blocking, charge_rows};
 use crate::storage::{BlobMover, DefragmentedStore, StorageError, StoreCopy};
@@ -181,6 +182,7 @@ impl EventLoop {
         let space = disk.hold_space();
         blocking(|| disk.replace()).map_err(MemberError::Disk)?;
         disk.barrier().await.map_err(MemberError::Disk)?;
+        check_synced("the defragmented store", disk, self.observer.as_ref());
         let replaced = self.applier.storage.switch_to(defragmented);
         // Replace the store snapshot that readers use, because the old one reads from the replaced file.
         self.publish(AppliedBatchResults::republish()).await?;

@@ -239,7 +239,7 @@ impl EventLoop {
             }
             #[cfg(simulated)]
             EventLoopInput::CompareStateWithStore => {
-                self.applier.compare_derived(self.observer.as_ref())?
+                self.applier.compare_derived(self.raft.store())?
             }
             // `run` handles this event itself.
             EventLoopInput::Stop => {}

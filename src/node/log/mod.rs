@@ -4,6 +4,7 @@
 //! event loop checks [`RaftLogStore::take_failure`] before it acts on raft's next output, and stops if there was a failure.
 
 use super::snapshot::offers::OutgoingSnapshots;
+use crate::planted::{Bug, planted};
 use crate::platform::scaled;
 use crate::storage::{LoadedStore, RaftLogSizeTracker, Storage, StorageError};
 use protobuf::Message as _;
@@ -274,6 +275,46 @@ impl RaftLogStore {
         Some(term)
     }
 
+    /// Checks that the log in memory agrees with `stored`, which has just been loaded from the store.
+    ///
+    /// # Errors
+    /// Returns a description of the first difference.
+    pub(super) fn compare_with(&self, stored: &LoadedStore) -> Result<(), String> {
+        let compare = |what: &str, memory: &[(u64, u64)], store: &[(u64, u64)]| {
+            if memory == store {
+                return Ok(());
+            }
+            Err(format!(
+                "the raft log's {what} are {memory:?} in memory, but {store:?} in the store"
+            ))
+        };
+        let (first, last) = (stored.first_index, stored.last_index);
+        let bounds = (self.first_index, self.last_index);
+        compare("first and last index", &[bounds], &[(first, last)])?;
+        let vote = |state: &HardState| [(state.term, state.vote)];
+        let (own, loaded) = (vote(&self.hard_state), vote(&stored.hard_state));
+        compare("term and vote", &own, &loaded)?;
+        // The store does not know where the term before its first entry began.
+        let clamp = |&(start, term): &(u64, u64)| (start.max(first - 1), term);
+        let terms: Vec<_> = self.terms.iter().map(clamp).collect();
+        compare("first indices of the terms", &terms, &stored.terms)?;
+        let size: usize = self.tail.entries.iter().map(encoded_size).sum();
+        if self.tail.bytes != size {
+            return Err(format!(
+                "the size of the cached log entries is counted as {} bytes, but they add up to {size}",
+                self.tail.bytes
+            ));
+        }
+        let from = self.tail.first_index().unwrap_or(last + 1).min(last + 1);
+        let entries = self.storage.entries(from, last + 1, u64::MAX);
+        if !entries.is_ok_and(|entries| self.tail.entries == entries) {
+            return Err(format!(
+                "the cached log entries from index {from} on differ from the stored ones"
+            ));
+        }
+        Ok(())
+    }
+
     fn read(&self, low: u64, high: u64, max_bytes: u64) -> Result<Vec<Entry>, StorageError> {
         let from_tail = self
             .tail
@@ -403,7 +444,9 @@ impl LogTailCache {
                 .entries
                 .pop_front()
                 .expect("the cache is not empty, as the loop condition has just checked");
-            self.bytes -= encoded_size(&oldest);
+            if !planted(Bug::StorageMiscountC) {
+                self.bytes -= encoded_size(&oldest);
+            }
         }
     }
 

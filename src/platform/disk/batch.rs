@@ -1,6 +1,7 @@
 //! The writes to a simulated file between two syncs.
 
 use crate::platform::seeded_rng::SeededRng;
+use std::ops::Range;
 
 /// Sector size in bytes. A disk writes a sector atomically.
 const SECTOR: usize = 512;
@@ -43,6 +44,17 @@ impl SimWriteBatch {
 
     pub(super) fn is_empty(&self) -> bool {
         self.operations.is_empty()
+    }
+
+    /// Returns the offset of the first write that overlaps `bytes` of the file.
+    pub(super) fn first_write_to(&self, bytes: &Range<u64>) -> Option<u64> {
+        self.operations.iter().find_map(|operation| {
+            let SimFileOperation::Write { offset, len, .. } = *operation else {
+                return None;
+            };
+            let (start, end) = (offset as u64, (offset + len) as u64);
+            (start < bytes.end && bytes.start < end).then_some(start)
+        })
     }
 
     /// Empties the batch but keeps its allocations.

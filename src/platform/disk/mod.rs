@@ -6,11 +6,14 @@ mod backend;
 mod batch;
 #[cfg(simulated)]
 mod content;
+mod data_file;
 mod file;
 #[cfg(simulated)]
 mod injected_errors;
+mod inspection;
 #[cfg(simulated)]
 mod interrupted_creation;
+mod overlay;
 mod register;
 mod replaced_file;
 #[cfg(simulated)]
@@ -27,9 +30,11 @@ mod space;
 
 pub(crate) use append_file::AppendFile;
 pub use backend::DiskFile;
+pub(crate) use data_file::DataFile;
 pub use file::REPLACE;
 #[cfg(simulated)]
 pub use injected_errors::DiskOperation;
+pub(crate) use overlay::OverlayFile;
 pub use register::DatabaseCommitCounterFileHandle;
 pub(crate) use replaced_file::ReplacedFileSpace;
 #[cfg(simulated)]

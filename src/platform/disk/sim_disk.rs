@@ -14,6 +14,7 @@
 
 use super::batch::SimWriteBatch;
 use super::content::SimFileContent;
+use super::data_file::DataFile;
 use super::injected_errors::{DiskOperation, InjectedDiskErrors, io_error};
 use super::sim_register::SimDatabaseCommitCounterFile;
 use super::slot::CommitRegisterSlot;
@@ -97,7 +98,7 @@ pub(super) struct SimDiskState {
     /// been opened.
     opened_epoch: Option<u64>,
     /// Number of operations left until the power is cut.
-    cut_countdown: Option<u64>,
+    pub(super) cut_countdown: Option<u64>,
     latency: Range<Duration>,
     /// Range of the sync latency while the disk is healthy. When an injected slow-disk fault ends, `latency` is reset
     /// to this range.
@@ -508,6 +509,26 @@ impl SimDiskState {
     /// Returns whether there has been a write since the last sync, which means that a commit is in progress.
     pub(super) fn is_in_commit(&self) -> bool {
         !self.sync_issued_after_last_write
+    }
+
+    /// See [`super::Disk::unsynced_write`].
+    pub(super) fn unsynced_write(&self, file: DataFile, bytes: &Range<u64>) -> Option<u64> {
+        let file = match file {
+            // A power cut could lose the whole file, together with its name.
+            DataFile::Store if self.store != self.durable_store => return Some(0),
+            DataFile::Store => self.store,
+            DataFile::Journal => JOURNAL,
+            DataFile::Blobs => BLOBS,
+        };
+        let sealed = self
+            .pending_changes
+            .iter()
+            .filter_map(|change| match change {
+                PendingDiskChange::Writes(to, batch) if *to == file => Some(batch),
+                _ => None,
+            });
+        let mut batches = sealed.chain([&self.files[file].unsynced]);
+        batches.find_map(|batch| batch.first_write_to(bytes))
     }
 
     /// Sets the free space of the disk to `blocks` blocks, in addition to the blocks that are already in use. `None`

@@ -128,6 +128,11 @@ impl KvIndex {
         self.key_count() + self.older.len() + self.bulk_deleted.len()
     }
 
+    /// Checks the counts in the tree of keys against a recount, and describes the first difference.
+    pub(in crate::state) fn recount(&self) -> Result<(), String> {
+        self.newest.recount()
+    }
+
     /// Returns a record for each key version, in revision order. The records contain no values. Compacted versions are
     /// omitted, even if this member has not removed them from its index yet. The result is therefore the same on all
     /// members.

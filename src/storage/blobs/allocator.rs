@@ -2,6 +2,7 @@
 //! written together are stored back to back.
 
 use super::BlobRef;
+use std::cmp::Ordering;
 use std::ops::Range;
 
 /// Size in bytes of a block, the unit in which free space in the blob file is tracked.
@@ -104,6 +105,40 @@ impl BlobAllocator {
         self.ref_counts.truncate(used);
         self.free_range = 0..0;
         used as u64 * BLOCK
+    }
+
+    /// Checks that the allocator counts exactly the references in `used`.
+    ///
+    /// # Errors
+    /// Returns a description of the first difference.
+    pub(super) fn recount(&self, used: &[BlobRef]) -> Result<(), String> {
+        let mut actual = BlobAllocator::default();
+        used.iter().for_each(|blob| actual.add_reference(*blob));
+        let count = |space: &BlobAllocator, block| space.ref_counts.get(block).map_or(0, |n| *n);
+        for block in 0..self.ref_counts.len().max(actual.ref_counts.len()) {
+            let (counted, found) = (count(self, block), count(&actual, block));
+            let problem = match counted.cmp(&found) {
+                Ordering::Greater => "is leaked",
+                Ordering::Less => "can be overwritten while it is in use",
+                Ordering::Equal
+                    if found > 0 && self.free_range.contains(&(block as u64 * BLOCK)) =>
+                {
+                    "is about to be allocated again"
+                }
+                Ordering::Equal => continue,
+            };
+            return Err(format!(
+                "block {block} of member.blobs {problem}: its reference count is {counted}, and a recount gives {found}"
+            ));
+        }
+        let free = self.ref_counts.iter().filter(|uses| **uses == 0).count();
+        if self.free != free {
+            return Err(format!(
+                "the number of free blocks of member.blobs is counted as {}, but is {free}",
+                self.free
+            ));
+        }
+        Ok(())
     }
 
     fn add(&mut self, bytes: Range<u64>) {

@@ -183,6 +183,18 @@ impl BlobFile {
         Ok(())
     }
 
+    /// Compares the allocator with a recount. `used` holds the references of all rows.
+    ///
+    /// # Errors
+    /// Returns a description of the first difference.
+    pub(super) fn recount(&self, mut used: Vec<BlobRef>) -> Result<(), String> {
+        let state = self.state();
+        // The blobs of removed rows keep their space until a sync, and until older readers are gone.
+        used.extend(&state.freed);
+        used.extend(state.retired.iter().flat_map(|(_, freed)| freed));
+        state.space.recount(&used)
+    }
+
     /// Records that the data of the log entry at `index` is stored in the blob file at `blob`. `bytes` is the in-memory
     /// copy of that data.
     pub(super) fn register_entry(&self, index: u64, bytes: &Bytes, blob: BlobRef) {

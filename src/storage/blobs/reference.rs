@@ -4,6 +4,7 @@
 //! checksum (8 bytes) of the data follow, all big-endian, and then the rest of the message.
 
 use crate::storage::StorageError;
+use std::ops::Range;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// First byte of a table row whose data is in the blob file. It distinguishes such a row from a plain protobuf message,
@@ -39,6 +40,11 @@ impl BlobRef {
     /// Returns the offset just past the blob.
     pub(super) fn end(self) -> u64 {
         self.offset.saturating_add(u64::from(self.len))
+    }
+
+    /// Returns the blob's byte range in the blob file.
+    pub(in crate::storage) fn bytes(self) -> Range<u64> {
+        self.offset..self.end()
     }
 
     /// Returns whether `bytes` match the blob's checksum.

@@ -187,7 +187,9 @@ impl Journal {
         self.grow_to(at + MARK_BYTES as u64)?;
         self.file
             .write(at, &mark::encode(self.store_id, generation))?;
-        self.file.sync_data()?;
+        if !planted(Bug::JournalMarkUnsynced) {
+            self.file.sync_data()?;
+        }
         self.marked_at = Some(at);
         Ok(())
     }
@@ -196,6 +198,11 @@ impl Journal {
     /// number of the transaction that last synced the store.
     pub(super) fn newest(&self) -> u64 {
         self.newest
+    }
+
+    /// Returns whether no record has been written since the store was last synced.
+    pub(super) fn is_empty(&self) -> bool {
+        self.records == 0
     }
 
     /// Returns whether the journal has reached its maximum size or its maximum number of records. The caller should

@@ -502,7 +502,9 @@ pub(super) fn release_version(
     };
     let blob = split(row).map_or(None, |(blob, _)| blob);
     let removed_bytes = size_of_version(row, blob);
-    kv_bytes.set(kv_bytes.get().saturating_sub(removed_bytes));
+    if !planted(Bug::StorageMiscountB) {
+        kv_bytes.set(kv_bytes.get().saturating_sub(removed_bytes));
+    }
     if let Some(blob) = blob {
         blobs.borrow_mut().free(blob);
     }

@@ -85,7 +85,7 @@ const PROPERTIES: &[PropertyDescription] = &[
         id: "P10",
         name: "derived data",
         headline: "a member's in-memory data does not match the stored state from which it is derived",
-        rule: "data derived from users and roles always equals the result of rebuilding it from scratch",
+        rule: "derived data, such as permissions, indexes and counts, always equals the result of rebuilding it",
     },
     PropertyDescription {
         id: "P11",

@@ -80,6 +80,10 @@ pub(crate) struct RecordedRun {
     pub(crate) unmet_expectations: Vec<(u64, String)>,
     /// Members that stopped unexpectedly, each with the reason and the error message.
     pub(crate) unexpected_stops: Vec<(u64, MemberStopReason, String)>,
+    /// First difference that a member found when it recounted its store.
+    pub(crate) first_failed_recount: Option<String>,
+    /// First data that a member treated as durable although a power cut could have lost it.
+    pub(crate) first_not_durable: Option<String>,
     /// Collector of diagnostic data that is not part of the history, such as the injected delays.
     pub(crate) collector: RunDiagnosticsCollector,
     /// States that the members have published.
@@ -387,6 +391,20 @@ impl Observer for MemberEventRecorder {
             first_index,
             index,
         });
+    }
+
+    fn recount_failed(&self, index: u64, problem: &str) {
+        let member = self.member;
+        let sentence = || format!("n{member}'s storage check at index {index} failed: {problem}");
+        let mut record = self.recorder.record();
+        record.first_failed_recount.get_or_insert_with(sentence);
+    }
+
+    fn not_durable(&self, subject: &str, problem: &str) {
+        let member = self.member;
+        let sentence = || format!("n{member} treated {subject} as durable, but {problem}");
+        let mut record = self.recorder.record();
+        record.first_not_durable.get_or_insert_with(sentence);
     }
 
     fn audited_call_received(&self, call: &str) {

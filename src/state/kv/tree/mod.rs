@@ -7,6 +7,7 @@ mod update;
 mod walk;
 
 use super::version::LatestKeyVersion;
+use crate::planted::{Bug, planted};
 use keys::ConcatenatedKeys;
 use std::sync::Arc;
 
@@ -88,7 +89,10 @@ impl SubtreeStats {
         new: &LatestKeyVersion,
         previous: Option<&LatestKeyVersion>,
     ) -> SubtreeStats {
-        let previous = previous.map(SubtreeStats::of).unwrap_or_default();
+        let mut previous = previous.map(SubtreeStats::of).unwrap_or_default();
+        if planted(Bug::StorageMiscountD) {
+            previous.tombstones = 0;
+        }
         let stats = self.combine(SubtreeStats::of(new));
         SubtreeStats {
             live: stats.live - previous.live,
@@ -111,6 +115,29 @@ impl KeyTree {
     /// Returns the number of live keys.
     pub(super) fn live_count(&self) -> usize {
         self.root.stats.live
+    }
+
+    /// Checks the statistics of every node against a recount.
+    ///
+    /// # Errors
+    /// Returns a description of the first difference.
+    pub(super) fn recount(&self) -> Result<(), String> {
+        let mut subtrees = vec![&self.root];
+        while let Some(Subtree { node, stats }) = subtrees.pop() {
+            let sum = node.sum();
+            // A revision that is too high only keeps a read from skipping the node.
+            if (stats.live, stats.tombstones) != (sum.live, sum.tombstones)
+                || stats.last_changed < sum.last_changed
+            {
+                return Err(format!(
+                    "a node of the key index has {stats:?}, but a recount gives {sum:?}"
+                ));
+            }
+            if let KeyTreeNode::Branch { children, .. } = &**node {
+                subtrees.extend(children);
+            }
+        }
+        Ok(())
     }
 
     /// Sets the latest version of `key`, and returns the version that it replaces. If the key is already in the tree,
