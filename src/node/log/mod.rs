@@ -104,6 +104,19 @@ impl RaftLogStore {
     /// Updates the copy of raft's `HardState` that is kept in memory. The caller is responsible for writing the new
     /// value to disk.
     pub(super) fn set_hard_state(&mut self, hard_state: HardState) {
+        // These values come from peers, so a real member does not assert on them.
+        if cfg!(simulated) {
+            let (old, new) = (&self.hard_state, &hard_state);
+            assert!(new.term >= old.term, "the term must not decrease");
+            assert!(
+                new.commit >= old.commit,
+                "the commit index must not decrease"
+            );
+            assert!(
+                new.term > old.term || old.vote == 0 || new.vote == old.vote,
+                "a vote must not change within its term"
+            );
+        }
         self.hard_state = hard_state;
     }
 
@@ -137,7 +150,15 @@ impl RaftLogStore {
             self.terms.pop();
         }
         self.tail.truncate(first);
-        for entry in entries {
+        for (index, entry) in (first..).zip(entries) {
+            // The entries come from peers, so a real member does not assert on them.
+            if cfg!(simulated) {
+                assert_eq!(entry.index, index, "log entries must be consecutive");
+                assert!(
+                    self.terms.last().is_none_or(|last| last.1 <= entry.term),
+                    "the terms in the log must not decrease"
+                );
+            }
             if self
                 .terms
                 .last()
@@ -178,6 +199,10 @@ impl RaftLogStore {
         if first <= self.first_index {
             return None;
         }
+        assert!(
+            first <= applied + 1,
+            "only applied entries may be truncated"
+        );
         let term = self
             .term_at(first - 1)
             .expect("the log contains every applied entry that has not been truncated");
@@ -316,6 +341,11 @@ impl RaftLogStore {
     }
 
     fn read(&self, low: u64, high: u64, max_bytes: u64) -> Result<Vec<Entry>, StorageError> {
+        let newest = self.tail.entries.back();
+        assert!(
+            newest.is_none_or(|newest| newest.index == self.last_index),
+            "the cache must end with the last entry of the log"
+        );
         let from_tail = self
             .tail
             .first_index()

@@ -46,6 +46,14 @@ impl BlobAllocator {
             self.free_range = self.next_free_range(len);
         }
         let offset = self.free_range.start;
+        if cfg!(simulated) {
+            // The block in which the blob begins may also hold the end of the previous one.
+            let mut own = blocks(offset.next_multiple_of(BLOCK)..offset + len);
+            assert!(
+                !own.any(|block| self.is_used(block)),
+                "a new blob must not overwrite a block that is in use"
+            );
+        }
         self.free_range.start += len;
         self.add(offset..offset + len);
         offset
@@ -67,6 +75,15 @@ impl BlobAllocator {
     /// value lies inside its log entry.
     pub(super) fn add_reference(&mut self, blob: BlobRef) {
         self.add(blob.offset..blob.end());
+    }
+
+    /// Returns whether all blocks of `blob` are in use.
+    pub(super) fn holds(&self, blob: BlobRef) -> bool {
+        blocks(blob.bytes()).all(|block| self.is_used(block))
+    }
+
+    fn is_used(&self, block: usize) -> bool {
+        self.ref_counts.get(block).is_some_and(|uses| *uses > 0)
     }
 
     /// Records that a row no longer refers to `blob`.

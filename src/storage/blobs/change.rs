@@ -99,6 +99,10 @@ impl BlobChangeSet {
 
     /// Records that one more row refers to the bytes of `blob`.
     pub(super) fn add_reference(&mut self, blob: BlobRef) {
+        if cfg!(simulated) {
+            let is_held = self.blobs.state().space.holds(blob);
+            assert!(is_held, "a row must not share a blob whose space is free");
+        }
         self.blobs.state().space.add_reference(blob);
         self.acquired.push(blob);
     }

@@ -184,6 +184,11 @@ impl Journal {
 
     fn write_mark_after(&mut self, end: u64, generation: u64) -> io::Result<()> {
         let at = mark::next_offset(end, self.marked_at);
+        assert!(at >= self.end, "a sync marker must not overwrite a record");
+        assert!(
+            self.marked_at != Some(at),
+            "a sync marker must not overwrite the previous one"
+        );
         self.grow_to(at + MARK_BYTES as u64)?;
         self.file
             .write(at, &mark::encode(self.store_id, generation))?;
@@ -217,6 +222,10 @@ impl Journal {
     /// # Errors
     /// Returns an I/O error if the write or the sync fails. The record may or may not be on disk then.
     pub(super) fn append(&mut self, record: &pb::JournalRecord) -> io::Result<()> {
+        assert!(
+            record.commit > self.newest,
+            "journal records must have ascending transaction numbers"
+        );
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.clear();
         buffer.resize(HEADER_BYTES, 0);

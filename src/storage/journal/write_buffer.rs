@@ -60,6 +60,15 @@ impl WriteBuffer {
 
     /// Buffers `entries` and the accompanying hard state.
     pub(in crate::storage) fn append(&mut self, entries: &[Entry], hard_state: &HardState) {
+        if cfg!(simulated)
+            && let (Some(last), Some(next)) = (self.entries.last(), entries.first())
+        {
+            assert_eq!(
+                next.index,
+                last.index + 1,
+                "buffered log entries must be consecutive"
+            );
+        }
         self.bytes += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         self.entries.extend_from_slice(entries);
         self.hard_state = Some(hard_state.clone());
