@@ -3,31 +3,36 @@
 //! A *delay point* is one opportunity for a delay: a raft message is sent, or a member reaches a delay window (a named
 //! place in the server's code). Only the part of the run that the plan's `[race]` section selects has delay points.
 
-use super::context::RunContext;
 use super::recorder::{DelaySubject, HistoryRecorder};
 use gatehouse::message_hooks::{MessageDeliveryDecision, MessageDeliveryFn, decide};
-use gatehouse_madsim::MachineRunState;
+use gatehouse_clients::labels::PlanStepProgressByLabel;
+use gatehouse_clients::plan::Plan;
 use std::cell::RefCell;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-/// Time between a scheduled power cut and the restart. It is short, so that the rest of the race meets a starting member.
-const CRASH_DOWNTIME: Duration = Duration::from_millis(10);
+pub(super) struct DelayInjectionContext {
+    pub(super) plan: Arc<Plan>,
+    pub(super) labels: PlanStepProgressByLabel,
+    pub(super) recorder: HistoryRecorder,
+    /// Begins the crash of a member.
+    pub(super) crash: Box<dyn Fn(u64)>,
+}
 
 thread_local! {
-    static RUN: RefCell<Weak<RunContext>> = const { RefCell::new(Weak::new()) };
+    static POINTS: RefCell<Option<DelayInjectionContext>> = const { RefCell::new(None) };
 }
 
 /// Starts numbering the delay points of the simulation on the current thread.
-pub(super) fn start(context: &Arc<RunContext>) {
-    RUN.set(Arc::downgrade(context));
+pub(super) fn start(context: DelayInjectionContext) {
+    POINTS.set(Some(context));
     set_message_faults(None);
 }
 
 /// Stops numbering and delaying the delay points (opportunities for a delay, such as raft messages) of the simulation
 /// on the current thread.
 pub(super) fn stop() {
-    RUN.set(Weak::new());
+    POINTS.set(None);
 }
 
 /// Counts one opportunity for a delay, such as the sending of a raft message, and returns the delay to inject there.
@@ -39,15 +44,23 @@ pub(super) fn stop() {
 /// The plan's `[race]` section can restrict delays to a part of the run. Outside that part, nothing is counted and the
 /// result is zero.
 pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> DelaySubject) -> Duration {
-    let Some(context) = RUN.with_borrow(Weak::upgrade) else {
-        return Duration::ZERO;
-    };
-    let RunContext {
+    POINTS.with_borrow(|context| {
+        context
+            .as_ref()
+            .map_or(Duration::ZERO, |context| pass_in(context, subject))
+    })
+}
+
+fn pass_in(
+    context: &DelayInjectionContext,
+    subject: impl FnOnce(&HistoryRecorder) -> DelaySubject,
+) -> Duration {
+    let DelayInjectionContext {
         plan,
         labels,
         recorder,
         ..
-    } = &*context;
+    } = context;
     let race = &plan.race;
     let is_in_race = race.from.as_ref().is_none_or(|label| labels.is_sent(label))
         && !race
@@ -61,11 +74,9 @@ pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> DelaySubject) -> Du
     let crash = plan
         .variation
         .crash
-        .filter(|crash| crash.member <= context.cluster.size());
+        .filter(|crash| crash.member <= plan.cluster.members + plan.cluster.spares);
     if let Some(crash) = crash.filter(|crash| recorder.note_crash_if_due(*crash)) {
-        // The task begins only now, because an earlier one would change the run before the crash.
-        let task = crash_and_restart(Arc::clone(&context), crash.member);
-        context.cluster.clients().spawn(task);
+        (context.crash)(crash.member);
     }
     if !is_delayed {
         return Duration::ZERO;
@@ -73,24 +84,6 @@ pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> DelaySubject) -> Du
     let delay = Duration::from_millis(race.delay_ms);
     recorder.note_delay(subject(recorder), delay, true);
     delay
-}
-
-async fn crash_and_restart(context: Arc<RunContext>, member: u64) {
-    let is_down = || {
-        context
-            .cluster
-            .run_state(member)
-            .is_none_or(|state| state == MachineRunState::Down)
-    };
-    // A member that one of the plan's faults has stopped stays down.
-    if is_down() {
-        return;
-    }
-    context.cluster.kill(member);
-    tokio::time::sleep(CRASH_DOWNTIME).await;
-    if is_down() {
-        context.cluster.restart(member);
-    }
 }
 
 /// Sets the function that injects faults into raft messages. `faults` is called for each message, and decides whether

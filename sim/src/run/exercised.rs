@@ -28,10 +28,7 @@ pub const PROPERTY_SITUATIONS: [(&str, &str); 32] = [
     ("P7", "a token worked on a member that had not issued it"),
     ("P8", "a member had calls of two users in flight"),
     ("P9", "several members applied log entries"),
-    (
-        "P10",
-        "a member restarted or installed a snapshot while auth was on",
-    ),
+    ("P10", "a member restarted or installed a snapshot"),
     (
         "P11",
         "a watch delivered events, or a member restarted after an acknowledged write",
@@ -128,7 +125,6 @@ struct Scan<'h> {
     /// Deleted users (`true`) and roles.
     deleted: BTreeSet<(bool, &'h str)>,
     applying_members: BTreeSet<u64>,
-    is_auth_on: bool,
     has_write: bool,
     has_fault: bool,
 }
@@ -177,7 +173,6 @@ impl<'h> Scan<'h> {
                 }
             }
             HistoryEventKind::Applied(entry) => {
-                self.is_auth_on = entry.auth_enabled;
                 self.applying_members.insert(entry.member);
                 self.note(
                     "P1",
@@ -186,10 +181,10 @@ impl<'h> Scan<'h> {
                 self.note("P9", self.applying_members.len() > 1);
             }
             HistoryEventKind::Started { member, .. } if self.applying_members.contains(member) => {
-                self.note("P10", self.is_auth_on);
+                self.note("P10", true);
                 self.note("P11", self.has_write);
             }
-            HistoryEventKind::Installed(_) => self.note("P10", self.is_auth_on),
+            HistoryEventKind::Installed(_) => self.note("P10", true),
             HistoryEventKind::Fault { what } => {
                 self.has_fault = true;
                 self.note("P25", what.starts_with(FORCE_NEW_CLUSTER_FAULT));

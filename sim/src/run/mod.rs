@@ -220,12 +220,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     } else {
         marks.extend(marks::count(&history));
         notes.exercised = exercised::exercised(plan, &history, &marks);
-        let check = if options.brief {
-            assess_briefly
-        } else {
-            assess
-        };
-        let mut checked = run_checker(|| check(&history)).unwrap_or_else(judgement);
+        let mut checked = check_history(&history, options.brief);
         if checked.verdict.kind != VerdictKind::Violation {
             let failure = run_failure
                 .or(step_failure)
@@ -252,6 +247,11 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         history,
         notes,
     }
+}
+
+fn check_history(history: &History, is_brief: bool) -> Judgement {
+    let check = if is_brief { assess_briefly } else { assess };
+    run_checker(|| check(history)).unwrap_or_else(judgement)
 }
 
 fn header(
@@ -394,7 +394,12 @@ async fn run_phases(
 /// Runs the first phase of a run, in which clients make calls while faults are injected. Returns when every client has
 /// finished.
 async fn run_safety_phase(context: &Arc<RunContext>) {
-    delay_points::start(context);
+    delay_points::start(delay_points::DelayInjectionContext {
+        plan: Arc::clone(&context.plan),
+        labels: context.labels.clone(),
+        recorder: context.recorder.clone(),
+        crash: faults::scheduled_crash::trigger(context),
+    });
     let mut faults = faults::start(context);
     faults.extend(faults::key_rotation::start(context));
     let machine = context.cluster.clients();

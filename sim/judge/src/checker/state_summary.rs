@@ -142,19 +142,22 @@ impl<'h> UsersRolesAndKeysToShow<'h> {
                 .map(words::grant)
                 .collect();
             let grants = if grants.is_empty() {
-                "no permission".to_owned()
+                "no key permission".to_owned()
             } else {
                 grants.join(", ")
             };
             let _ = write!(line, "; {}: {grants}", role.escape_debug());
         }
+        let mut shown = BTreeSet::new();
         for (key, range_end) in self.keys.iter().take(MAX_SHOWN) {
             let pairs = model.keys().pairs(key, range_end, i64::MAX);
             if pairs.is_empty() {
                 let _ = write!(line, "; no {}", words::range(key, range_end));
             }
-            for pair in pairs.into_iter().take(MAX_SHOWN) {
-                let _ = write!(line, "; {}", words::pair(pair));
+            for pair in pairs.into_iter().take(MAX_SHOWN).map(words::pair) {
+                if shown.insert(pair.clone()) {
+                    let _ = write!(line, "; {pair}");
+                }
             }
         }
         line
@@ -197,7 +200,11 @@ pub(super) fn around(evidence: &IndexedHistory<'_>, calls: &[u64]) -> Vec<String
             at = Some(pass.model.clone());
         }
     });
-    if second_pass.stop_index == index {
+    // A replay that stopped at this entry without a change may never have executed it.
+    let is_unchanged = before
+        .as_ref()
+        .is_some_and(|before| scope.line(before) == scope.line(&second_pass.model));
+    if second_pass.stop_index == index && (entry.is_none() || !is_unchanged) {
         at = Some(second_pass.model);
     }
     let line = |label: &str, model: Option<ReferenceModel>| {

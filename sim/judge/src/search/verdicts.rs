@@ -162,11 +162,8 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
                     "; the order that the members recorded is wrong, but another order explains the responses",
                 );
             }
-            verdict.explanation.push(
-                "the responses alone do not prove this violation: some order of the calls explains them, if a \
-                 serializable read may see any earlier state"
-                    .to_owned(),
-            );
+            let line = "the responses alone do not prove this violation; that takes the members' own records";
+            verdict.explanation.push(line.to_owned());
         }
         // An inconclusive search adds nothing to the explanation.
         SearchOutcome::Misfit { .. }

@@ -92,16 +92,7 @@ pub(crate) fn execute(
 ) -> Result<ExitStatus, CommandError> {
     let selected = select_run(&command.what, args)?;
     let spec = selected.spec(args, single_bug(args, "explore")?);
-    if (command.delays, command.crashes) == (0, 0) {
-        return Err(CommandError::Usage(
-            "--delays 0 needs --crashes 1".to_owned(),
-        ));
-    }
-    if spec.plan.variation.has_schedule() {
-        let problem =
-            "`explore` chooses the delays itself; give it a seed and a plan without delay points";
-        return Err(CommandError::Usage(problem.to_owned()));
-    }
+    check_usage(command, &spec)?;
     let mut directory = ReportDirectory::new(args.report.clone())?;
     let bug = spec
         .options
@@ -177,6 +168,20 @@ pub(crate) fn execute(
         (Some(_), None) if result.is_complete => ExitStatus::Violation,
         _ => ExitStatus::of(output.verdict),
     })
+}
+
+fn check_usage(command: &ExploreArgs, spec: &RunSpec) -> Result<(), CommandError> {
+    if (command.delays, command.crashes) == (0, 0) {
+        return Err(CommandError::Usage(
+            "--delays 0 needs --crashes 1".to_owned(),
+        ));
+    }
+    if spec.plan.variation.has_schedule() {
+        let problem =
+            "`explore` chooses the delays itself; give it a seed and a plan without delay points";
+        return Err(CommandError::Usage(problem.to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns the overall verdict of the `explore` command. If a run failed, this is that run's verdict. Otherwise it is

@@ -1,7 +1,7 @@
 //! The steps of a race that belong to calls and log entries: requests, checks, proposals, applications and responses.
 
+use super::step::{Importance, Participant, RaceStep};
 use super::subjects::{Call, Subjects};
-use super::{Importance, Participant, RaceStep};
 use gatehouse_judge::record::{
     EntryAppliedEvent, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind, Op, Outcome,
 };
@@ -121,7 +121,18 @@ impl<'h> CallScan<'_, 'h> {
 
     fn request(&self, number: u64, token: Option<u64>) -> Option<RaceStep> {
         let call = self.subjects.named_call(number)?;
-        let op = shortened(&words::describe_op(call.op));
+        let mut op = shortened(&words::describe_op(call.op));
+        if let Op::Watch {
+            start_revision: start @ 1..,
+            ..
+        }
+        | Op::WatchWith {
+            start_revision: start @ 1..,
+            ..
+        } = call.op
+        {
+            op += &format!(" from revision {start}");
+        }
         let token = match token.map(|token| (token, self.subjects.is_login(token))) {
             Some((login, true)) => format!(", with the token from call {login}"),
             Some((_, false)) => ", with a JWT that was signed outside the cluster".to_owned(),

@@ -1,7 +1,7 @@
 //! The steps of a race that happen to members: faults, restarts, snapshots, changes of keys, and delays.
 
+use super::step::{Importance, Participant, RaceStep};
 use super::subjects::{Subjects, numbers_after};
-use super::{Importance, Participant, RaceStep};
 use gatehouse_judge::record::{
     Annotation, AnnotationKind, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind,
 };
@@ -60,19 +60,30 @@ pub(super) fn inconsistency(history: &History, subjects: &Subjects<'_>) -> Optio
     })
 }
 
-/// Returns the first restart or snapshot of the blamed member after `after_us`.
+/// Returns the first restart or snapshot of the blamed member after `after_us`, or a step that says that the member has
+/// none in the whole run.
 pub(super) fn next_replacement(
     history: &History,
     subjects: &Subjects<'_>,
     after_us: u64,
 ) -> Option<RaceStep> {
-    let blamed = Some(Participant::Member(*subjects.members.first()?));
-    let mut all = member_events(history, &subjects.members).into_iter();
-    all.find(|step| {
-        step.at_us > after_us
-            && step.from == blamed
+    let member = *subjects.members.first()?;
+    let mut all = member_events(history, &subjects.members);
+    all.retain(|step| {
+        step.from == Some(Participant::Member(member))
             && ["restart", "snapshot"].contains(&&*step.label)
-    })
+    });
+    if all.is_empty() && history.header.rules.is_none() {
+        let text = format!("n{member} never restarts or installs a snapshot in this run");
+        let note = Annotation::new(AnnotationKind::Inconsistency, after_us, member, text);
+        return Some(annotated(
+            &note,
+            "check",
+            "no restart",
+            Importance::Disturbance,
+        ));
+    }
+    all.into_iter().find(|step| step.at_us > after_us)
 }
 
 /// Returns the last `count` faults, of `member` or of all. Of those that differ only in their numbers, it returns the last.
@@ -147,16 +158,11 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
             HistoryEventKind::Fault { what } => ("fault", what.clone(), Importance::Disturbance),
             _ => continue,
         };
-        let members = Vec::from_iter(numbers_after("n", &text).filter(|_| label != "new cluster"));
-        let member = members
-            .iter()
-            .find(|member| preferred.contains(member))
-            .or(members.first());
         steps.push(RaceStep {
             at_us: event.at_us,
             event: number,
             kind: "fault",
-            from: member.map(|member| Participant::Member(*member)),
+            from: member_in(&text, preferred).filter(|_| label != "new cluster"),
             to: None,
             label: label.to_owned(),
             text: if label == "fault" && !preferred.is_empty() {
@@ -170,6 +176,14 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
     }
     steps.sort_by_key(|step| step.at_us);
     steps
+}
+
+/// Returns a member that `text` names, if possible one of `preferred`.
+fn member_in(text: &str, preferred: &[u64]) -> Option<Participant> {
+    let members = numbers_after("n", text);
+    members
+        .min_by_key(|member| !preferred.contains(member))
+        .map(Participant::Member)
 }
 
 /// Returns the scheduled delays, and the longest random delays of the members' `steps`. A delay does not name its call, so

@@ -4,6 +4,7 @@
 
 mod calls;
 mod disturbances;
+mod step;
 mod subjects;
 
 #[cfg(test)]
@@ -11,56 +12,10 @@ mod tests;
 
 use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use serde::Serialize;
 use std::cmp::Reverse;
+use step::Importance;
+pub(super) use step::RaceStep;
 use subjects::Subjects;
-
-/// Importance of a step, highest first. If there are too many steps, the least important ones are left out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Importance {
-    /// A decision that the verdict blames, or a scheduled delay.
-    Cause,
-    /// The decision of another call, a proposal from a state that may be outdated, or the last change of where the
-    /// blamed member's state came from.
-    Decision,
-    /// The request or the response of the blamed call.
-    BlamedMessage,
-    /// A fault or a random delay.
-    Disturbance,
-    /// Any other request, response or proposal.
-    Message,
-    /// A further member applies an entry, with the same result.
-    Replication,
-}
-
-/// One row of the sequence diagram.
-#[derive(Clone, Debug, Serialize)]
-pub(super) struct RaceStep {
-    pub(super) at_us: u64,
-    /// `request`, `response`, `check`, `entry`, `delay` or `fault`.
-    kind: &'static str,
-    /// The participant that acts. `None` for a fault that concerns the whole cluster.
-    from: Option<Participant>,
-    /// The receiver, if the step is a message.
-    to: Option<Participant>,
-    /// A few words for the diagram itself.
-    label: String,
-    pub(super) text: String,
-    /// Whether the step belongs to the call that the verdict blames.
-    is_blamed: bool,
-    #[serde(skip)]
-    importance: Importance,
-    /// Position of the step's event in the history, which orders steps of the same time.
-    #[serde(skip)]
-    event: usize,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(untagged)]
-enum Participant {
-    Client(String),
-    Member(u64),
-}
 
 /// Returns at most `count` steps of the race behind `verdict`, in time order. The result is empty if the run did not
 /// fail, or if nothing in the history is related to the verdict.

@@ -37,7 +37,9 @@ impl<'h> Subjects<'h> {
         let mut subjects = Subjects {
             calls: index_calls(history),
             members: numbers_after("n", sentence).filter(is_member).collect(),
-            indexes: numbers_after("index ", sentence).collect(),
+            // The index of a state only says how far a member was.
+            indexes: &BTreeSet::from_iter(numbers_after("index ", sentence))
+                - &numbers_after("state at index ", sentence).collect(),
             ..Subjects::default()
         };
         let mentioned = numbers_after("call ", sentence).chain(numbers_after("login ", sentence));
@@ -47,6 +49,14 @@ impl<'h> Subjects<'h> {
             .chain(mentioned)
         {
             subjects.name(number);
+        }
+        for revision in numbers_after("of revision ", sentence)
+            .take(1)
+            .filter(|_| !sentence.contains("the model returns"))
+        {
+            writer_of(history, revision)
+                .into_iter()
+                .for_each(|number| subjects.name(number));
         }
         let writes = disputed_keys(sentence).map(|keys| subjects.last_writes(&keys));
         for number in writes
@@ -89,6 +99,23 @@ impl<'h> Subjects<'h> {
         let writes = earlier.filter(|(_, call)| !call.is_refused && writes_any(call.op, keys));
         writes.map(|(number, _)| *number).take(WRITES_MAX).collect()
     }
+}
+
+/// Returns the call whose log entry created the key-value revision `revision`.
+fn writer_of(history: &History, revision: u64) -> Option<u64> {
+    let events = || history.events.iter().map(|event| &event.what);
+    let request = events().find_map(|event| match event {
+        HistoryEventKind::Applied(entry) if u64::try_from(entry.kv_revision) == Ok(revision) => {
+            Some(entry.request_id)
+        }
+        _ => None,
+    })?;
+    events().find_map(|event| match event {
+        HistoryEventKind::Proposed {
+            call, request_id, ..
+        } if *request_id == request => Some(*call),
+        _ => None,
+    })
 }
 
 fn index_calls(history: &History) -> BTreeMap<u64, Call<'_>> {

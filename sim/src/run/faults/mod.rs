@@ -5,6 +5,7 @@ mod disk;
 mod duration;
 pub(super) mod key_rotation;
 mod messages;
+pub(super) mod scheduled_crash;
 
 use crate::run::cluster::SimulatedCluster;
 use crate::run::context::RunContext;
