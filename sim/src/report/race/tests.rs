@@ -49,7 +49,7 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         ),
         (Bug::AuditSyncedAfterStore, &["restarts from its disk"]),
         (Bug::JournalUnsynced, &["fault: power of n"]),
-        (Bug::AuthIndexNotAtomic, &["before its restart"]),
+        (Bug::AuthIndexNotAtomic, &["had another state"]),
         (Bug::WatchEventDuplicated, &["txn of"]),
         (Bug::KeyRotationA, &["reloads its JWT key files"]),
         (Bug::KeyRotationD, &["JWT key file"]),
