@@ -321,7 +321,7 @@ impl SimulatorRerunExecutor<'_> {
             Some(crash) if Some(&crash.point) > with.delays.last() => without.crash = None,
             _ => drop(without.delays.pop()),
         }
-        let comparison = significance::confirm(|has_step, keys| {
+        let comparison = significance::confirm(0, |has_step, keys| {
             let variation = if has_step { with } else { &without };
             let variations =
                 Vec::from_iter(keys.map(|key| variation.branched(last.after_events + 1, key)));

@@ -4,10 +4,10 @@
 //! Consider the probability of the failure, given the first N events. It starts at the plan's failure rate and ends at
 //! 1, but it need not rise steadily. The search therefore first samples the whole run, and then bisects the last
 //! interval in which the probability becomes high. An event is named only if fresh branches confirm that it raises the
-//! probability. If that one does not, the search tries the steepest rise instead. No step depends on the machine's speed.
+//! probability. If that one does not, the search tries the steepest rises instead. No step depends on the machine's speed.
 
 use super::significance::{BranchComparison, confirm};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, RangeInclusive};
 
 /// Number of equal intervals into which the search divides a failing run, from its start until the failure is visible.
@@ -34,6 +34,12 @@ const FINAL_BRANCHES: usize = 20;
 /// Number of reruns, out of [`FINAL_BRANCHES`], that may pass when the search confirms that an event makes the failure
 /// inevitable. If more pass, the event is rejected and the search continues at later events.
 const FINAL_PASSES_TOLERATED: usize = 2;
+
+/// Maximum number of events that are tested on fresh branches.
+const CANDIDATES_MAX: usize = 3;
+
+/// Maximum number of samples that the search for one steep rise adds.
+const REFINEMENTS_MAX: usize = 24;
 
 /// Executor of reruns of a failing run. Each rerun repeats the first `event` events, and then makes different random
 /// choices.
@@ -75,48 +81,48 @@ impl<'r, R: RerunExecutor> FailureCausingEventSearch<'r, R> {
         if inevitable == 0 {
             return None;
         }
-        self.confirmed(inevitable).or_else(|| {
-            let event = self.steepest_rise().filter(|event| *event != inevitable)?;
-            self.confirmed(event)
+        let (mut event, mut rejected) = (inevitable, BTreeSet::new());
+        loop {
+            if let Some(comparison) = self.confirm(event, rejected.len()) {
+                return Some((event, comparison));
+            }
+            rejected.insert(event);
+            if rejected.len() == CANDIDATES_MAX {
+                return None;
+            }
+            event = self.find_steepest_rise(&rejected)?;
+        }
+    }
+
+    /// Tests `event` on fresh branches, and keeps their outcomes for the choice of the next candidate.
+    fn confirm(&mut self, event: usize, test_number: usize) -> Option<BranchComparison> {
+        confirm(test_number, |is_after, keys| {
+            let (event, mut outcomes) = (event - usize::from(!is_after), Vec::new());
+            self.runner.run(event, keys, &mut |failed| {
+                outcomes.push(failed);
+                ControlFlow::Continue(())
+            });
+            self.outcomes.entry(event).or_default().extend(&outcomes);
+            outcomes
         })
     }
 
-    fn confirmed(&mut self, event: usize) -> Option<(usize, BranchComparison)> {
-        let counts = confirm(|is_after, keys| {
-            let mut outcomes = Vec::new();
-            self.runner
-                .run(event - usize::from(!is_after), keys, &mut |failed| {
-                    outcomes.push(failed);
-                    ControlFlow::Continue(())
-                });
-            outcomes
-        });
-        Some((event, counts?))
-    }
-
-    /// Takes the two neighbouring samples between which the failures rise most, and halves their interval towards the
-    /// larger rise until one event is left.
-    fn steepest_rise(&mut self) -> Option<usize> {
-        let events = Vec::from_iter(self.outcomes.keys().copied());
-        let rise =
-            |search: &mut Self, low, high| search.percent_failed(high) - search.percent_failed(low);
-        let steepest = events
-            .windows(2)
-            .max_by_key(|pair| rise(self, pair[0], pair[1]))?;
-        let (mut low, mut high) = (steepest[0], steepest[1]);
-        while high > low + 1 {
-            let middle = low.midpoint(high);
-            match rise(self, low, middle) > rise(self, middle, high) {
-                true => high = middle,
-                false => low = middle,
+    /// Samples the interval with the steepest rise until it is a single event with enough branches on both sides.
+    fn find_steepest_rise(&mut self, rejected: &BTreeSet<usize>) -> Option<usize> {
+        for _ in 0..REFINEMENTS_MAX {
+            let (low, high) = steepest_rise(&self.outcomes, rejected)?;
+            if high > low + 1 {
+                self.sample(low.midpoint(high), TEST_BRANCHES, usize::MAX);
+            } else if let Some(event) = [low, high]
+                .into_iter()
+                .find(|event| self.outcomes[event].len() < FINAL_BRANCHES)
+            {
+                self.sample(event, FINAL_BRANCHES, usize::MAX);
+            } else {
+                return Some(high);
             }
         }
-        Some(high)
-    }
-
-    fn percent_failed(&mut self, event: usize) -> i64 {
-        let passes = self.sample(event, TEST_BRANCHES, usize::MAX);
-        100 - i64::try_from(100 * passes / self.outcomes[&event].len()).unwrap_or_default()
+        None
     }
 
     /// Returns the number of the event after which the run's failure is inevitable, or 0 if it is inevitable from the
@@ -198,6 +204,48 @@ impl<'r, R: RerunExecutor> FailureCausingEventSearch<'r, R> {
     }
 }
 
+/// Consecutive sampled events that are taken to have the same probability of failure.
+struct Level {
+    events: RangeInclusive<usize>,
+    failed: f64,
+    branches: f64,
+}
+
+impl Level {
+    fn rate(&self) -> f64 {
+        self.failed / self.branches
+    }
+}
+
+/// Returns the neighbouring sampled events between which the probability of failure rises most, except at `rejected`
+/// events. Single samples are too noisy to compare, so each is pooled with those before it until the probability never
+/// falls (isotonic regression).
+fn steepest_rise(
+    outcomes: &BTreeMap<usize, Vec<bool>>,
+    rejected: &BTreeSet<usize>,
+) -> Option<(usize, usize)> {
+    let mut levels: Vec<Level> = Vec::new();
+    for (event, outcomes) in outcomes {
+        let mut level = Level {
+            events: *event..=*event,
+            failed: outcomes.iter().map(|failed| f64::from(*failed)).sum(),
+            branches: outcomes.iter().map(|_| 1.0).sum(),
+        };
+        while let Some(last) = levels.pop_if(|last| last.rate() >= level.rate()) {
+            level.events = *last.events.start()..=*event;
+            level.failed += last.failed;
+            level.branches += last.branches;
+        }
+        levels.push(level);
+    }
+    let rise = |pair: &[Level]| pair[1].rate() - pair[0].rate();
+    let pairs = levels.windows(2);
+    let pair = pairs
+        .filter(|pair| !rejected.contains(pair[1].events.start()))
+        .max_by(|one, other| rise(one).total_cmp(&rise(other)))?;
+    Some((*pair[0].events.end(), *pair[1].events.start()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -264,6 +312,20 @@ mod tests {
         let fails =
             |event, key: u64| event >= 150 && key <= 20 || event >= 33 && !key.is_multiple_of(5);
         assert_eq!(confirmed_event(fails), Some(33));
+    }
+
+    #[test]
+    fn one_jump_in_a_noisy_gradual_rise_is_usually_named() {
+        let is_found = |seed: &u64| {
+            let fails = |event: usize, key: u64| {
+                let percent = event * 35 / 200 + if event >= 77 { 65 } else { 15 };
+                let input = format!("{seed} {event} {key}");
+                xxhash_rust::xxh3::xxh3_64(input.as_bytes()) % 100 < percent as u64
+            };
+            confirmed_event(fails) == Some(77)
+        };
+        let found = (0..200).filter(is_found).count();
+        assert!(found >= 180, "{found} of 200");
     }
 
     #[test]

@@ -18,7 +18,7 @@ const REJECTED_RATIO: f64 = 0.02;
 const WINNING_SHARE: f64 = 0.9;
 
 const PAIRS_PER_ROUND: u64 = 6;
-const ROUNDS_MAX: u64 = 12;
+const ROUNDS_MAX: u64 = 20;
 
 /// Branch keys from this one upwards are reserved for tests, so that no branch that suggested a candidate confirms it.
 const FIRST_KEY: u64 = 1_001;
@@ -36,13 +36,14 @@ pub struct BranchComparison {
 }
 
 /// Returns the counts if branches with the cause fail significantly more often. `run` is told whether to include the
-/// cause, and returns for each key whether that branch failed.
+/// cause, and returns for each key whether that branch failed. Tests with different numbers share no key.
 pub(super) fn confirm(
+    test_number: usize,
     mut run: impl FnMut(bool, RangeInclusive<u64>) -> Vec<bool>,
 ) -> Option<BranchComparison> {
     let (mut counts, mut ratio) = (BranchComparison::default(), 1.0);
     for round in 0..ROUNDS_MAX {
-        let first = FIRST_KEY + round * PAIRS_PER_ROUND;
+        let first = FIRST_KEY + (test_number as u64 * ROUNDS_MAX + round) * PAIRS_PER_ROUND;
         let keys = first..=first + PAIRS_PER_ROUND - 1;
         for (without, with) in run(false, keys.clone()).into_iter().zip(run(true, keys)) {
             counts.branches += 1;
@@ -76,7 +77,7 @@ mod tests {
     fn confirmations(without: f64, with: f64) -> usize {
         let mut rng = Rng::new(1, RngPurpose::Windows);
         let mut test = || {
-            confirm(|has_cause, keys| {
+            confirm(0, |has_cause, keys| {
                 keys.map(|_| rng.chance(if has_cause { with } else { without }))
                     .collect()
             })
