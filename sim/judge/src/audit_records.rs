@@ -82,13 +82,18 @@ impl ExpectedRecord {
     }
 
     fn is_met_by(&self, record: &Value) -> bool {
-        let has = |(name, values): &(&str, Vec<Value>)| {
-            values.iter().any(|value| match value {
+        self.wrong_fields(record).next().is_none()
+    }
+
+    fn wrong_fields(&self, record: &Value) -> impl Iterator<Item = &'static str> {
+        let wrong = self.fields.iter().filter(|(name, values)| {
+            !values.iter().any(|value| match value {
                 Value::Array(items) => has_list(record, name, items),
                 value => record[name] == *value,
             })
-        };
-        self.fields.iter().all(has) && self.present.iter().all(|name| !record[name].is_null())
+        });
+        let absent = self.present.iter().filter(|name| record[name].is_null());
+        wrong.map(|(name, _)| *name).chain(absent.copied())
     }
 
     /// Lists the fields, such as `call "Put", decision "allowed"`.
@@ -242,6 +247,25 @@ impl<'h> CallRecords<'h> {
             }
             let is_due = end_us.saturating_add(WRITE_DELAY_US) <= self.read?.1;
             is_due.then_some((*number, call.reception, outcome))
+        })
+    }
+
+    /// Returns a clause that shows the record of the same call, if only one field of it is wrong and its index is right.
+    pub(crate) fn near_miss(&self, missing: &ExpectedRecord) -> Option<String> {
+        missing.fields.iter().find(|(name, _)| *name == "index")?;
+        self.lines.iter().find_map(|line| {
+            let record: Value = serde_json::from_str(line).ok()?;
+            match Vec::from_iter(missing.wrong_fields(&record))[..] {
+                [name] if name != "index" && !record["index"].is_null() => {
+                    Some(match &record[name] {
+                        Value::Null => {
+                            format!("; a record at that index has all this except {name}")
+                        }
+                        value => format!("; a record at that index has {name} {value} instead"),
+                    })
+                }
+                _ => None,
+            }
         })
     }
 

@@ -161,6 +161,9 @@ impl EventLoop {
         raft_conf.learners.sort_unstable();
         let equal = raft_conf == conf_state(&self.applier.state.image().members);
         let index = self.applier.state.meta().applied_index;
+        if !equal {
+            self.observer.state_differs(index, &["raft's members"]);
+        }
         self.observer
             .observe(ObservedEvent::Compared { index, equal });
     }

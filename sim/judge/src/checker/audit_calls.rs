@@ -26,9 +26,10 @@ pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
         }
         if let Some((missing, (event, _))) = records.first_missing(&expected).zip(records.read) {
             let sentence = format!(
-                "the audit log of n{member} has no record of {} with {}",
+                "the audit log of n{member} has no record of {} with {}{}",
                 describe::call(evidence.run.call(missing.call)),
-                missing.describe()
+                missing.describe(),
+                records.near_miss(missing).unwrap_or_default()
             );
             findings.violation(event, "P24", &sentence, vec![missing.call]);
         }

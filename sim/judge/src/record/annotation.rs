@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Annotation {
-    /// What happened.
+    /// The kind of delay or change.
     pub kind: AnnotationKind,
     /// Virtual time at which it began, in microseconds.
     pub from_us: u64,

@@ -3,7 +3,7 @@
 use super::step::{Importance, Participant, RaceStep};
 use super::subjects::{Call, Subjects};
 use gatehouse_judge::record::{
-    EntryAppliedEvent, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind, Op, Outcome,
+    EntryAppliedEvent, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind, IssuedJwt, Op, Outcome,
 };
 use gatehouse_judge::words;
 use std::collections::BTreeMap;
@@ -17,6 +17,8 @@ pub(super) fn steps<'h>(history: &'h History, subjects: &Subjects<'h>) -> Vec<Ra
         position: (0, 0),
         calls_by_request_id: BTreeMap::new(),
         applied: BTreeMap::new(),
+        terms: BTreeMap::new(),
+        proposal_terms: BTreeMap::new(),
         entries: BTreeMap::new(),
         has_divergence: false,
         steps: Vec::new(),
@@ -36,6 +38,10 @@ struct CallScan<'s, 'h> {
     calls_by_request_id: BTreeMap<u64, u64>,
     /// Each member's applied index at the current event.
     applied: BTreeMap<u64, u64>,
+    /// Each member's term at the current event.
+    terms: BTreeMap<u64, u64>,
+    /// The term in which each call was first proposed.
+    proposal_terms: BTreeMap<u64, u64>,
     /// The first application of each log entry.
     entries: BTreeMap<u64, &'h EntryAppliedEvent>,
     /// Whether a step shows two different results of one entry. Later differences follow from the first.
@@ -46,16 +52,26 @@ struct CallScan<'s, 'h> {
 impl<'h> CallScan<'_, 'h> {
     fn add_event(&mut self, event: &'h HistoryEventKind) {
         let step = match event {
-            HistoryEventKind::Invoke { call, token, .. } => self.request(*call, *token),
+            HistoryEventKind::Invoke { call, .. } => self.request(*call),
             HistoryEventKind::Return { call, outcome } => self.response(*call, outcome),
             HistoryEventKind::Proposed {
-                call, request_id, ..
+                member,
+                call,
+                request_id,
+                ..
             } => {
                 self.calls_by_request_id.insert(*request_id, *call);
+                if let Some(term) = self.terms.get(member) {
+                    self.proposal_terms.entry(*call).or_insert(*term);
+                }
                 self.proposal(*call)
             }
             HistoryEventKind::Served { call, index, .. } => self.read(*call, *index),
             HistoryEventKind::Applied(entry) => self.entry(entry),
+            HistoryEventKind::Role { member, term, .. } => {
+                self.terms.insert(*member, *term);
+                None
+            }
             HistoryEventKind::Started { member, index } => self.set_applied(*member, *index),
             HistoryEventKind::Installed(snapshot) => {
                 self.set_applied(snapshot.member, snapshot.index)
@@ -76,11 +92,7 @@ impl<'h> CallScan<'_, 'h> {
 
     fn describe(&self, number: u64) -> String {
         match self.subjects.calls.get(&number) {
-            Some(call) => format!(
-                "call {number} ({}: {})",
-                call.client,
-                shortened(&words::describe_op(call.op))
-            ),
+            Some(call) => format!("call {number} ({}: {})", call.client, describe_op(call.op)),
             None => format!("call {number}"),
         }
     }
@@ -119,23 +131,21 @@ impl<'h> CallScan<'_, 'h> {
         }
     }
 
-    fn request(&self, number: u64, token: Option<u64>) -> Option<RaceStep> {
+    fn request(&self, number: u64) -> Option<RaceStep> {
         let call = self.subjects.named_call(number)?;
-        let mut op = shortened(&words::describe_op(call.op));
-        if let Op::Watch {
-            start_revision: start @ 1..,
-            ..
-        }
-        | Op::WatchWith {
-            start_revision: start @ 1..,
-            ..
-        } = call.op
+        let op = describe_op(call.op);
+        let token = match call
+            .token
+            .map(|token| (token, self.subjects.own_jwts.get(&token)))
         {
-            op += &format!(" from revision {start}");
-        }
-        let token = match token.map(|token| (token, self.subjects.is_login(token))) {
-            Some((login, true)) => format!(", with the token from call {login}"),
-            Some((_, false)) => ", with a JWT that was signed outside the cluster".to_owned(),
+            Some((_, Some(jwt))) if jwt.revision == IssuedJwt::NO_REVISION => {
+                format!(", with an identity provider's token for {}", jwt.user)
+            }
+            Some((_, Some(jwt))) => format!(
+                ", with a JWT for {} at auth revision {} that was signed outside the cluster",
+                jwt.user, jwt.revision
+            ),
+            Some((login, None)) => format!(", with the token from call {login}"),
             None => String::new(),
         };
         let text = format!(
@@ -189,7 +199,7 @@ impl<'h> CallScan<'_, 'h> {
         let applied = self
             .applied
             .get(&member)
-            .filter(|applied| **applied > index);
+            .filter(|applied| **applied > index && !lag.is_empty());
         let hidden = applied.map(|applied| {
             format!("; it has applied index {applied}, but this call does not see that")
         });
@@ -200,32 +210,39 @@ impl<'h> CallScan<'_, 'h> {
         Some(self.decision(Some(number), member, format!("decides at {index}"), text))
     }
 
-    /// Says what a state at `index` lacks, or nothing if no member has applied a later entry.
+    /// Says what a state at `index` lacks, if that is a named call or an auth change that some member has applied.
     fn lag(&self, index: u64) -> String {
-        let mut later = self.entries.range(index.saturating_add(1)..);
+        let later = self.entries.range(index.saturating_add(1)..);
         let Some((committed, _)) = later.clone().next_back() else {
             return String::new();
         };
-        let missing = later.find_map(|(index, entry)| {
-            let number = self.calls_by_request_id.get(&entry.request_id)?;
-            let named = self.subjects.named_call(*number);
-            named.map(|_| format!(", so it lacks call {number} (index {index})"))
+        let mut calls = later.filter_map(|(_, entry)| {
+            Some((*self.calls_by_request_id.get(&entry.request_id)?, *entry))
         });
-        format!(
-            " while index {committed} is committed{}",
-            missing.unwrap_or_default()
-        )
+        let named = calls
+            .clone()
+            .find(|(number, _)| self.subjects.named_calls.contains(number));
+        let named = named.map(|(number, entry)| (format!("call {number}"), entry));
+        let missing = named.or_else(|| {
+            let (number, entry) = calls.find(|(_, entry)| self.changes_auth(entry))?;
+            Some((self.describe(number), entry))
+        });
+        missing.map_or_else(String::new, |(call, entry)| {
+            let index = entry.index;
+            format!(" while index {committed} is committed, so it lacks {call} (index {index})")
+        })
     }
 
     fn entry(&mut self, entry: &'h EntryAppliedEvent) -> Option<RaceStep> {
         let (subjects, member, index) = (self.subjects, entry.member, entry.index);
         self.applied.insert(member, index);
+        let term = self.terms.entry(member).or_default();
+        *term = entry.term.max(*term);
         let first = *self.entries.entry(index).or_insert(entry);
         let number = self.calls_by_request_id.get(&entry.request_id).copied();
         // An index in a verdict that names a call often only says how far a member was.
         let is_named_index = subjects.indexes.contains(&index)
-            && (subjects.blamed.is_none()
-                || self.auth_revision_before(entry) != entry.auth_revision);
+            && (subjects.blamed.is_none() || self.changes_auth(entry));
         let is_named =
             is_named_index || number.is_some_and(|number| subjects.named_calls.contains(&number));
         let (is_first, is_at_subject) = (
@@ -247,7 +264,9 @@ impl<'h> CallScan<'_, 'h> {
         };
         let details = match &divergence {
             Some(divergence) => divergence.clone(),
-            None if is_first => self.auth_revisions(entry),
+            None if is_first => self
+                .repetition(number, entry)
+                .unwrap_or_else(|| self.auth_details(number, entry)),
             None => String::new(),
         };
         let text = format!(
@@ -264,16 +283,40 @@ impl<'h> CallScan<'_, 'h> {
         Some(step)
     }
 
-    fn auth_revision_before(&self, entry: &EntryAppliedEvent) -> u64 {
+    fn previous<'e>(&'e self, entry: &'e EntryAppliedEvent) -> &'e EntryAppliedEvent {
         let previous = self.entries.range(..entry.index).next_back();
-        previous.map_or(entry.auth_revision, |(_, previous)| previous.auth_revision)
+        previous.map_or(entry, |(_, previous)| previous)
     }
 
-    /// Says whether the auth state changed between the lookup of the entry's user and the entry, or by the entry.
-    fn auth_revisions(&self, entry: &EntryAppliedEvent) -> String {
-        let before = self.auth_revision_before(entry);
+    fn changes_auth(&self, entry: &EntryAppliedEvent) -> bool {
+        let auth = |entry: &EntryAppliedEvent| (entry.auth_enabled, entry.auth_revision);
+        auth(self.previous(entry)) != auth(entry)
+    }
+
+    /// Says whether an earlier entry holds the same proposal, and in which terms.
+    fn repetition(&self, number: Option<u64>, entry: &EntryAppliedEvent) -> Option<String> {
+        let proposed = self.proposal_terms.get(&number?)?;
+        let mut earlier = self.entries.range(..entry.index).map(|(_, entry)| entry);
+        let earlier = earlier.find(|earlier| earlier.request_id == entry.request_id)?;
+        Some(format!(
+            "; it was first proposed in term {proposed}, and entered the log at index {} in term {} and again in term {}",
+            earlier.index, earlier.term, entry.term
+        ))
+    }
+
+    /// Says whether the entry lacks its caller, or the auth state changed between the lookup of the caller and the entry,
+    /// or by the entry.
+    fn auth_details(&self, number: Option<u64>, entry: &EntryAppliedEvent) -> String {
+        let call = number.and_then(|number| self.subjects.calls.get(&number));
+        let is_login = number.is_some_and(|number| self.subjects.is_login(number));
+        let previous = self.previous(entry);
+        let before = previous.auth_revision;
         let (looked_up, after) = (entry.header_auth_revision, entry.auth_revision);
-        if !entry.user.is_empty() && (1..before).contains(&looked_up) {
+        let has_token = call.is_some_and(|call| call.token.is_some()) && !is_login;
+        if has_token && entry.user.is_empty() && previous.auth_enabled {
+            "; the entry names no user, as if auth were off, although the call had a token"
+                .to_owned()
+        } else if !entry.user.is_empty() && (1..before).contains(&looked_up) {
             format!(
                 "; its user was looked up at auth revision {looked_up}, which has since risen to {before}"
             )
@@ -282,6 +325,35 @@ impl<'h> CallScan<'_, 'h> {
         } else {
             String::new()
         }
+    }
+}
+
+/// Describes `op`, with the options that a verdict leaves out.
+fn describe_op(op: &Op) -> String {
+    let text = shortened(&words::describe_op(op));
+    match op {
+        Op::Watch {
+            start_revision: start @ 1..,
+            ..
+        }
+        | Op::WatchWith {
+            start_revision: start @ 1..,
+            ..
+        } => format!("{text} from revision {start}"),
+        _ if returns_previous_values(op) => format!("{text}, with prev_kv"),
+        _ => text,
+    }
+}
+
+fn returns_previous_values(op: &Op) -> bool {
+    match op {
+        Op::Put { prev_kv, .. } | Op::PutWith { prev_kv, .. } | Op::Delete { prev_kv, .. } => {
+            *prev_kv
+        }
+        Op::Txn {
+            success, failure, ..
+        } => success.iter().chain(failure).any(returns_previous_values),
+        _ => false,
     }
 }
 

@@ -45,7 +45,12 @@ pub(super) fn steps(history: &History, verdict: &Verdict, count: usize) -> Vec<R
     };
     steps.extend(disturbances::delays(history, &steps));
     steps.extend(disturbances::steps(history, &subjects, span));
-    steps.retain(|step| step.at_us <= span.1);
+    let is_about_time = ["clock", "expire", " ms"]
+        .iter()
+        .any(|word| verdict.sentence.contains(word));
+    steps.retain(|step| {
+        step.at_us <= span.1 && (is_about_time || !step.text.starts_with("fault: clock"))
+    });
     // Such a verdict is about what became of a call later, as with a record that a member lost.
     if subjects.blamed.is_some() && !verdict.sentence.contains("call ") {
         steps.extend(disturbances::next_replacement(history, &subjects, span.1));

@@ -1,20 +1,19 @@
 //! Finds the calls, members and log indexes that a verdict is about.
 
-use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
+use gatehouse_judge::record::{History, HistoryEventKind, IssuedJwt, Op, Outcome};
 use gatehouse_judge::verdict::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 
 const CALLS_MAX: usize = 6;
 
-/// Number of writes that are shown for a response with wrong keys.
-const WRITES_MAX: usize = 3;
+/// Number of earlier calls that are shown for a response with wrong keys, or for a verdict about one call.
+const EARLIER_CALLS_MAX: usize = 3;
 
 pub(super) struct Call<'h> {
     pub(super) client: &'h str,
     pub(super) member: u64,
     pub(super) op: &'h Op,
-    /// Times of the request and the response.
-    pub(super) interval: (u64, u64),
+    pub(super) token: Option<u64>,
     is_refused: bool,
 }
 
@@ -22,6 +21,8 @@ pub(super) struct Call<'h> {
 pub(super) struct Subjects<'h> {
     /// All calls of the history.
     pub(super) calls: BTreeMap<u64, Call<'h>>,
+    /// The JWTs that clients signed themselves, by the number that identifies them.
+    pub(super) own_jwts: BTreeMap<u64, &'h IssuedJwt>,
     /// The first call that the verdict's sentence, or else its list of calls, names.
     pub(super) blamed: Option<u64>,
     pub(super) named_calls: BTreeSet<u64>,
@@ -42,6 +43,13 @@ impl<'h> Subjects<'h> {
                 - &numbers_after("state at index ", sentence).collect(),
             ..Subjects::default()
         };
+        for event in &history.events {
+            if let HistoryEventKind::Signed(jwt) = &event.what
+                && !subjects.is_login(jwt.call)
+            {
+                subjects.own_jwts.insert(jwt.call, jwt);
+            }
+        }
         let mentioned = numbers_after("call ", sentence).chain(numbers_after("login ", sentence));
         for number in numbers_after("call ", sentence)
             .take(1)
@@ -66,10 +74,20 @@ impl<'h> Subjects<'h> {
         {
             subjects.name(number);
         }
+        // Otherwise the verdict is about what became of the call later.
+        if sentence.contains("call ") {
+            for number in subjects.earlier_calls_on_same_object() {
+                subjects.name(number);
+            }
+        }
         subjects
     }
 
     fn name(&mut self, number: u64) {
+        // The call that identifies such a JWT only fetched the auth revision.
+        if self.blamed.is_some() && self.own_jwts.contains_key(&number) {
+            return;
+        }
         if let Some(call) = self
             .calls
             .get(&number)
@@ -93,11 +111,35 @@ impl<'h> Subjects<'h> {
             .filter(|_| self.named_calls.contains(&number))
     }
 
+    /// If the verdict names no other cause than a login, returns the last calls between that login and the blamed call
+    /// that concern the same user, role or lock as one of the two.
+    fn earlier_calls_on_same_object(&self) -> Vec<u64> {
+        let Some(blamed) = self.blamed else {
+            return Vec::new();
+        };
+        let mut others = self.named_calls.iter().filter(|number| **number != blamed);
+        let first = match (others.next(), others.next()) {
+            (None, _) if !self.is_login(blamed) => 0,
+            (Some(login), None) if *login < blamed && self.is_login(*login) => login + 1,
+            _ => return Vec::new(),
+        };
+        let named = self.named_calls.iter().map(|number| self.calls[number].op);
+        let shared = BTreeSet::from_iter(named.filter_map(object));
+        let earlier = self.calls.range(first..blamed).rev().filter(|(_, call)| {
+            !call.is_refused && object(call.op).is_some_and(|object| shared.contains(&object))
+        });
+        let numbers = earlier.map(|(number, _)| *number);
+        numbers.take(EARLIER_CALLS_MAX).collect()
+    }
+
     /// Returns the last calls before the blamed one that may have written one of `keys`.
     fn last_writes(&self, keys: &BTreeSet<&str>) -> Vec<u64> {
         let earlier = self.calls.range(..self.blamed.unwrap_or_default()).rev();
         let writes = earlier.filter(|(_, call)| !call.is_refused && writes_any(call.op, keys));
-        writes.map(|(number, _)| *number).take(WRITES_MAX).collect()
+        writes
+            .map(|(number, _)| *number)
+            .take(EARLIER_CALLS_MAX)
+            .collect()
     }
 }
 
@@ -127,24 +169,22 @@ fn index_calls(history: &History) -> BTreeMap<u64, Call<'_>> {
                 client,
                 member,
                 op,
-                ..
+                token,
             } => {
-                let (client, member, interval) =
-                    (client.as_str(), *member, (event.at_us, u64::MAX));
+                let (client, member) = (client.as_str(), *member);
                 calls.insert(
                     *call,
                     Call {
                         client,
                         member,
                         op,
-                        interval,
+                        token: *token,
                         is_refused: false,
                     },
                 );
             }
             HistoryEventKind::Return { call, outcome } => {
                 if let Some(call) = calls.get_mut(call) {
-                    call.interval.1 = event.at_us;
                     call.is_refused = matches!(outcome, Outcome::Refused { .. });
                 }
             }
@@ -158,6 +198,7 @@ fn index_calls(history: &History) -> BTreeMap<u64, Call<'_>> {
 /// and those of both sides. Of a pair `key=value`, that is the key.
 fn disputed_keys(sentence: &str) -> [BTreeSet<&str>; 2] {
     let (observed, expected) = sentence.split_once("the model returns").unwrap_or_default();
+    let observed = observed.rsplit(" returned ").next().unwrap_or_default();
     let [observed, expected] =
         [observed, expected].map(|text| BTreeSet::from_iter(text.split([' ', ',', ';', '(', ')'])));
     [&observed ^ &expected, &observed & &expected].map(|words| {
@@ -166,6 +207,28 @@ fn disputed_keys(sentence: &str) -> [BTreeSet<&str>; 2] {
             .filter_map(|word| word.split('=').next())
             .collect()
     })
+}
+
+/// Returns the kind and the name of the user, role or lock that `op` changes or logs in as.
+fn object(op: &Op) -> Option<(&'static str, &str)> {
+    match op {
+        Op::Login { user, .. }
+        | Op::UserAdd { user, .. }
+        | Op::UserDelete { user }
+        | Op::ChangePassword { user, .. } => Some(("user", user)),
+        Op::GrantRole { role, .. }
+        | Op::RevokeRole { role, .. }
+        | Op::RoleAdd { role }
+        | Op::RoleDelete { role }
+        | Op::GrantPermission { role, .. }
+        | Op::RevokePermission { role, .. } => Some(("role", role)),
+        Op::Lock { name, .. }
+        | Op::Unlock { name, .. }
+        | Op::Campaign { name, .. }
+        | Op::Proclaim { name, .. }
+        | Op::Resign { name, .. } => Some(("lock", name)),
+        _ => None,
+    }
 }
 
 fn writes_any(op: &Op, keys: &BTreeSet<&str>) -> bool {

@@ -55,6 +55,11 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         (Bug::KeyRotationD, &["JWT key file"]),
         (Bug::RecoveryKeepsTokensA, &["force a new cluster"]),
         (Bug::RequestOptionsA, &["ignore_lease"]),
+        (Bug::PrevKvUnguardedA, &["with prev_kv"]),
+        (Bug::RefusedChangeReachesRaft, &["raft's members"]),
+        (Bug::RoleDeleteKeepsMembership, &["role-delete"]),
+        (Bug::ProviderTokenB, &["provider's token for root"]),
+        (Bug::ForwardedInAnyTerm, &["and again in term"]),
         (Bug::MirrorRevertsMovedClients, &["compact the source"]),
     ] {
         let run = failing_run(bug);

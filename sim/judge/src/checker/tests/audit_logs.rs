@@ -125,6 +125,8 @@ fn audit_log_must_record_each_call_with_its_target_decision_and_index() {
         let history = history("writes", &record.replace(from, to));
         assert_violates(&history, "P24", &[1], &["has no record of call 1"]);
     }
+    let denied = history("writes", &record.replace("allowed", "denied"));
+    assert_violates(&denied, "P24", &[1], &["has decision \"denied\" instead"]);
 }
 
 #[test]
