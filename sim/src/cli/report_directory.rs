@@ -54,10 +54,7 @@ impl ReportDirectory {
         if !first && run.verdict.kind == VerdictKind::Ok {
             return Ok(None);
         }
-        let bug = run
-            .bug
-            .map(|slug| format!("-{}", slug.replace('/', "-")))
-            .unwrap_or_default();
+        let bug = bug_suffix(run.bug);
         let seed = run
             .name()
             .replace('/', "-b")
@@ -124,6 +121,11 @@ impl ReportDirectory {
     }
 }
 
+/// Returns the part of a file name that names a planted bug or a finding, such as `-audit-log-a`.
+pub(crate) fn bug_suffix(slug: Option<&str>) -> String {
+    slug.map_or_else(String::new, |slug| format!("-{}", slug.replace('/', "-")))
+}
+
 /// Returns `directory` if it can be written, and otherwise a new temporary directory, which is kept.
 pub(crate) fn writable_or_temporary(directory: PathBuf) -> io::Result<PathBuf> {
     let Err(error) = ReportDirectory::new(directory.clone()) else {
@@ -164,34 +166,59 @@ fn is_from_different_plan(stored: &History, new: &History) -> bool {
 
 /// Makes sure that `plan` is the one that belongs to `history`: the plan next to it, or else the scenario of its name.
 pub(crate) fn keep_plan(history: &Path, plan: &Plan) -> Result<(), HistoryError> {
-    let known = match plan::read(&history.with_extension("toml")) {
-        Ok(stored) => Some(stored),
-        Err(_) => scenarios::named(&plan.name)
+    let file = history.with_extension("toml");
+    let known = match file.exists() {
+        true => plan::read(&file).ok(),
+        false => scenarios::named(&plan.name)
             .ok()
             .map(|scenario| Plan::clone(&scenario.plan)),
     };
-    // The run's name has the variation.
-    let known = known.map(|known| Plan {
-        variation: plan.variation.clone(),
-        ..known
-    });
-    if known.as_ref() != Some(plan) {
+    if !known.is_some_and(|known| is_same_plan(known, plan)) {
         write_plan(history, plan)?;
     }
     Ok(())
 }
 
+/// Compares two plans without their variations, which the name of a run gives.
+pub(crate) fn is_same_plan(one: Plan, other: &Plan) -> bool {
+    let variation = other.variation.clone();
+    Plan { variation, ..one } == *other
+}
+
 /// Writes `plan` to a file next to the history file `history`, and returns the path of the new file. With this file,
-/// the plan can be minimised later without being generated again from its seed.
+/// the plan can be minimised later without being generated again from its seed. A different file of that name, which the
+/// user may have edited, is kept as `<name>.<n>.toml`.
 ///
 /// # Errors
 /// Returns an error if the file cannot be written.
 pub(crate) fn write_plan(history: &Path, plan: &Plan) -> Result<PathBuf, HistoryError> {
     let file = history.with_extension("toml");
-    match std::fs::write(&file, text(plan)) {
+    let text = text(plan);
+    let written = back_up_plan(&file, &text).and_then(|()| std::fs::write(&file, text));
+    match written {
         Ok(()) => Ok(file),
         Err(cause) => Err(HistoryError::Io { file, cause }),
     }
+}
+
+/// Copies `file` to a numbered name, unless it is absent, holds `new_text`, or has such a copy already.
+fn back_up_plan(file: &Path, new_text: &str) -> io::Result<()> {
+    let old = match std::fs::read(file) {
+        Ok(old) if old != new_text.as_bytes() => old,
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => return Ok(()),
+    };
+    for number in 2.. {
+        let backup = file.with_extension(format!("{number}.toml"));
+        match std::fs::read(&backup) {
+            Ok(copy) if copy == old => break,
+            // That name belongs to the plan of the numbered history.
+            Err(_) if backup.with_extension("jsonl").exists() => {}
+            Err(_) => return std::fs::write(backup, old),
+            Ok(_) => {}
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -217,6 +244,20 @@ mod tests {
             );
             assert_eq!(directory.path().read_dir().unwrap().count(), files);
         }
+    }
+
+    #[test]
+    fn edited_plan_beside_a_history_is_backed_up_once() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let path = |name| directory.path().join(name);
+        let plan = scenarios::named("race-login").unwrap().plan;
+        for edit in ["not a plan", "not a plan", "another edit"] {
+            std::fs::write(path("mine-1.toml"), edit).unwrap();
+            keep_plan(&path("mine-1.jsonl"), &plan).unwrap();
+        }
+        let texts = ["mine-1.toml", "mine-1.2.toml", "mine-1.3.toml"]
+            .map(|name| std::fs::read_to_string(path(name)).unwrap());
+        assert_eq!(texts, [&text(&plan), "not a plan", "another edit"]);
     }
 
     #[test]

@@ -260,3 +260,24 @@ fn why_names_no_event_if_every_branch_fails_without_a_call() {
     ));
     assert_has(&why, &["inevitable from the start"]);
 }
+
+#[test]
+fn report_repeats_an_edited_generated_plan_from_its_file() {
+    let report = tempfile::tempdir().unwrap();
+    let file = |extension: &str| {
+        let name = format!("fuzz-auth-3-role-delete-keeps-membership.{extension}");
+        report.path().join(name).to_str().unwrap().to_owned()
+    };
+    let page = || {
+        simulate(report.path(), &["report", &file("jsonl")]);
+        std::fs::read_to_string(file("html")).unwrap()
+    };
+    run_line(
+        report.path(),
+        "replay 3 --profile auth --bug role-delete-keeps-membership",
+    );
+    assert_has(&page(), &["replay 3 --profile auth"]);
+    let plan = std::fs::read_to_string(file("toml")).unwrap();
+    std::fs::write(file("toml"), plan.replace("alice", "alicia")).unwrap();
+    assert_has(&page(), &[&format!("replay {} --seed 3", file("toml"))]);
+}

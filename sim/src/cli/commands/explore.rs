@@ -11,7 +11,8 @@ use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use crate::cli::progress::{ProgressDisplay, print_stderr};
-use crate::cli::report_directory::{ReportDirectory, keep_plan};
+use crate::cli::report_directory::{ReportDirectory, bug_suffix, keep_plan};
+use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
 use gatehouse_sim::explore::{
@@ -200,9 +201,7 @@ fn open_log(
     spec: &RunSpec,
     bug: Option<&str>,
 ) -> io::Result<ExploreProgressFile> {
-    let bug = bug
-        .map(|slug| format!("-{}", slug.replace('/', "-")))
-        .unwrap_or_default();
+    let bug = bug_suffix(bug);
     let shard = command
         .shard
         .map(|shard| format!("-{shard}"))
@@ -223,10 +222,6 @@ fn open_log(
     ExploreProgressFile::open(&args.report.join(name), &identity, command.resume)
 }
 
-fn delay_count(delays: usize) -> String {
-    format!("{delays} delay{}", if delays == 1 { "" } else { "s" })
-}
-
 fn print_failure(
     out: &mut impl Write,
     output: &ExploreCommandJsonOutput<'_>,
@@ -241,7 +236,7 @@ fn print_failure(
         output.history.as_deref(),
         args,
     )?;
-    let delays = delay_count(run.notes.variation.delays.len());
+    let delays = counted(run.notes.variation.delays.len() as u64, "delay");
     let crash = run.notes.variation.crash.map_or("", |_| " and a crash");
     writeln!(
         out,
@@ -288,7 +283,7 @@ fn print_bound(
     let shard = shard
         .map(|shard| format!(" of shard {shard}"))
         .unwrap_or_default();
-    let delays = delay_count(output.delays.into());
+    let delays = counted(output.delays.into(), "delay");
     let schedules = match schedules {
         1 => "the only schedule".to_owned(),
         _ => format!("all {schedules} schedules"),

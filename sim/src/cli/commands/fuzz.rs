@@ -1,6 +1,6 @@
 //! The `fuzz` command: generates a random test plan from each seed and runs it.
 
-use super::campaign::Campaign;
+use super::campaign::{Campaign, print_page_path};
 use super::result_handler::FuzzResultHandler;
 use super::run::RunReporter;
 use super::{CommandError, ExitStatus};
@@ -8,8 +8,8 @@ use crate::cli::args::{FuzzArgs, SEEDS_MAX, SeedSequence};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
 use crate::cli::interrupt::InterruptFlag;
-use crate::cli::options::OutputFormat;
 use crate::cli::progress::print_stderr;
+use crate::cli::report_directory::bug_suffix;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult};
 use gatehouse_sim::run::{COMMIT, RunSpec, run_each};
 use std::io::Write;
@@ -38,11 +38,8 @@ impl FuzzArgs {
         let shard = self.shard.map(|shard| format!("-{shard}"));
         let shard = shard.unwrap_or_default();
         let server = etcd::file_suffix(args.simulated_etcd().as_ref());
-        let bug = args
-            .bugs
-            .first()
-            .map(|bug| format!("-{}", bug.slug().replace('/', "-")));
-        let (profile, bug) = (self.profile.name(), bug.unwrap_or_default());
+        let bug = bug_suffix(args.bugs.first().map(|bug| bug.slug()));
+        let profile = self.profile.name();
         let name = format!("fuzz-{profile}{bug}{server}{shard}{RESULTS_SUFFIX}");
         args.report.join(name)
     }
@@ -198,18 +195,11 @@ pub(crate) fn execute(
     Ok(exit)
 }
 
-/// Writes the summary of all results in the report directory. A failure is only a warning, because another command's
-/// files may cause it.
-fn write_summary(args: &ValidatedArgs, out: &mut impl Write) -> Result<(), CommandError> {
+/// Writes the summary of all results in the report directory.
+fn write_summary(args: &ValidatedArgs, out: &mut impl Write) -> std::io::Result<()> {
     let campaign = Campaign::read(&args.report).map_err(CommandError::from);
-    match campaign.and_then(|campaign| campaign.write_pages(args)) {
-        Ok(page) if args.format == OutputFormat::Text => {
-            writeln!(out, "summary: {}", page.display())?
-        }
-        Ok(_) => {}
-        Err(error) => print_stderr(&format!("cannot write the summary page: {error}")),
-    }
-    Ok(())
+    let page = campaign.and_then(|campaign| campaign.write_pages(args));
+    print_page_path(page, args, out)
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
-//! The `report` command. For a history file, it writes an HTML page. For the results of a fuzz session, it prints a
-//! summary and writes a page for each kind of failure. For any other directory of histories, it prints a summary and
-//! writes a page for each history.
+//! The `report` command. For a history file, it writes an HTML page. For a directory, it summarises the fuzz results and
+//! the other histories in it, and writes a page for each kind of failure and for each of those histories.
 
-use super::campaign::{Campaign, StoredFailure, files_with_suffix};
+use super::campaign::{Campaign, StoredFailure, files_with_suffix, print_page_path};
 use super::check::{self, AnyHistory, find_histories, read_history};
 use super::history_page::{write_jepsen_page, write_page};
 use super::{CommandError, ExitStatus};
@@ -148,6 +147,7 @@ fn add_histories(
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
     let has_search = campaign.clean_runs().next().is_some();
+    let has_search_passed = campaign.status().exit_status() == ExitStatus::Success;
     let known = campaign
         .runs
         .iter()
@@ -164,9 +164,15 @@ fn add_histories(
     for file in files {
         let name = file.file_name().unwrap_or_default();
         let is_known = known.contains(name);
-        if name.to_string_lossy().ends_with(RESULTS_SUFFIX)
-            || has_search && (is_known || name.to_string_lossy().starts_with("fuzz-"))
-        {
+        if name.to_string_lossy().ends_with(RESULTS_SUFFIX) || has_search && is_known {
+            continue;
+        }
+        // This is a replay or a minimised plan of the search, or is left from an earlier search.
+        if has_search && name.to_string_lossy().starts_with("fuzz-") {
+            if has_search_passed {
+                let file = file.display();
+                print_stderr(&format!("skipping {file}: the fuzz results do not list it"));
+            }
             continue;
         }
         let mut run = match read_history(&file, jepsen, &|_| None) {
@@ -288,14 +294,7 @@ fn summarise_directory(
             &serde_json::json!({ "runs": campaign.runs.len(), "never_seen": missed }),
         )?;
     }
-    match page {
-        Ok(page) if args.format == OutputFormat::Text => {
-            writeln!(out, "summary: {}", page.display())?
-        }
-        Ok(_) => {}
-        // The results may be in a read-only directory.
-        Err(error) => print_stderr(&format!("cannot write the summary page: {error}")),
-    }
+    print_page_path(page, args, out)?;
     Ok(match missed.is_empty() {
         true => campaign.status().exit_status(),
         false => campaign.status().exit_status().worse(ExitStatus::Undecided),

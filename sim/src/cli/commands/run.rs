@@ -134,7 +134,8 @@ pub(crate) fn execute(
         let (program, file) = (&args.program, quoted(&scenario.file));
         let options = args.replay_options(Some(bug.slug()));
         print_stderr(&format!(
-            "this race needs a delayed message; search for it with: {program} explore {file}{options}"
+            "this race may need a delay or a crash; search for it with: {program} explore {file}{options} \
+             (and then with --crashes 1)"
         ));
     }
     Ok(exit)

@@ -11,7 +11,7 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use crate::cli::progress::print_stderr;
 use crate::cli::quoting::quoted;
-use crate::cli::report_directory::{ReportDirectory, write_plan};
+use crate::cli::report_directory::{ReportDirectory, bug_suffix, write_plan};
 use gatehouse_clients::findings::{Reproduction, ShrunkPlanStats};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, scenarios};
@@ -159,13 +159,9 @@ fn destinations(
         .failures
         .first()
         .map(|failure| failure.signature.as_str());
-    let bug = failed
-        .bug
-        .or(finding)
-        .map(|slug| format!("-{}", slug.replace('/', "-")));
     let beside_history = PlanFileDestination {
         directory: args.report.clone(),
-        name: format!("{name}{}-shrunk", bug.unwrap_or_default()),
+        name: format!("{name}{}-shrunk", bug_suffix(failed.bug.or(finding))),
     };
     if failed.bug.is_some() || args.etcd.is_some() {
         return vec![beside_history];

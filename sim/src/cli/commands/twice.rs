@@ -8,6 +8,7 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
+use crate::cli::report_directory::bug_suffix;
 use gatehouse_sim::fuzz::FuzzProfile;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
@@ -264,10 +265,7 @@ fn print_first_difference(
         "--keep-trace".to_owned(),
     ];
     run_children(command_args, &seed, args, scratch)?;
-    let bug = line.bug.as_deref();
-    let bug = bug
-        .map(|slug| format!("-{}", slug.replace('/', "-")))
-        .unwrap_or_default();
+    let bug = bug_suffix(line.bug.as_deref());
     let server = etcd::file_suffix(args.simulated_etcd().as_ref());
     let name = format!("{}-{}{bug}{server}.trace", line.scenario, line.seed);
     let read = |side| std::fs::read_to_string(scratch.child_directory(side).join(&name));

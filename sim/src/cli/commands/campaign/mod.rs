@@ -3,4 +3,5 @@
 mod page;
 mod results;
 
+pub(super) use page::print_page_path;
 pub(super) use results::{Campaign, StoredFailure, files_with_suffix, minimised_plan_path};

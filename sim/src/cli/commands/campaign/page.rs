@@ -7,6 +7,8 @@ use crate::cli::commands::static_page::{page, table, tag};
 use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::etcd;
 use crate::cli::file_error::with_path;
+use crate::cli::options::OutputFormat;
+use crate::cli::progress::print_stderr;
 use crate::cli::quoting::quoted;
 use gatehouse_clients::findings::Triage;
 use gatehouse_clients::plural::counted;
@@ -31,6 +33,23 @@ struct FailureExample {
     replay: Option<String>,
     /// The text of the smallest minimised plan.
     plan: Option<String>,
+}
+
+/// Prints the path of a campaign's page. An error is only a warning, because the directory may be read-only, or hold
+/// another command's files.
+pub(crate) fn print_page_path(
+    page: Result<PathBuf, CommandError>,
+    args: &ValidatedArgs,
+    out: &mut impl io::Write,
+) -> io::Result<()> {
+    match page {
+        Ok(page) if args.format == OutputFormat::Text => {
+            writeln!(out, "summary: {}", page.display())?
+        }
+        Ok(_) => {}
+        Err(error) => print_stderr(&format!("cannot write the summary page: {error}")),
+    }
+    Ok(())
 }
 
 impl Campaign {
