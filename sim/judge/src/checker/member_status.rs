@@ -38,10 +38,12 @@ fn wrong_applied_index(
     let most = evidence.applied_indices.max_during(call);
     let is_right = u64::try_from(reported).is_ok_and(|index| (least..=most).contains(&index));
     (!is_right).then(|| {
-        format!(
-            "reported the applied index {reported}, but n{} must report an index between {least} and {most}",
-            call.member
-        )
+        let member = call.member;
+        let limit = match u64::try_from(reported).is_ok_and(|index| index < least) {
+            true => format!("must not answer before it has reached index {least}"),
+            false => format!("had applied only up to index {most}"),
+        };
+        format!("reported the applied index {reported}, but n{member} {limit}")
     })
 }
 

@@ -316,6 +316,8 @@ impl<'h> CallScan<'_, 'h> {
         if has_token && entry.user.is_empty() && previous.auth_enabled {
             "; the entry names no user, as if auth were off, although the call had a token"
                 .to_owned()
+        } else if !entry.user.is_empty() && self.subjects.has_user_of_earlier_call {
+            format!("; the entry names the user {}", entry.user)
         } else if !entry.user.is_empty() && (1..before).contains(&looked_up) {
             format!(
                 "; its user was looked up at auth revision {looked_up}, which has since risen to {before}"

@@ -108,7 +108,15 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
         let (label, text, importance) = match &event.what {
             HistoryEventKind::Started { member, index } if !started.insert(*member) => (
                 "restart",
-                format!("n{member} restarts from its disk, at index {index}"),
+                match index {
+                    0 => format!("n{member} restarts without any applied entry"),
+                    _ => format!("n{member} restarts from its disk, at index {index}"),
+                },
+                Importance::Decision,
+            ),
+            HistoryEventKind::Started { member, index: 0 } if has_leader => (
+                "restart",
+                format!("n{member} starts for the first time, without data"),
                 Importance::Decision,
             ),
             HistoryEventKind::Installed(snapshot) => (

@@ -51,8 +51,9 @@ pub(super) fn steps(history: &History, verdict: &Verdict, count: usize) -> Vec<R
     steps.retain(|step| {
         step.at_us <= span.1 && (is_about_time || !step.text.starts_with("fault: clock"))
     });
-    // Such a verdict is about what became of a call later, as with a record that a member lost.
-    if subjects.blamed.is_some() && !verdict.sentence.contains("call ") {
+    // Such a verdict is about something that a member lost after the call.
+    let sentence = &verdict.sentence;
+    if subjects.blamed.is_some() && !sentence.contains("call ") && sentence.contains(" lacks ") {
         steps.extend(disturbances::next_replacement(history, &subjects, span.1));
     }
     steps.sort_by_key(|step| (step.importance, Reverse((step.at_us, step.event))));

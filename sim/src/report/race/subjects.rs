@@ -29,6 +29,8 @@ pub(super) struct Subjects<'h> {
     /// The members that the verdict names, and those that received the named calls. The first is the blamed one.
     pub(super) members: Vec<u64>,
     pub(super) indexes: BTreeSet<u64>,
+    /// Whether the blamed call has no token, but ran as the user of an earlier call.
+    pub(super) has_user_of_earlier_call: bool,
 }
 
 impl<'h> Subjects<'h> {
@@ -74,6 +76,10 @@ impl<'h> Subjects<'h> {
         {
             subjects.name(number);
         }
+        if let Some(number) = subjects.earlier_call_of_same_user(history) {
+            subjects.has_user_of_earlier_call = true;
+            subjects.name(number);
+        }
         // Otherwise the verdict is about what became of the call later.
         if sentence.contains("call ") {
             for number in subjects.earlier_calls_on_same_object() {
@@ -109,6 +115,38 @@ impl<'h> Subjects<'h> {
         self.calls
             .get(&number)
             .filter(|_| self.named_calls.contains(&number))
+    }
+
+    /// If the blamed call has no token but its log entry names a user, returns the last call with that user's token that
+    /// the same member proposed before.
+    fn earlier_call_of_same_user(&self, history: &History) -> Option<u64> {
+        let blamed = self.blamed?;
+        let call = Some(&self.calls[&blamed]).filter(|call| call.token.is_none())?;
+        let (mut proposals, mut users) = (Vec::new(), BTreeMap::new());
+        for event in &history.events {
+            match &event.what {
+                HistoryEventKind::Proposed {
+                    member,
+                    call: number,
+                    request_id,
+                    ..
+                } if *member == call.member => proposals.push((*number, *request_id)),
+                HistoryEventKind::Applied(entry) if !entry.user.is_empty() => {
+                    users.insert(entry.request_id, entry.user.as_str());
+                }
+                _ => {}
+            }
+        }
+        let mut earlier = proposals.iter().rev();
+        let user = users.get(&earlier.find(|(number, _)| *number == blamed)?.1)?;
+        let (number, _) = earlier.find(|(number, request_id)| {
+            let has_token = self
+                .calls
+                .get(number)
+                .is_some_and(|call| call.token.is_some());
+            has_token && users.get(request_id) == Some(user)
+        })?;
+        Some(*number)
     }
 
     /// If the verdict names no other cause than a login, returns the last calls between that login and the blamed call

@@ -60,6 +60,8 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         (Bug::RoleDeleteKeepsMembership, &["role-delete"]),
         (Bug::ProviderTokenB, &["provider's token for root"]),
         (Bug::ForwardedInAnyTerm, &["and again in term"]),
+        (Bug::SharedIdentitySlotB, &["the entry names the user"]),
+        (Bug::ServesWhileStartingB, &["without"]),
         (Bug::MirrorRevertsMovedClients, &["compact the source"]),
     ] {
         let run = failing_run(bug);
