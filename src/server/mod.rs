@@ -200,6 +200,7 @@ async fn start_member(
         );
         match member.await {
             Err(MemberError::Blank) => {}
+            Err(MemberError::CannotJoin { .. }) if *stop.borrow() => return Ok(None),
             started => return Ok(Some((started?, ports))),
         }
         let confirmed =

@@ -1,7 +1,7 @@
 //! Tests of command-line validation, startup errors and exit codes.
 
-use crate::harness::{GatehouseCluster, gatehouse, run_to_exit};
-use std::net::{Ipv4Addr, TcpListener};
+use crate::harness::{GatehouseCluster, eventually, gatehouse, run_to_exit};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Output;
 
@@ -128,6 +128,23 @@ fn member_exits_with_code_0_on_sigterm() {
     let mut cluster = GatehouseCluster::start(1, &[]);
     let status = cluster.members[0].terminate();
     assert_eq!(status.code(), Some(0), "{}", cluster.members[0].log());
+}
+
+#[test]
+fn member_that_waits_for_its_peers_exits_with_code_0_on_sigterm() {
+    for state in ["new", "existing"] {
+        let mut cluster = GatehouseCluster::prepare(2, &[]);
+        let entries = cluster.members.iter();
+        let entries = entries.map(|member| format!("{}={}", member.name(), member.peer_url()));
+        let list = Vec::from_iter(entries).join(",");
+        let member = &mut cluster.members[0];
+        member.set_initial_cluster(state, &list);
+        member.start();
+        eventually("the member listens", || {
+            TcpStream::connect(member.address()).ok()
+        });
+        assert_eq!(member.terminate().code(), Some(0), "{}", member.log());
+    }
 }
 
 #[test]
