@@ -281,7 +281,6 @@ impl AdminClient {
         done.await.map(drop)
     }
 
-    /// Revokes the lease with the ID `id`, if it exists.
     async fn revoke_lease(&self, id: i64) -> Result<(), LiveError> {
         let request = pb::LeaseRevokeRequest { id };
         let done = self.request(

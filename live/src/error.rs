@@ -21,10 +21,8 @@ pub(crate) enum LiveError {
     /// A file in the report directory cannot be written.
     #[error("cannot write {}: {cause}", file.display())]
     Report { file: PathBuf, cause: io::Error },
-    /// A scenario cannot be read.
     #[error(transparent)]
     Scenario(#[from] ScenarioError),
-    /// A history cannot be saved.
     #[error(transparent)]
     History(#[from] HistoryError),
     /// An I/O operation failed, such as printing the results.

@@ -9,7 +9,6 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-/// Interval at which `InterruptFlag::wait` polls the flag.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Exit code that shells report for a program ended by Ctrl-C.

@@ -17,14 +17,12 @@ use tonic::{Code, Request, Response, Status};
 /// Timeout for connecting to a member, and for a status request.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Timeout of a single admin request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Total time for which an admin request is retried. The time is long enough for a leader election or for a member's
 /// restart.
 pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Interval at which members are polled for the current leader.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Shortest delay between two attempts of a request.
@@ -114,7 +112,6 @@ impl AdminClient {
         member.saturating_sub(1) % self.count() + 1
     }
 
-    /// Returns the URL of a member.
     pub(crate) fn url(&self, member: u64) -> &str {
         &self.endpoints[self.index_of(member)].url
     }
@@ -128,7 +125,6 @@ impl AdminClient {
         open_channel(&self.endpoints[self.index_of(member)], self.tls.clone())
     }
 
-    /// Returns root's password.
     pub(crate) fn password(&self) -> &str {
         &self.password
     }

@@ -70,12 +70,10 @@ impl PlanNamespace {
         (self.key_prefix.clone(), self.end())
     }
 
-    /// Returns whether a key is in the namespace.
     pub(crate) fn has_key(&self, key: &[u8]) -> bool {
         key.starts_with(self.key_prefix.as_bytes())
     }
 
-    /// Returns whether a user or role name is in the namespace.
     pub(crate) fn has_name(&self, name: &str) -> bool {
         name.starts_with(&self.name_prefix)
     }

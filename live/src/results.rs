@@ -23,13 +23,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// Refresh interval of the progress line on a terminal.
 const PROGRESS_REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Minimum time between two progress lines if stderr is not a terminal.
 const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Result of one plan in the JSON output.
 #[derive(Serialize)]
 struct PlanResultJson<'a> {
     scenario: &'a str,
@@ -148,7 +146,6 @@ impl AccumulatedPlanResults {
         self.start.elapsed()
     }
 
-    /// Returns whether any plan has shown a finding.
     pub(crate) fn has_findings(&self) -> bool {
         !self.findings.ranked().is_empty()
     }

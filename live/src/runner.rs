@@ -33,7 +33,6 @@ const CHECKER_STACK_BYTES: usize = 64 << 20;
 /// Interval at which a running plan checks whether Ctrl-C or SIGTERM has been received.
 const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Result of running one plan.
 pub(crate) struct PlanResult {
     pub(crate) verdict: Verdict,
     /// The violations, one for each cause, with the most severe first.
@@ -55,7 +54,6 @@ struct RunFailure {
     is_down: bool,
 }
 
-/// Runs plans on one cluster.
 pub(crate) struct PlanRunner {
     pub(crate) members: Arc<AdminClient>,
     pub(crate) initial: InitialAuthState,

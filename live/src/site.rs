@@ -23,7 +23,6 @@ const NON_MEMBER_ID: u64 = 1;
 /// The state of the cluster before a plan's first step.
 pub(crate) struct ClusterStateBeforePlan {
     pub(crate) revision: i64,
-    /// Whether the user `root` exists.
     pub(crate) has_root: bool,
     /// The peer URL that the test plan's MemberAdd calls use, or an empty string if the plan has no such call.
     ///

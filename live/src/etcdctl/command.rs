@@ -29,7 +29,6 @@ pub(super) type UnsendableCall = String;
 /// the id of lease `N` in the variable `leaseN`.
 pub(super) type GrantedLeases = BTreeSet<u64>;
 
-/// Returns the command that sends `op`.
 pub(super) fn command(op: &Op, leases: &GrantedLeases) -> Result<EtcdctlCommand, UnsendableCall> {
     let mut command = EtcdctlCommand::default();
     command.words = match op {

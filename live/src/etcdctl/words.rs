@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-/// One argument of an `etcdctl` command.
 #[derive(Clone, Debug)]
 pub(super) enum EtcdctlArgument {
     /// A subcommand, a flag or a number. It contains no text from the plan, and no space or quote.

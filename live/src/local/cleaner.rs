@@ -61,7 +61,6 @@ impl CleanerProcess {
         })
     }
 
-    /// Returns the path of the temporary directory.
     pub(super) fn directory(&self) -> &Path {
         &self.directory
     }

@@ -64,7 +64,6 @@ pub(crate) struct MemberExit {
     pub(crate) log: Vec<String>,
 }
 
-/// The addresses of one member.
 struct MemberAddresses {
     client: SocketAddr,
     peer: SocketAddr,
@@ -125,7 +124,6 @@ impl LocalCluster {
         self.addresses.len() as u64
     }
 
-    /// Returns the client endpoints of all members.
     pub(crate) fn endpoints(&self) -> Vec<MemberEndpoint> {
         let endpoint = |addresses: &MemberAddresses| MemberEndpoint {
             url: format!("http://{}", addresses.client),
@@ -154,7 +152,6 @@ impl LocalCluster {
         self.processes[self.index_of(member)].signal(Signal::STOP);
     }
 
-    /// Resumes a paused member.
     pub(crate) fn resume(&self, member: u64) {
         self.processes[self.index_of(member)].signal(Signal::CONT);
     }

@@ -42,7 +42,6 @@ pub(crate) trait ShrinkCandidateRunner {
     fn is_interrupted(&self) -> bool;
 }
 
-/// The result of shrinking a plan.
 pub(crate) struct ShrunkPlan {
     pub(crate) plan: Plan,
     /// A failed run of `plan`.

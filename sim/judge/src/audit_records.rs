@@ -32,7 +32,6 @@ pub(crate) enum AuditLevel {
     Reads,
 }
 
-/// A record that a call needs.
 #[derive(Clone)]
 pub(crate) struct ExpectedRecord {
     pub(crate) call: u64,

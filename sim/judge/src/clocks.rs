@@ -30,7 +30,6 @@ impl ClockAdjustment {
 pub(crate) struct MemberClocks(BTreeMap<u64, Vec<ClockAdjustment>>);
 
 impl MemberClocks {
-    /// Collects all clock adjustments from `events`.
     pub(crate) fn of(events: &[Event]) -> MemberClocks {
         let mut clocks = MemberClocks::default();
         for event in events {

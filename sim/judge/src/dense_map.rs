@@ -31,7 +31,6 @@ impl<T> Default for DenseMap<T> {
 }
 
 impl<T> DenseMap<T> {
-    /// Returns the value for a key.
     pub(crate) fn get(&self, number: &u64) -> Option<&T> {
         match self.dense_index(*number) {
             Some(slot) => self.dense[slot].as_ref(),
@@ -47,12 +46,10 @@ impl<T> DenseMap<T> {
         }
     }
 
-    /// Returns whether the map has a value for the key.
     pub(crate) fn contains_key(&self, number: &u64) -> bool {
         self.get(number).is_some()
     }
 
-    /// Returns whether the map has no values.
     pub(crate) fn is_empty(&self) -> bool {
         self.count == 0
     }

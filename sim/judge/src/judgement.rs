@@ -141,7 +141,6 @@ fn examine_v3_briefly(history: &History) -> Judgement {
     Judgement { verdict, staleness }
 }
 
-/// Returns whether the history is well-formed enough to be checked.
 #[cfg(test)]
 pub(crate) fn is_well_formed(history: &History) -> bool {
     ParsedHistory::parse(history).is_ok()

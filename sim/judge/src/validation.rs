@@ -15,7 +15,6 @@ use std::fmt::{self, Display, Formatter};
 /// Reason why an event cannot follow the preceding events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InvalidEvent {
-    /// Error message.
     pub(crate) what: String,
     /// Name of the offending field of the event.
     pub(crate) field: &'static str,
@@ -31,7 +30,6 @@ fn invalid<T>(field: &'static str, what: String) -> Result<T, InvalidEvent> {
     Err(InvalidEvent { what, field })
 }
 
-/// State of a call that has been sent.
 #[derive(Debug)]
 struct SentCall {
     client: Text,
@@ -65,7 +63,6 @@ pub(crate) struct EventValidator {
 }
 
 impl EventValidator {
-    /// Creates a validator that has seen no events.
     pub(crate) fn new(header: &Header) -> EventValidator {
         EventValidator {
             members: header.members,
@@ -80,9 +77,6 @@ impl EventValidator {
     }
 
     /// Validates the next event and records it.
-    ///
-    /// # Errors
-    /// Returns an error if the event cannot follow the preceding events.
     pub(crate) fn validate(&mut self, event: &Event) -> Result<(), InvalidEvent> {
         let Event { at_us, what } = event;
         if *at_us < self.last_us {

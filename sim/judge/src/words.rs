@@ -108,7 +108,6 @@ pub fn describe_op(op: &Op) -> String {
     format!("{} [{}]", describe_without_options(op), given.join(" "))
 }
 
-/// Describes an operation without its options.
 fn describe_without_options(op: &Op) -> String {
     let kind = op_name(op).trim_end_matches("-with");
     match op {

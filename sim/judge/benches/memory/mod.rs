@@ -3,9 +3,6 @@
 use std::error::Error;
 
 /// Returns the peak resident memory of this process in KiB (Linux's `VmHWM`).
-///
-/// # Errors
-/// Returns an error if `/proc/self/status` cannot be read or has no valid `VmHWM` line.
 pub(crate) fn peak_kib() -> Result<u64, Box<dyn Error>> {
     let status = std::fs::read_to_string("/proc/self/status")?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

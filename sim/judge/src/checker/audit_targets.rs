@@ -132,7 +132,6 @@ fn require_options(record: &mut ExpectedRecord, op: &Op) {
     }
 }
 
-/// Returns the items of the field `leases`.
 fn leases_of(op: &Op) -> Vec<Value> {
     match op {
         Op::Put { lease: 0, .. } | Op::PutWith { lease: 0, .. } => Vec::new(),

@@ -24,7 +24,6 @@ pub(crate) struct CheckFindings {
 }
 
 impl CheckFindings {
-    /// Records a violation.
     pub(crate) fn record(&mut self, violation: PropertyViolation) {
         let PropertyViolation {
             event,

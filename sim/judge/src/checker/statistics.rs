@@ -7,11 +7,9 @@ use std::collections::BTreeMap;
 /// Number of calls in a history, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CallCounts {
-    /// Total number of calls.
     pub(crate) calls: u64,
     /// Logins that issued a token.
     pub(crate) logins_ok: u64,
-    /// Logins that were rejected.
     pub(crate) logins_refused: u64,
     /// Successful calls other than logins.
     pub(crate) allowed: u64,
@@ -24,7 +22,6 @@ pub(crate) struct CallCounts {
     pub(crate) unknown: u64,
 }
 
-/// Counts the calls in `history` by outcome.
 pub(crate) fn count(history: &History) -> CallCounts {
     let mut counts = CallCounts::default();
     let mut is_login = BTreeMap::new();

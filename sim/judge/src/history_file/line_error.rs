@@ -1,6 +1,5 @@
 //! Errors in a single line, before the file name and line number are attached.
 
-/// An error in one line of a history file.
 pub(super) enum HistoryFileLineError {
     AtColumn { column: usize, what: String },
     TooNew { version: u64 },

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 
 /// Result of a call, according to the Jepsen `:ok` or `:fail` event that completed it.
 pub(super) enum JepsenCallResult<A> {
-    /// The call returned this response.
     Answer(A),
     /// The call definitely had no effect.
     Withdrawn,

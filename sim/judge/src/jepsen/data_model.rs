@@ -73,9 +73,6 @@ impl DataModel {
     }
 
     /// Checks that this object type supports every operation that the events invoke.
-    ///
-    /// # Errors
-    /// Returns an error for the first unsupported call.
     pub(super) fn check_supports(self, events: &[JepsenEvent<'_>]) -> Result<(), JepsenParseError> {
         let functions = self.functions();
         let is_unsupported = |event: &&JepsenEvent<'_>| {

@@ -17,7 +17,6 @@ pub(super) struct EdnValueWithOffset<'t> {
     pub(super) kind: EdnValue<'t>,
 }
 
-/// Type and content of an EDN value.
 #[derive(Debug)]
 pub(super) enum EdnValue<'t> {
     /// A number, keyword, symbol, character or `nil`.
@@ -55,7 +54,6 @@ impl EdnValueWithOffset<'_> {
         }
     }
 
-    /// Returns whether the value is `nil`.
     pub(super) fn is_nil(&self) -> bool {
         matches!(self.kind, EdnValue::Word("nil"))
     }
@@ -105,7 +103,6 @@ impl<'t> EdnReader<'t> {
         }
     }
 
-    /// Creates a reader for the JSON text `text`.
     pub(super) fn for_json(text: &'t str) -> EdnReader<'t> {
         EdnReader {
             is_json: true,
@@ -115,9 +112,6 @@ impl<'t> EdnReader<'t> {
 
     /// Skips whitespace, comments, and any value that follows EDN's discard marker `#_`. Then returns the offset and
     /// the value of the next byte, without consuming that byte. Returns `None` at the end of the text.
-    ///
-    /// # Errors
-    /// Returns an error if `#_` is not followed by a valid EDN value.
     pub(super) fn peek(&mut self) -> Result<Option<(usize, u8)>, JepsenParseError> {
         loop {
             let rest = &self.text[self.at..];
@@ -147,9 +141,6 @@ impl<'t> EdnReader<'t> {
     }
 
     /// Parses the next EDN value (a "form" in Clojure's terms).
-    ///
-    /// # Errors
-    /// Returns an error if the value is missing, malformed or nested too deeply.
     pub(super) fn form(&mut self) -> Result<EdnValueWithOffset<'t>, JepsenParseError> {
         if self.depth == DEPTH_MAX {
             let what = format!("values are nested more than {DEPTH_MAX} levels deep");

@@ -29,9 +29,7 @@ pub(super) struct JepsenEvent<'t> {
 /// The `:type` of a Jepsen event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JepsenEventType {
-    /// The call was invoked.
     Invoke,
-    /// The call succeeded.
     Ok,
     /// The call definitely had no effect.
     Fail,
@@ -80,9 +78,6 @@ impl JepsenEventType {
 
 impl<'t> JepsenEvent<'t> {
     /// Returns the event's `:value` field, which holds the value that the call wrote or read.
-    ///
-    /// # Errors
-    /// Returns an error if the event has no `:value`.
     pub(super) fn required_value(&self) -> Result<&EdnValueWithOffset<'t>, JepsenParseError> {
         let missing = || JepsenParseError::new(self.at, "the event has no `:value`");
         self.value.as_ref().ok_or_else(missing)

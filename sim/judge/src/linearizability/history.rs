@@ -33,7 +33,6 @@ pub(super) struct RecordedCall<M: Model> {
     pub(super) end: CallOutcome<M::Answer>,
 }
 
-/// Outcome of a recorded call.
 pub(super) enum CallOutcome<A> {
     /// The call has no response, so it may or may not have taken effect.
     Unknown,

@@ -41,12 +41,10 @@ impl UndoableLinkedList {
         self.member[id]
     }
 
-    /// Returns the first element.
     pub(crate) fn first(&self) -> Option<usize> {
         to_option(self.first)
     }
 
-    /// Returns the element after `id`.
     pub(crate) fn after(&self, id: usize) -> Option<usize> {
         to_option(self.after[id])
     }

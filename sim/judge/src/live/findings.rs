@@ -94,7 +94,6 @@ impl FindingCollector {
         self.add_with_headline(cause, &headline, verdict);
     }
 
-    /// Records the `Undecided` verdict of a check.
     pub(super) fn add_undecided(&mut self, verdict: Verdict) {
         self.undecided.get_or_insert(verdict);
     }

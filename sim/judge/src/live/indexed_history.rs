@@ -103,7 +103,6 @@ impl<'h> IndexedHistory<'h> {
         self.history.events.last().map_or(0, |event| event.at_us)
     }
 
-    /// Returns the token that `call` presents.
     pub(super) fn token(&self, call: &Call<'_>) -> Option<&LoginToken<'h>> {
         self.tokens.get(&call.token?)
     }

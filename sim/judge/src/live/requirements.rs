@@ -95,7 +95,6 @@ pub(super) struct LeasedKey {
 }
 
 impl RequiredPermission<'_> {
-    /// Returns whether `user` has this permission in `state`.
     pub(super) fn is_met(&self, user: &str, state: &AuthAccounts) -> bool {
         match &self.permission {
             Permission::Keys {

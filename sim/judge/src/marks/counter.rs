@@ -56,7 +56,6 @@ impl CallTrackedForCoverage<'_> {
 /// also tracks the cluster state that it needs to recognise these situations.
 #[derive(Default)]
 pub(super) struct CoverageCounter<'h> {
-    /// Number of members in the cluster.
     members: u64,
     /// Members that can verify but not sign JWTs.
     verifiers: BTreeSet<u64>,
@@ -74,7 +73,6 @@ pub(super) struct CoverageCounter<'h> {
     accounts: AuthAccounts,
     /// Highest index that any member has applied.
     highest_applied: u64,
-    /// Applied index of each member.
     applied_indices: BTreeMap<u64, u64>,
     /// For each member, the time (in microseconds) and the log index of the last auth change that the member applied.
     last_auth_change: BTreeMap<u64, (u64, u64)>,
@@ -88,7 +86,6 @@ pub(super) struct CoverageCounter<'h> {
 }
 
 impl<'h> CoverageCounter<'h> {
-    /// Creates a coverage counter for one history. `header` is the header of that history.
     pub(super) fn new(header: &Header) -> CoverageCounter<'h> {
         let signed = header.signed.iter();
         CoverageCounter {
@@ -103,7 +100,6 @@ impl<'h> CoverageCounter<'h> {
         self.counts.get(&mark).copied().unwrap_or(0)
     }
 
-    /// Processes the next event.
     pub(super) fn observe(&mut self, event: &'h Event) {
         match &event.what {
             HistoryEventKind::Invoke {

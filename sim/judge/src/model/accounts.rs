@@ -61,7 +61,6 @@ impl Default for AuthAccounts {
 }
 
 impl AuthAccounts {
-    /// Whether auth is enabled.
     pub(crate) fn is_enabled(&self) -> bool {
         self.enabled
     }
@@ -104,7 +103,6 @@ impl AuthAccounts {
         self.entries_hash ^ hasher.finish()
     }
 
-    /// Returns the user called `name`, if it exists.
     pub(crate) fn user(&self, name: &str) -> Option<&UserAccount> {
         self.users.get(name).map(Arc::as_ref)
     }
@@ -139,7 +137,6 @@ impl AuthAccounts {
             .map(|user| user.password_revision.max(self.epoch_floor))
     }
 
-    /// Whether the role `name` exists.
     pub(crate) fn role_exists(&self, name: &str) -> bool {
         self.roles.contains_key(name)
     }
@@ -149,7 +146,6 @@ impl AuthAccounts {
         self.holds(name, ROOT)
     }
 
-    /// Whether the user holds the role.
     pub(crate) fn holds(&self, name: &str, role: &str) -> bool {
         self.user(name)
             .is_some_and(|user| user.roles.contains(role))
@@ -177,7 +173,6 @@ impl AuthAccounts {
             .collect()
     }
 
-    /// Returns the names of the users that hold `role`.
     pub(crate) fn holders_of(&self, role: &str) -> Vec<Text> {
         let holds = |user: &&Text| self.holds(user, role);
         self.users.keys().filter(holds).cloned().collect()
@@ -221,9 +216,6 @@ impl AuthAccounts {
 
     /// Checks the preconditions of a call to etcd's Auth API, for example that the named user exists. The caller's
     /// permission must already have been checked.
-    ///
-    /// # Errors
-    /// Returns the error for the first precondition that fails.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
         let protected = |name: &str| self.enabled && name == ROOT;
         refuse_if(sets_too_long_password(op), Refusal::PasswordTooLong)?;

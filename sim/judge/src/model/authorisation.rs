@@ -9,7 +9,6 @@ use super::{Caller, ReferenceModel};
 use crate::record::Op;
 
 impl ReferenceModel {
-    /// Checks that `caller` is authorised for `op`.
     pub(super) fn authorise(&self, caller: Caller, op: &Op) -> Result<(), Refusal> {
         if !self.accounts.is_enabled() || matches!(op, Op::AuthStatus {}) {
             return Ok(());

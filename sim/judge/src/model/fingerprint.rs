@@ -23,7 +23,6 @@ impl FingerprintHasher {
         self.0.extend_from_slice(text.as_bytes());
     }
 
-    /// Adds a number to the input of the hash.
     pub(crate) fn number(&mut self, number: u64) {
         self.0.extend_from_slice(&number.to_le_bytes());
     }

@@ -78,7 +78,6 @@ pub(crate) struct ReferenceModel {
 }
 
 impl ReferenceModel {
-    /// Creates the state of a new cluster.
     pub(crate) fn new() -> Self {
         ReferenceModel::default()
     }
@@ -101,7 +100,6 @@ impl ReferenceModel {
         &self.accounts
     }
 
-    /// Returns the key-value store.
     pub(crate) fn keys(&self) -> &Keyspace {
         &self.keys
     }
@@ -128,9 +126,6 @@ impl ReferenceModel {
 
     /// Determines whether a call would be accepted, without executing it. Checks the caller's authorisation first, and
     /// then the call's preconditions.
-    ///
-    /// # Errors
-    /// Returns the error that the caller must receive.
     pub(crate) fn decide(&self, caller: Caller, op: &Op) -> Result<(), Refusal> {
         if let Some(place) = op.place() {
             return self.decide(caller, &place);
@@ -145,18 +140,12 @@ impl ReferenceModel {
     ///
     /// Preconditions that concern the cluster's membership are not checked. The membership is unknown in a history that
     /// contains only the clients' calls.
-    ///
-    /// # Errors
-    /// Returns the error for the first precondition that fails.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
         self.keys.check(op)?;
         self.accounts.check(op)
     }
 
     /// Authorises and validates a read-only call, and returns its response.
-    ///
-    /// # Errors
-    /// Returns the error that the caller must receive.
     pub(crate) fn read(&self, caller: Caller, op: &Op) -> Result<Reply, Refusal> {
         self.decide(caller, op)?;
         Ok(self.look_up(op))

@@ -55,7 +55,6 @@ pub(crate) struct TokenInvalidation {
     pub cause: TokenInvalidationCause,
 }
 
-/// The cause of a token's invalidation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TokenInvalidationCause {
     /// The token was unused for too long.

@@ -12,7 +12,6 @@ pub(crate) enum WatcherIdentity {
     Anonymous,
     /// A user identified by a simple token.
     User {
-        /// The user's name.
         name: Text,
         /// The user's epoch at the time when the watch was opened. The epoch is the auth revision of the most recent of
         /// three events: the creation of the user, a change of the user's password, and an AuthDisable call. If the
@@ -22,7 +21,6 @@ pub(crate) enum WatcherIdentity {
     /// A user whose name is claimed by a JWT or by a client certificate. Unlike a simple token, these credentials
     /// identify the user even while auth is disabled.
     Claimed {
-        /// The user's name.
         name: Text,
         /// The auth revision that is stored in the JWT's claims. It is `u64::MAX` if the user was identified by a
         /// certificate.

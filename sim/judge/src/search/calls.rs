@@ -14,7 +14,6 @@ pub(super) const NEVER: usize = usize::MAX;
 /// Outcome of a call, classified by what it tells the linearization search.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum CallOutcomeForLinearization<'h> {
-    /// The call succeeded with this response.
     Done(&'h Reply),
     /// The call was rejected and had no effect. The model can check whether this error was the correct response.
     Refused(Refusal),
@@ -349,7 +348,6 @@ impl ObservedCall<'_> {
         other.member == self.member && other.is_answered() && other.ended < self.sent
     }
 
-    /// Returns whether the call is read-only.
     pub(super) fn only_reads(&self) -> bool {
         only_reads(self.op)
     }

@@ -110,7 +110,6 @@ pub(super) fn find_slice_without_order<'h>(
 }
 
 impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
-    /// Creates a minimiser for `calls`. `proof` is the proof that these calls are not linearizable.
     pub(super) fn new(
         calls: &'c [ObservedCall<'h>],
         rules: SimpleTokenSettings,

@@ -19,7 +19,6 @@ struct FakeClient {
     token: Option<u64>,
 }
 
-/// All clients of a generated history.
 pub(super) struct FakeClients<'a> {
     options: &'a HistoryGeneratorOptions,
     clients: Vec<FakeClient>,

@@ -30,7 +30,6 @@ pub(super) enum AdminOpKind {
     RevokePermission,
 }
 
-/// Kind of operation on keys.
 #[derive(Clone, Copy)]
 pub(super) enum KeyValueOpKind {
     Put {

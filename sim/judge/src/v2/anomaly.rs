@@ -38,7 +38,6 @@ impl V2Anomaly {
         V2Anomaly::StaleReadPermission,
     ];
 
-    /// Returns the description of the anomaly for a verdict.
     pub(super) fn description(self) -> &'static str {
         match self {
             V2Anomaly::LostChange => {

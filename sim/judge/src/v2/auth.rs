@@ -33,7 +33,6 @@ pub(super) struct V2AuthState {
     pub(super) roles: BTreeMap<Text, V2Role>,
 }
 
-/// Access level of a v2 caller.
 pub(super) enum V2CallerAccessLevel {
     /// The caller has full access, as an administrator.
     Admin,
@@ -43,7 +42,6 @@ pub(super) enum V2CallerAccessLevel {
     Unauthenticated,
 }
 
-/// The access that a caller has to the path of a request.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum V2PathAccess {
     None,

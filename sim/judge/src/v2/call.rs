@@ -33,7 +33,6 @@ pub(super) struct AuthChangesCompletedBeforeCall {
     pub(super) anywhere: BTreeSet<u64>,
 }
 
-/// A response of the v2 API with its details.
 pub(super) struct V2DetailedResponse {
     pub(super) response: V2Response,
     /// The HTTP status and message of a refusal, or the sorted contents of a user, a role, a list or a directory. The
@@ -41,16 +40,13 @@ pub(super) struct V2DetailedResponse {
     pub(super) details: Vec<String>,
 }
 
-/// A response of the v2 API.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum V2Response {
     /// The request succeeded without returning a value.
     Done,
-    /// The request returned this value.
     Value(Text),
     /// The request returns a value that no response of the history contains. Only the model gives this response.
     UnreturnedValue,
-    /// Permission was denied.
     Denied,
     /// The request was refused because it is invalid in the current state. For example, it creates a role that already
     /// exists, or deletes a user that does not exist.

@@ -209,7 +209,6 @@ fn model_call(op: &Op, returned_values: &BTreeSet<&Text>) -> Option<V2Call> {
     })
 }
 
-/// Returns the values that the responses of `history` contain.
 fn returned_values(history: &History) -> BTreeSet<&Text> {
     let pairs = history.events.iter().flat_map(|event| match &event.what {
         HistoryEventKind::Return {

@@ -41,7 +41,6 @@ pub(super) struct V2Patterns {
     pub(super) write: Vec<Text>,
 }
 
-/// A request of the v2 API.
 #[derive(PartialEq)]
 pub(super) enum V2Request {
     /// Writes a key. The value is `None` if no response of the history contains it. States that differ only in such
@@ -166,7 +165,6 @@ impl V2Request {
         }
     }
 
-    /// Returns whether the request is read-only.
     pub(super) fn is_read(&self) -> bool {
         matches!(
             self,

@@ -13,7 +13,6 @@ pub(crate) struct AppliedIndices {
 }
 
 impl AppliedIndices {
-    /// Collects the applied indices from `history`.
     pub(crate) fn of(history: &History) -> AppliedIndices {
         let mut indices = AppliedIndices::default();
         for (event, Event { at_us, what }) in history.events.iter().enumerate() {

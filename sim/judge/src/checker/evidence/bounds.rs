@@ -73,7 +73,6 @@ struct LogIndexHighWaterMarks {
     answered: Option<(LinearizationPoint, u64)>,
     /// Highest index that any member has applied.
     applied: u64,
-    /// Applied index of each member.
     applied_by: BTreeMap<u64, u64>,
     /// For each member, the highest log index whose state the member has shown to a client in a response.
     served_by: BTreeMap<u64, u64>,

@@ -64,7 +64,6 @@ impl ClientCall<'_> {
             .filter(|(_, outcome)| !matches!(outcome, Outcome::Unknown { .. }))
     }
 
-    /// Whether the call returned success.
     pub(crate) fn is_ok(&self) -> bool {
         matches!(self.returned, Some((_, Outcome::Ok(_))))
     }
@@ -199,7 +198,6 @@ impl<'h> ClientCallTable<'h> {
         Ok(run)
     }
 
-    /// Returns the call with the given number.
     pub(crate) fn call(&self, number: u64) -> &ClientCall<'h> {
         &self.calls[&number]
     }

@@ -48,7 +48,6 @@ fn accepted_entries<'p, 'e>(
     known.filter(|entry| entry.is_ok())
 }
 
-/// Whether the entry is an automatic compaction.
 fn is_auto_compaction(entry: &AgreedLogEntry<'_>) -> bool {
     entry.applied.kind == "auto-compact"
 }

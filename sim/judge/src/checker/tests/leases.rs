@@ -10,7 +10,6 @@ const LEASE: i64 = 7;
 /// TTL of the test lease, in milliseconds.
 const TTL_MS: u64 = 5000;
 
-/// Number of the call that enables auth.
 const AUTH_ENABLE_CALL: u64 = 7;
 
 fn put_with_lease(key: &str) -> Op {

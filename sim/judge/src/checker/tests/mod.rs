@@ -25,7 +25,6 @@ use crate::judgement::verdict_of;
 use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};
 
-/// Asserts that the verdict is `Ok`.
 #[track_caller]
 fn assert_passes(history: &History) {
     assert_eq!(verdict_of(history), Verdict::ok());

@@ -101,7 +101,6 @@ impl TestHistoryBuilder {
         self.events.push(Event { at_us, what });
     }
 
-    /// Returns the last log index.
     pub(super) fn index(&self) -> u64 {
         self.states.len() as u64 - 1
     }
@@ -399,7 +398,6 @@ impl TestHistoryBuilder {
         self.push(HistoryEventKind::Installed(Box::new(installed)));
     }
 
-    /// Returns a member's applied index.
     pub(super) fn applied(&self, member: u64) -> u64 {
         self.applied[&member]
     }

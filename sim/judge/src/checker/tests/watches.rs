@@ -5,7 +5,6 @@ use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
 use crate::record::{HistoryEventKind, Op, ReceivedWatchEvent, Reply, WatchCallResult};
 
-/// Number of the call that enables auth.
 const AUTH_ENABLE_CALL: u64 = 7;
 
 fn watch(key: &str, range_end: &str) -> Op {

@@ -13,7 +13,6 @@ pub(super) const INVALID_TOKEN: &str = "invalid auth token";
 /// The user name that tests pass for a call without a token.
 pub(super) const ANONYMOUS: &str = "";
 
-/// Builds a test history call by call.
 #[derive(Clone)]
 pub(super) struct HistoryBuilder {
     history: History,
@@ -112,14 +111,12 @@ impl HistoryBuilder {
         });
     }
 
-    /// Adds a call that succeeds with `reply`.
     pub(super) fn ok(&mut self, user: &str, op: &Value, reply: &Value) -> &mut HistoryBuilder {
         let call = self.send(user, op);
         self.answer(call, reply);
         self
     }
 
-    /// Adds a call that is rejected with `error`.
     pub(super) fn refused(&mut self, user: &str, op: &Value, error: &str) -> &mut HistoryBuilder {
         let call = self.send(user, op);
         self.refuse(call, error);

@@ -47,7 +47,6 @@ impl Default for Keyspace {
 }
 
 impl Keyspace {
-    /// Returns the current revision.
     pub(crate) fn revision(&self) -> i64 {
         self.revision
     }
