@@ -2,8 +2,8 @@
 //! of `gatehouse-live`: 1 if the finding was reproduced, 0 if not, 2 if the set-up failed, 5 if it cannot decide.
 
 use super::words::shell_quoted;
-use crate::shrink::RecordedCall;
 use gatehouse_clients::findings::{PlanFailure, Severity};
+use gatehouse_judge::calls::Call;
 use gatehouse_judge::live::ViolationImpact::{DataDisclosed, UnauthorisedWrite, WrongRefusal};
 use gatehouse_judge::record::{Op, Outcome};
 use gatehouse_judge::words::op_name;
@@ -44,7 +44,7 @@ pub(super) struct Conclusion {
 impl Conclusion {
     /// Returns the check that the server again wrongly allows or denies `call`, the script's last call. Returns `None`
     /// if `failure` is not such a decision.
-    pub(super) fn of_decision(failure: &PlanFailure, call: &RecordedCall<'_>) -> Option<Self> {
+    pub(super) fn of_decision(failure: &PlanFailure, call: &Call<'_>) -> Option<Self> {
         let denials = match call.op {
             Op::Login { .. } => &LOGIN_DENIAL[..],
             _ => &DENIALS[..],
@@ -119,7 +119,7 @@ impl Conclusion {
 }
 
 /// Returns the error with which the server refused `call`, or cancelled its watch.
-pub(super) fn error_of<'h>(call: &RecordedCall<'h>) -> Option<&'h str> {
+pub(super) fn error_of<'h>(call: &Call<'h>) -> Option<&'h str> {
     match call.outcome? {
         Outcome::Ok(reply) => reply.watched.as_ref()?.ended.as_deref(),
         Outcome::Refused { message, .. } => Some(message),

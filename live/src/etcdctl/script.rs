@@ -5,8 +5,9 @@ use super::conclusion::{Conclusion, FUNCTIONS, error_of};
 use super::words::{EtcdctlArgument, as_arguments, shell_quoted};
 use crate::agreement::MEMBER_AGREEMENT;
 use crate::namespace::ROOT;
-use crate::shrink::{FailedRun, RecordedCall, recorded_calls};
+use crate::shrink::{FailedRun, recorded_calls};
 use gatehouse_clients::findings::PlanFailure;
+use gatehouse_judge::calls::Call;
 use gatehouse_judge::record::{Op, Outcome};
 use gatehouse_judge::words;
 use std::collections::BTreeSet;
@@ -23,7 +24,7 @@ const WATCH_STATUS: &str =
 /// Returns the reason if `etcdctl` cannot send one of the calls.
 pub(crate) fn script(run: &FailedRun, failure: &PlanFailure) -> Result<String, String> {
     let mut calls = recorded_calls(&run.history);
-    let is_blamed = |call: &RecordedCall<'_>| run.verdict.calls.contains(&call.number);
+    let is_blamed = |call: &Call<'_>| run.verdict.calls.contains(&call.number);
     let decision = calls.iter().rposition(is_blamed).and_then(|last| {
         let conclusion = Conclusion::of_decision(failure, &calls[last])?;
         calls.truncate(last + 1);
@@ -82,7 +83,7 @@ pub(crate) fn script(run: &FailedRun, failure: &PlanFailure) -> Result<String, S
 }
 
 /// Returns the flags with which `etcdctl` logs in as root, or an empty string if none of `calls` creates that user.
-fn root_credentials(calls: &[RecordedCall<'_>]) -> String {
+fn root_credentials(calls: &[Call<'_>]) -> String {
     let credentials = calls.iter().find_map(|call| match call.op {
         Op::UserAdd { user, password } if user == ROOT => Some(format!(
             " --user {ROOT} --password {}",
@@ -95,7 +96,7 @@ fn root_credentials(calls: &[RecordedCall<'_>]) -> String {
 
 /// Returns the line that says which result `call` gave in the test. The result of a call that failed is printed when
 /// the script runs, so that the error from `etcdctl` does not look like a fault of the script.
-fn result_line(call: &RecordedCall<'_>, is_in_finding: bool) -> String {
+fn result_line(call: &Call<'_>, is_in_finding: bool) -> String {
     let result = match call.outcome {
         None => "got no response".to_owned(),
         Some(Outcome::Ok(_)) if !is_in_finding => "succeeded".to_owned(),
@@ -115,8 +116,8 @@ fn comment(text: &str) -> String {
 /// Returns the shell command that sends `call`, which is one of `calls`. The command stores all its output in the
 /// variable `output`, and succeeds if the call does.
 fn command_line(
-    call: &RecordedCall<'_>,
-    calls: &[RecordedCall<'_>],
+    call: &Call<'_>,
+    calls: &[Call<'_>],
     leases: &GrantedLeases,
 ) -> Result<String, UnsendableCall> {
     let command = command(call.op, leases)?;

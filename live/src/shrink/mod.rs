@@ -8,7 +8,7 @@ mod sequence;
 mod setup;
 
 pub(crate) use search::{FailedRun, ShrinkCandidateRunner, ShrunkPlan, shrink};
-pub(crate) use sequence::{RecordedCall, make_loadable, recorded_calls};
+pub(crate) use sequence::{make_loadable, recorded_calls};
 
 #[cfg(test)]
 mod tests;

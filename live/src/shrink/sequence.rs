@@ -6,8 +6,9 @@ use gatehouse_clients::plan::{
     ClientSpec, ExpectedOutcome, Fault, FaultKind, FaultTime, LinkDirection, MEMBERS_MAX,
     MemberSelector, Plan, PlanStep, RandomRange,
 };
-use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
-use std::collections::{BTreeMap, BTreeSet};
+use gatehouse_judge::calls::{self, Call};
+use gatehouse_judge::record::{History, Op, Outcome};
+use std::collections::BTreeSet;
 
 /// Name under which a history records the calls of a plan's set-up.
 const SETUP_CLIENT: &str = "setup";
@@ -20,74 +21,32 @@ const LAG_MS: RandomRange = RandomRange { low: 40, high: 40 };
 /// is no other client that could release a held lock.
 const QUEUE_TIMEOUT_MS: u64 = 150;
 
-/// A call in a history, with its outcome.
-pub(crate) struct RecordedCall<'h> {
-    pub(crate) number: u64,
-    pub(crate) member: u64,
-    /// Call number of the login that issued the auth token with which this call was sent.
-    pub(crate) token: Option<u64>,
-    pub(crate) op: &'h Op,
-    /// The outcome, or `None` if the call never returned.
-    pub(crate) outcome: Option<&'h Outcome>,
-    is_setup: bool,
-}
-
-impl RecordedCall<'_> {
-    /// Returns whether the call is a write and was not rejected.
-    fn may_have_changed_state(&self) -> bool {
-        let is_read = self.op.is_maintenance()
-            || matches!(
-                self.op,
-                Op::Login { .. }
-                    | Op::Get { .. }
-                    | Op::GetWith { .. }
-                    | Op::Watch { .. }
-                    | Op::WatchWith { .. }
-                    | Op::Observe { .. }
-                    | Op::Leader { .. }
-                    | Op::Leases {}
-                    | Op::LeaseTimeToLive { .. }
-                    | Op::AuthStatus {}
-                    | Op::UserGet { .. }
-                    | Op::UserList {}
-                    | Op::RoleGet { .. }
-                    | Op::RoleList {}
-            );
-        !is_read && !matches!(self.outcome, Some(Outcome::Refused { .. }))
-    }
+/// Returns whether the call is a write and was not rejected.
+fn may_have_changed_state(call: &Call<'_>) -> bool {
+    let is_read = call.op.is_maintenance()
+        || matches!(
+            call.op,
+            Op::Login { .. }
+                | Op::Get { .. }
+                | Op::GetWith { .. }
+                | Op::Watch { .. }
+                | Op::WatchWith { .. }
+                | Op::Observe { .. }
+                | Op::Leader { .. }
+                | Op::Leases {}
+                | Op::LeaseTimeToLive { .. }
+                | Op::AuthStatus {}
+                | Op::UserGet { .. }
+                | Op::UserList {}
+                | Op::RoleGet { .. }
+                | Op::RoleList {}
+        );
+    !is_read && !matches!(call.outcome, Some(Outcome::Refused { .. }))
 }
 
 /// Returns the calls of `history` in the order in which they were sent.
-pub(crate) fn recorded_calls(history: &History) -> Vec<RecordedCall<'_>> {
-    let mut calls = BTreeMap::new();
-    for event in &history.events {
-        match &event.what {
-            HistoryEventKind::Invoke {
-                call,
-                client,
-                member,
-                token,
-                op,
-            } => {
-                let recorded = RecordedCall {
-                    number: *call,
-                    member: *member,
-                    token: *token,
-                    op,
-                    outcome: None,
-                    is_setup: client == SETUP_CLIENT,
-                };
-                calls.insert(*call, recorded);
-            }
-            HistoryEventKind::Return { call, outcome } => {
-                if let Some(recorded) = calls.get_mut(call) {
-                    recorded.outcome = Some(outcome);
-                }
-            }
-            _ => {}
-        }
-    }
-    calls.into_values().collect()
+pub(crate) fn recorded_calls(history: &History) -> Vec<Call<'_>> {
+    calls::read(history).into_values().collect()
 }
 
 /// Returns sequential candidate plans for the shrinker, the smallest and simplest first. In each candidate, one client
@@ -104,10 +63,10 @@ pub(crate) fn recorded_calls(history: &History) -> Vec<RecordedCall<'_>> {
 pub(super) fn sequential_variants(plan: &Plan, history: &History, blamed: &[u64]) -> Vec<Plan> {
     let calls = recorded_calls(history);
     let last = blamed.iter().copied().max().unwrap_or(u64::MAX);
-    let is_blamed = |call: &RecordedCall<'_>| blamed.contains(&call.number);
-    let selections: [&dyn Fn(&RecordedCall<'_>) -> bool; 3] = [
+    let is_blamed = |call: &Call<'_>| blamed.contains(&call.number);
+    let selections: [&dyn Fn(&Call<'_>) -> bool; 3] = [
         &is_blamed,
-        &|call| is_blamed(call) || call.may_have_changed_state(),
+        &|call| is_blamed(call) || may_have_changed_state(call),
         &|_| true,
     ];
     let last_member = calls.iter().find(|call| call.number == last);
@@ -115,7 +74,7 @@ pub(super) fn sequential_variants(plan: &Plan, history: &History, blamed: &[u64]
     let mut variants = Vec::new();
     for is_selected in selections {
         let selected = calls.iter().filter(|call| call.number <= last);
-        let selected = selected.filter(|call| !call.is_setup && is_selected(call));
+        let selected = selected.filter(|call| call.client != SETUP_CLIENT && is_selected(call));
         let needed = selected.flat_map(|call| call.token.into_iter().chain([call.number]));
         let needed: BTreeSet<u64> = needed.collect();
         let steps = calls.iter().filter(|call| needed.contains(&call.number));
@@ -142,7 +101,7 @@ pub(super) fn sequential_variants(plan: &Plan, history: &History, blamed: &[u64]
 pub(super) fn as_etcdctl_would_run(plan: &Plan, history: &History) -> Plan {
     let calls = recorded_calls(history);
     let mut steps = Vec::new();
-    for call in calls.iter().filter(|call| !call.is_setup) {
+    for call in calls.iter().filter(|call| call.client != SETUP_CLIENT) {
         let login = calls.iter().find(|login| Some(login.number) == call.token);
         steps.extend(login.map(|login| {
             let mut step = step_of(login);
@@ -182,7 +141,7 @@ pub(crate) fn make_loadable(plan: &mut Plan, members: u64) {
 ///
 /// A step refers to an auth token by a session name. This function uses the name `login-N`, where N is the call number
 /// of the login that issued the token.
-fn step_of(call: &RecordedCall<'_>) -> PlanStep {
+fn step_of(call: &Call<'_>) -> PlanStep {
     let mut step = PlanStep::plain(call.op.clone());
     if let Op::Proclaim { elected, .. } | Op::Resign { elected, .. } = &mut step.op {
         // The client fills in the revision that it gets in the new run.

@@ -66,10 +66,15 @@ pub mod objects;
 
 // Histories: types, file format, validation and formatting.
 pub mod history_file;
+mod operations;
 pub mod record;
 mod validation;
 #[doc(hidden)]
 pub mod words;
+
+// The calls of a history, with their responses.
+#[doc(hidden)]
+pub mod calls;
 
 // The layout of a verdict.
 pub mod summary;

@@ -9,7 +9,7 @@
 
 use crate::record::{
     EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, History,
-    HistoryEventKind, IssuedJwt, Op, Outcome,
+    HistoryEventKind, IssuedJwt, Outcome,
 };
 use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
@@ -239,7 +239,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
                     call,
                     outcome: Outcome::Ok(_),
                 } => {
-                    if let Some((login, op)) = pending.get(call).filter(|(_, op)| uses_keys(op)) {
+                    if let Some((login, op)) = pending.get(call).filter(|(_, op)| op.is_data()) {
                         let sentence = format!(
                             "call {call} ({}) was allowed in the new cluster that n{} forced, but its token came from \
                              call {login} to the former cluster",
@@ -342,18 +342,6 @@ fn reporting_member(what: &HistoryEventKind) -> Option<u64> {
         | HistoryEventKind::Probe { member, .. } => Some(*member),
         _ => reached_index(what).map(|(member, _)| member),
     }
-}
-
-fn uses_keys(op: &Op) -> bool {
-    matches!(
-        op,
-        Op::Put { .. }
-            | Op::PutWith { .. }
-            | Op::Get { .. }
-            | Op::GetWith { .. }
-            | Op::Delete { .. }
-            | Op::Txn { .. }
-    )
 }
 
 fn violation(sentence: &str, calls: Vec<u64>) -> Verdict {

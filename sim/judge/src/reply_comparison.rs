@@ -8,12 +8,7 @@ use crate::record::{Op, Reply};
 /// response may lack a revision.
 pub(crate) fn replies_match(op: &Op, actual: &Reply, expected: &Reply) -> bool {
     match op {
-        Op::Put { .. }
-        | Op::PutWith { .. }
-        | Op::Get { .. }
-        | Op::GetWith { .. }
-        | Op::Delete { .. }
-        | Op::Txn { .. } => {
+        _ if op.is_data() => {
             actual.revision == expected.revision && has_same_content(actual, expected)
         }
         // The watch check covers the events that follow the watch's creation.

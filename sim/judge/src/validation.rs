@@ -5,6 +5,7 @@
 //! checker runs it for histories that were built in memory.
 
 use crate::dense_map::DenseMap;
+use crate::operations::leaf_ops;
 use crate::record::{
     EntryAppliedEvent, Event, Header, HistoryEventKind, IssuedJwt, Op, RaftMessageGroup,
 };
@@ -302,19 +303,5 @@ impl SentCall {
 }
 
 fn has_non_kv_op(op: &Op) -> bool {
-    let Op::Txn {
-        success, failure, ..
-    } = op
-    else {
-        return false;
-    };
-    success.iter().chain(failure).any(|op| match op {
-        Op::Put { .. }
-        | Op::PutWith { .. }
-        | Op::Get { .. }
-        | Op::GetWith { .. }
-        | Op::Delete { .. } => false,
-        Op::Txn { .. } => has_non_kv_op(op),
-        _ => true,
-    })
+    matches!(op, Op::Txn { .. }) && !leaf_ops(op).all(Op::is_data)
 }

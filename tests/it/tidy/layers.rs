@@ -18,12 +18,14 @@ const JUDGE: &ModuleLayerTable = &[
     ("linearizability", &["random", "text", "verdict"]),
     ("objects", &["linearizability", "text"]),
     ("record", &["text", "verdict"]),
-    ("validation", &["record", "dense_map", "text"]),
+    ("operations", &["record"]),
+    ("validation", &["record", "dense_map", "operations", "text"]),
     (
         "history_file",
         &["record", "input_file", "validation", "text"],
     ),
     ("words", &["record"]),
+    ("calls", &["record", "words"]),
     ("summary", &["record", "verdict", "words"]),
     (
         "jepsen",
@@ -36,7 +38,7 @@ const JUDGE: &ModuleLayerTable = &[
         ],
     ),
     ("clocks", &["record"]),
-    ("model", &["record", "text"]),
+    ("model", &["operations", "record", "text"]),
     ("inconclusive_errors", &["record", "model"]),
     ("reply_comparison", &["record"]),
     ("audit_records", &["record"]),
@@ -44,6 +46,7 @@ const JUDGE: &ModuleLayerTable = &[
         "v2",
         &[
             "audit_records",
+            "calls",
             "record",
             "linearizability",
             "text",
@@ -59,7 +62,9 @@ const JUDGE: &ModuleLayerTable = &[
         "checker",
         &[
             "audit_records",
+            "calls",
             "clocks",
+            "operations",
             "record",
             "model",
             "inconclusive_errors",
@@ -74,6 +79,8 @@ const JUDGE: &ModuleLayerTable = &[
     (
         "search",
         &[
+            "calls",
+            "operations",
             "record",
             "history_file",
             "linearizability",
@@ -91,8 +98,10 @@ const JUDGE: &ModuleLayerTable = &[
     (
         "live",
         &[
+            "calls",
             "checker",
             "clocks",
+            "operations",
             "inconclusive_errors",
             "model",
             "record",
@@ -108,7 +117,10 @@ const JUDGE: &ModuleLayerTable = &[
             "checker", "live", "record", "recovery", "search", "v2", "verdict",
         ],
     ),
-    ("marks", &["clocks", "record", "model", "text"]),
+    (
+        "marks",
+        &["clocks", "operations", "record", "model", "text"],
+    ),
 ];
 
 /// Allowed dependencies between the server's modules. They follow the diagram in ARCHITECTURE.md, in which each module

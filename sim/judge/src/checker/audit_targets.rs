@@ -1,6 +1,7 @@
 //! The name, level and targets that the audit record of a v3 call must have, according to `docs/audit.md`.
 
 use crate::audit_records::{AuditLevel, ExpectedRecord, escaped};
+use crate::operations::{KeyAccess, is_read, key_accesses, leaf_ops};
 use crate::record::{GrantKind, Op};
 use serde_json::{Value, json};
 
@@ -8,7 +9,6 @@ use serde_json::{Value, json};
 /// for a health check, which is not recorded, and for a v2 call.
 pub(super) fn rpc_name_and_level(op: &Op) -> Option<(&'static str, AuditLevel)> {
     use AuditLevel::{Auth, Reads, Writes};
-    let is_get = |op: &Op| matches!(op, Op::Get { .. } | Op::GetWith { .. });
     Some(match op {
         Op::Login { .. } => ("Authenticate", Auth),
         Op::AuthEnable {} => ("AuthEnable", Auth),
@@ -24,9 +24,7 @@ pub(super) fn rpc_name_and_level(op: &Op) -> Option<(&'static str, AuditLevel)> 
         Op::RevokePermission { .. } => ("RoleRevokePermission", Auth),
         Op::Put { .. } | Op::PutWith { .. } => ("Put", Writes),
         Op::Delete { .. } => ("DeleteRange", Writes),
-        Op::Txn {
-            success, failure, ..
-        } if success.iter().chain(failure).all(is_get) => ("Txn", Reads),
+        Op::Txn { .. } if is_read(op) => ("Txn", Reads),
         Op::Txn { .. } => ("Txn", Writes),
         Op::Get { in_parts: true, .. } => ("RangeStream", Reads),
         Op::Get { .. } | Op::GetWith { .. } => ("Range", Reads),
@@ -133,70 +131,48 @@ fn require_options(record: &mut ExpectedRecord, op: &Op) {
 }
 
 fn leases_of(op: &Op) -> Vec<Value> {
-    match op {
-        Op::Put { lease: 0, .. } | Op::PutWith { lease: 0, .. } => Vec::new(),
+    let items = leaf_ops(op).filter_map(|op| match op {
+        Op::Put { lease: 0, .. } | Op::PutWith { lease: 0, .. } => None,
         Op::Put { lease, .. }
         | Op::PutWith { lease, .. }
         | Op::LeaseGrant { lease, .. }
         | Op::LeaseRevoke { lease }
         | Op::LeaseKeepAlive { lease }
-        | Op::LeaseTimeToLive { lease, .. } => vec![json!({ "id": format!("{lease:x}") })],
-        Op::Txn {
-            success, failure, ..
-        } => success.iter().chain(failure).flat_map(leases_of).collect(),
-        _ => Vec::new(),
-    }
+        | Op::LeaseTimeToLive { lease, .. } => Some(json!({ "id": format!("{lease:x}") })),
+        _ => None,
+    });
+    items.collect()
 }
 
 /// Returns the items of the field `keys`: the keys that `op` needs, or the permission that it grants or revokes.
 fn keys_of(op: &Op) -> Vec<Value> {
-    let write = |prev_kv: &bool| Some(if *prev_kv { "readwrite" } else { "write" });
     vec![match op {
-        Op::Put { key, prev_kv, .. } | Op::PutWith { key, prev_kv, .. } => {
-            key_item(write(prev_kv), key, "")
-        }
-        Op::Get { key, range_end, .. } | Op::GetWith { key, range_end, .. } => {
-            key_item(Some("read"), key, range_end)
-        }
         // A watch of the empty key begins at the lowest key.
-        Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. } => key_item(
-            Some("read"),
-            if key.is_empty() { "\0" } else { key },
-            range_end,
-        ),
+        Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. }
+            if key.is_empty() =>
+        {
+            key_item(Some(GrantKind::Read), "\0", range_end)
+        }
         Op::Leader { name } | Op::Observe { name, .. } => queue_item(name),
-        Op::Delete {
-            key,
-            range_end,
-            prev_kv,
-        } => key_item(write(prev_kv), key, range_end),
         Op::GrantPermission { grant, .. } => {
-            let access = match grant.kind {
-                GrantKind::Read => "read",
-                GrantKind::Write => "write",
-                GrantKind::Readwrite => "readwrite",
-            };
-            key_item(Some(access), &grant.key, &grant.range_end)
+            key_item(Some(grant.kind), &grant.key, &grant.range_end)
         }
         Op::RevokePermission { key, range_end, .. } => key_item(None, key, range_end),
-        Op::Txn {
-            compare,
-            success,
-            failure,
-        } => {
-            let compared = compare.iter();
-            let compared = compared.map(|it| key_item(Some("read"), &it.key, it.range_end()));
-            let branches = success.iter().chain(failure).flat_map(keys_of);
-            return compared.chain(branches).collect();
+        _ => {
+            let item = |it: &KeyAccess<'_>| key_item(Some(it.kind), it.key, it.range_end);
+            return key_accesses(op).iter().map(item).collect();
         }
-        _ => return Vec::new(),
     }]
 }
 
-fn key_item(access: Option<&str>, key: &str, range_end: &str) -> Value {
+fn key_item(access: Option<GrantKind>, key: &str, range_end: &str) -> Value {
     let mut item = json!({ "key": escaped(key) });
     if let Some(access) = access {
-        item["access"] = json!(access);
+        item["access"] = json!(match access {
+            GrantKind::Read => "read",
+            GrantKind::Write => "write",
+            GrantKind::Readwrite => "readwrite",
+        });
     }
     if !range_end.is_empty() {
         item["range_end"] = escaped(range_end);
@@ -206,5 +182,9 @@ fn key_item(access: Option<&str>, key: &str, range_end: &str) -> Value {
 
 /// Returns the item for a read of all keys of the lock or election `name`.
 fn queue_item(name: &str) -> Value {
-    key_item(Some("read"), &format!("{name}/"), &format!("{name}0"))
+    key_item(
+        Some(GrantKind::Read),
+        &format!("{name}/"),
+        &format!("{name}0"),
+    )
 }

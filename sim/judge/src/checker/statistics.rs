@@ -1,8 +1,8 @@
 //! Counts calls by outcome, so that tests can verify that generated histories contain a useful mix of outcomes.
 
+use crate::calls;
 use crate::model::Refusal;
-use crate::record::{History, HistoryEventKind, Op, Outcome};
-use std::collections::BTreeMap;
+use crate::record::{History, Op, Outcome};
 
 /// Number of calls in a history, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,33 +24,21 @@ pub(crate) struct CallCounts {
 
 pub(crate) fn count(history: &History) -> CallCounts {
     let mut counts = CallCounts::default();
-    let mut is_login = BTreeMap::new();
-    for event in &history.events {
-        match &event.what {
-            HistoryEventKind::Invoke { call, op, .. } => {
-                counts.calls += 1;
-                counts.unknown += 1; // Until the call returns.
-                is_login.insert(*call, matches!(**op, Op::Login { .. }));
-            }
-            HistoryEventKind::Return { call, outcome } => {
-                if let Some(is_login) = is_login.remove(call) {
-                    counts.add_outcome(is_login, outcome);
-                }
-            }
-            _ => {}
-        }
+    for call in calls::read(history).values() {
+        counts.calls += 1;
+        counts.add_outcome(matches!(call.op, Op::Login { .. }), call.outcome);
     }
     counts
 }
 
 impl CallCounts {
-    fn add_outcome(&mut self, is_login: bool, outcome: &Outcome) {
+    fn add_outcome(&mut self, is_login: bool, outcome: Option<&Outcome>) {
         let counter = match outcome {
-            Outcome::Unknown { .. } => return,
-            Outcome::Ok(_) if is_login => &mut self.logins_ok,
-            Outcome::Ok(_) => &mut self.allowed,
-            Outcome::Refused { .. } if is_login => &mut self.logins_refused,
-            Outcome::Refused { message, .. } => match Refusal::from_message(message) {
+            None | Some(Outcome::Unknown { .. }) => &mut self.unknown,
+            Some(Outcome::Ok(_)) if is_login => &mut self.logins_ok,
+            Some(Outcome::Ok(_)) => &mut self.allowed,
+            Some(Outcome::Refused { .. }) if is_login => &mut self.logins_refused,
+            Some(Outcome::Refused { message, .. }) => match Refusal::from_message(message) {
                 Some(
                     Refusal::PermissionDenied
                     | Refusal::UserEmpty
@@ -61,6 +49,5 @@ impl CallCounts {
             },
         };
         *counter += 1;
-        self.unknown -= 1;
     }
 }

@@ -4,8 +4,10 @@
 //! states. The computed sets contain every state that a correct cluster can have had, and may contain others. A
 //! response that fits none of them is therefore certainly wrong.
 
-use super::calls::{Call, HistoryEventInterval, NEVER};
+use super::calls::HistoryEventInterval;
+use crate::calls::{Call, NEVER};
 use crate::model::AuthAccounts;
+use crate::operations::is_auth_change;
 use crate::record::{Grant, GrantKind, Op};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -119,23 +121,6 @@ pub(super) fn repeated_grants(calls: &BTreeMap<u64, Call<'_>>) -> BTreeSet<u64> 
         }
     }
     repeated
-}
-
-pub(super) fn is_auth_change(op: &Op) -> bool {
-    matches!(
-        op,
-        Op::AuthEnable {}
-            | Op::AuthDisable {}
-            | Op::UserAdd { .. }
-            | Op::UserDelete { .. }
-            | Op::ChangePassword { .. }
-            | Op::GrantRole { .. }
-            | Op::RevokeRole { .. }
-            | Op::RoleAdd { .. }
-            | Op::RoleDelete { .. }
-            | Op::GrantPermission { .. }
-            | Op::RevokePermission { .. }
-    )
 }
 
 /// Returns the possible effects of the auth change `op`, each as an operation. Normally the only one is `op` itself.

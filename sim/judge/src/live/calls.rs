@@ -1,13 +1,9 @@
-//! The calls of a history, each with its request, its outcome and the interval between them.
+//! Interprets the outcome of a call: its error, and the interval in which it can have taken effect.
 
+use crate::calls::{Call, NEVER};
 use crate::model::Refusal;
-use crate::record::{History, HistoryEventKind, Op, Outcome, Reply};
+use crate::record::{Outcome, Reply};
 use crate::words;
-use std::collections::BTreeMap;
-use std::fmt;
-
-/// Event index that stands for "after the end of the history".
-pub(super) const NEVER: usize = usize::MAX;
 
 /// etcd's error for a peer URL that is added twice within one second, because it derives the ID from the URL and the time.
 const MEMBER_ID_EXISTS: &str = "etcdserver: member ID already exist";
@@ -18,61 +14,6 @@ const MEMBER_ID_EXISTS: &str = "etcdserver: member ID already exist";
 pub(super) struct HistoryEventInterval {
     pub(super) from: usize,
     pub(super) to: usize,
-}
-
-/// A call as its client observed it. `Display` gives `call 41 (alice put k on n2 at 6.120 s)`.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Call<'h> {
-    pub(super) number: u64,
-    client: &'h str,
-    pub(super) member: u64,
-    /// Call number of the login whose token this call presents.
-    pub(super) token: Option<u64>,
-    pub(super) op: &'h Op,
-    /// Index of the call's invoke event.
-    pub(super) sent: usize,
-    pub(super) sent_us: u64,
-    /// Index of the call's return event, or [`NEVER`].
-    pub(super) ended: usize,
-    pub(super) ended_us: u64,
-    pub(super) outcome: Option<&'h Outcome>,
-}
-
-/// Returns the calls of a well-formed history, by call number.
-pub(super) fn read(history: &History) -> BTreeMap<u64, Call<'_>> {
-    let mut calls = BTreeMap::new();
-    for (index, event) in history.events.iter().enumerate() {
-        match &event.what {
-            HistoryEventKind::Invoke {
-                call,
-                client,
-                member,
-                token,
-                op,
-            } => {
-                let observed = Call {
-                    number: *call,
-                    client,
-                    member: *member,
-                    token: *token,
-                    op,
-                    sent: index,
-                    sent_us: event.at_us,
-                    ended: NEVER,
-                    ended_us: u64::MAX,
-                    outcome: None,
-                };
-                calls.insert(*call, observed);
-            }
-            HistoryEventKind::Return { call, outcome } => {
-                if let Some(call) = calls.get_mut(call) {
-                    (call.ended, call.ended_us, call.outcome) = (index, event.at_us, Some(outcome));
-                }
-            }
-            _ => {}
-        }
-    }
-    calls
 }
 
 impl<'h> Call<'h> {
@@ -129,16 +70,5 @@ impl<'h> Call<'h> {
             (_, Some(error)) => format!("{self} returned `{}`", error.text()),
             _ => format!("{self} has an unknown outcome"),
         }
-    }
-}
-
-impl fmt::Display for Call<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (op, at) = (words::describe_op(self.op), words::seconds(self.sent_us));
-        write!(
-            f,
-            "call {} ({} {op} on n{} at {at})",
-            self.number, self.client, self.member
-        )
     }
 }

@@ -4,12 +4,13 @@
 //!
 //! Because the calls are checked independently, one wrong decision does not hide another.
 
-use super::calls::{Call, HistoryEventInterval};
+use super::calls::HistoryEventInterval;
 use super::causes::{self, ViolationCause};
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::requirements::{self, CallAuthorisationCategory, RequiredPermission};
 use super::rules::ToleratedServerBehaviour;
+use crate::calls::Call;
 use crate::inconclusive_errors::is_inconclusive;
 use crate::model::{AuthAccounts, Refusal};
 use crate::record::{Op, Outcome};

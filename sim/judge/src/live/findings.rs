@@ -1,9 +1,9 @@
 //! Collects the results of the checks, and decides by the rule set which deviations are tolerated.
 
-use super::calls::Call;
 use super::causes::{self, ViolationCause};
 use super::report::{Finding, Report, ViolationImpact};
 use super::rules::ToleratedServerBehaviour;
+use crate::calls::Call;
 use crate::record::{Failure, History, RuleSet};
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};

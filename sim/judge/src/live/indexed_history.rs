@@ -1,12 +1,14 @@
 //! The facts that the checks derive from a history: its calls, writes, auth states, tokens and restarts.
 
-use super::auth_states::{AuthStateTimeline, is_auth_change, repeated_grants};
-use super::calls::{self, Call, HistoryEventInterval, NEVER};
+use super::auth_states::{AuthStateTimeline, repeated_grants};
+use super::calls::HistoryEventInterval;
 use super::requirements::{CallAuthorisationCategory, LeasedKey};
 use super::rules::ToleratedServerBehaviour;
 use super::writes::DefiniteAndIndeterminateWrites;
+use crate::calls::{self, Call, NEVER};
 use crate::clocks::MemberClocks;
 use crate::model::{AuthAccounts, KeyRange};
+use crate::operations::is_auth_change;
 use crate::record::{History, HistoryEventKind, Op, RuleSet};
 use std::collections::{BTreeMap, BTreeSet};
 

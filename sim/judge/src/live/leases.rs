@@ -1,11 +1,12 @@
 //! Checks the keys of leases, and the holders of locks and elections, whose keys are attached to leases.
 
-use super::calls::{Call, HistoryEventInterval};
+use super::calls::HistoryEventInterval;
 use super::causes;
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::requirements;
 use super::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutation};
+use crate::calls::Call;
 use crate::record::{Op, Reply, ReturnedKeyValue, place_key};
 use crate::text::Text;
 use crate::words;

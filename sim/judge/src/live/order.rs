@@ -4,13 +4,13 @@
 //! Lease, lock and election calls also write keys. Each such write is replaced by a plain key-value call with an
 //! unknown outcome, so that the search can use it to explain the revisions and values that other calls saw.
 
-use super::calls::Call;
 use super::causes::{self, ViolationCause};
 use super::decisions::AuthorisationCheckResults;
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::requirements::CallAuthorisationCategory;
 use super::writes::KeyOrLeaseMutation;
+use crate::calls::Call;
 use crate::record::{Compare, CompareTargetValue, Event, History, HistoryEventKind, Op, Outcome};
 use crate::search::{self, CallFactsFromOtherCheckers};
 use crate::text::Text;

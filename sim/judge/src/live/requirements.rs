@@ -3,7 +3,8 @@
 
 use super::causes::{self, ViolationCause};
 use crate::model::{AuthAccounts, KeyRange};
-use crate::record::{Op, place_key};
+use crate::operations::{KeyAccess, key_accesses};
+use crate::record::{GrantKind, Op, place_key};
 use crate::text::Text;
 use crate::words;
 use std::fmt;
@@ -159,7 +160,11 @@ pub(super) fn of<'h>(op: &'h Op, leased: &[LeasedKey]) -> Vec<RequiredPermission
         permission: Permission::Role(op),
     };
     match CallAuthorisationCategory::of(op) {
-        CallAuthorisationCategory::KeyValue => list.add_key_value(op, 0),
+        CallAuthorisationCategory::KeyValue => {
+            for access in key_accesses(op) {
+                list.add_key_value(&access);
+            }
+        }
         CallAuthorisationCategory::Watch | CallAuthorisationCategory::Lease => {
             list.add_watch_or_lease(op)
         }
@@ -219,65 +224,23 @@ impl RequiredPermissionList<'_, '_> {
         }
     }
 
-    /// Adds the permissions that the key-value operation `op` needs. `depth` is the number of transactions that enclose
-    /// `op`.
-    fn add_key_value(&mut self, op: &Op, depth: usize) {
-        let basic = |depth| {
-            if depth > 1 {
-                causes::TXN_NESTED
-            } else {
-                causes::KEY_PERMISSION
-            }
+    fn add_key_value(&mut self, access: &KeyAccess<'_>) {
+        let (basic, prev_kv, lease) = match access.depth {
+            0 => (causes::KEY_PERMISSION, causes::PREV_KV, causes::PUT_LEASE),
+            1 => (
+                causes::KEY_PERMISSION,
+                causes::TXN_PREV_KV,
+                causes::TXN_LEASE,
+            ),
+            _ => (causes::TXN_NESTED, causes::TXN_PREV_KV, causes::TXN_LEASE),
         };
-        let (prev_kv_cause, lease_cause) = match depth {
-            0 => (causes::PREV_KV, causes::PUT_LEASE),
-            _ => (causes::TXN_PREV_KV, causes::TXN_LEASE),
-        };
-        match op {
-            Op::Get { key, range_end, .. } | Op::GetWith { key, range_end, .. } => {
-                self.add(basic(depth), READ, key, range_end);
-            }
-            Op::Put {
-                key,
-                prev_kv,
-                lease,
-                ..
-            }
-            | Op::PutWith {
-                key,
-                prev_kv,
-                lease,
-                ..
-            } => {
-                self.add(basic(depth), WRITE, key, "");
-                self.add_leased(lease_cause, WRITE, Some(*lease));
-                if *prev_kv {
-                    self.add(prev_kv_cause, READ, key, "");
-                }
-            }
-            Op::Delete {
-                key,
-                range_end,
-                prev_kv,
-            } => {
-                self.add(basic(depth), WRITE, key, range_end);
-                if *prev_kv {
-                    self.add(prev_kv_cause, READ, key, range_end);
-                }
-            }
-            Op::Txn {
-                compare,
-                success,
-                failure,
-            } => {
-                for compare in compare {
-                    self.add(basic(depth + 1), READ, &compare.key, compare.range_end());
-                }
-                for op in success.iter().chain(failure) {
-                    self.add_key_value(op, depth + 1);
-                }
-            }
-            _ => {}
+        let is_write = access.kind != GrantKind::Read;
+        self.add(basic, is_write, access.key, access.range_end);
+        if access.lease != 0 {
+            self.add_leased(lease, WRITE, Some(access.lease));
+        }
+        if access.kind == GrantKind::Readwrite {
+            self.add(prev_kv, READ, access.key, access.range_end);
         }
     }
 

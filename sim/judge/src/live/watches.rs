@@ -2,12 +2,13 @@
 //! be readable by the watch's user. Events that are missing at the end are no violation, because the client may have
 //! closed the watch before they arrived.
 
-use super::calls::{Call, HistoryEventInterval};
+use super::calls::HistoryEventInterval;
 use super::causes;
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::rules::ToleratedServerBehaviour;
 use super::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutation};
+use crate::calls::Call;
 use crate::model::KeyRange;
 use crate::record::{Op, ReceivedWatchEvent};
 use crate::words;

@@ -2,8 +2,10 @@
 //!
 //! This module assumes that no lease expires during the history.
 
-use super::calls::{Call, HistoryEventInterval, NEVER};
+use super::calls::HistoryEventInterval;
+use crate::calls::{Call, NEVER};
 use crate::model::KeyRange;
+use crate::operations::executed_branch;
 use crate::record::{Op, Reply, place_key};
 use crate::text::Text;
 use std::collections::BTreeMap;
@@ -167,12 +169,7 @@ fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<KeyOrLeaseMutat
             success, failure, ..
         } => match reply {
             Some(reply) => {
-                let branch = if reply.succeeded == Some(true) {
-                    success
-                } else {
-                    failure
-                };
-                for (op, reply) in branch.iter().zip(&reply.responses) {
+                for (op, reply) in executed_branch(op, reply) {
                     add_effects(op, Some(reply), effects);
                 }
             }

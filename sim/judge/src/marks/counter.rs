@@ -3,6 +3,7 @@
 use super::mark::CoveragePoint;
 use crate::clocks::MemberClocks;
 use crate::model::{AuthAccounts, Refusal};
+use crate::operations::is_auth_change;
 use crate::record::{
     EntryAppliedEvent, Event, Header, HistoryEventKind, IssuedJwt, LeaseExpiryDetails, Op, Outcome,
 };
@@ -272,7 +273,7 @@ impl<'h> CoverageCounter<'h> {
             .and_then(|call| self.calls.get(&call))
             .map(|call| call.op);
         let is_accepted = &*applied.decision == "ok";
-        if is_accepted && op.is_some_and(changes_auth) {
+        if is_accepted && op.is_some_and(is_auth_change) {
             let last = self.last_auth_change.insert(member, (at_us, index));
             if last == Some((at_us, index.saturating_sub(1))) {
                 self.hit(CoveragePoint::TwoAuthChangesAtOnce);
@@ -314,7 +315,7 @@ impl<'h> CoverageCounter<'h> {
             {
                 self.leases.insert(*lease, index);
             }
-            (_, Some(op)) if is_accepted && changes_auth(op) => self.on_auth_change(op),
+            (_, Some(op)) if is_accepted && is_auth_change(op) => self.on_auth_change(op),
             _ => {}
         }
     }
@@ -380,7 +381,7 @@ impl<'h> CoverageCounter<'h> {
     /// modifies users or roles, or turns auth on or off.
     fn admin_calls_of(&self, user: &Text) -> Vec<u64> {
         let is_users_change = |call: &CallTrackedForCoverage<'_>| {
-            call.is_open && changes_auth(call.op) && call.token_user(&self.calls) == Some(user)
+            call.is_open && is_auth_change(call.op) && call.token_user(&self.calls) == Some(user)
         };
         let calls = self.calls.iter();
         calls
@@ -423,7 +424,7 @@ fn is_write(op: &Op) -> bool {
         Op::Txn {
             success, failure, ..
         } => success.iter().chain(failure).any(is_write),
-        op => changes_auth(op),
+        op => is_auth_change(op),
     }
 }
 
@@ -448,64 +449,4 @@ fn is_protected_read(op: &Op) -> bool {
             | Op::V2Extended(_)
     );
     !is_write(op) && !is_other
-}
-
-/// Whether the call is an auth change. An auth change modifies users or roles, or turns auth on or off.
-fn changes_auth(op: &Op) -> bool {
-    match op {
-        Op::AuthEnable {}
-        | Op::AuthDisable {}
-        | Op::UserAdd { .. }
-        | Op::UserDelete { .. }
-        | Op::ChangePassword { .. }
-        | Op::GrantRole { .. }
-        | Op::RevokeRole { .. }
-        | Op::RoleAdd { .. }
-        | Op::RoleDelete { .. }
-        | Op::GrantPermission { .. }
-        | Op::RevokePermission { .. } => true,
-        Op::Login { .. }
-        | Op::AuthStatus {}
-        | Op::UserGet { .. }
-        | Op::UserList {}
-        | Op::RoleGet { .. }
-        | Op::RoleList {}
-        | Op::Put { .. }
-        | Op::PutWith { .. }
-        | Op::Get { .. }
-        | Op::GetWith { .. }
-        | Op::Observe { .. }
-        | Op::Status {}
-        | Op::Snapshot {}
-        | Op::Health { .. }
-        | Op::Leader { .. }
-        | Op::Delete { .. }
-        | Op::Txn { .. }
-        | Op::LeaseGrant { .. }
-        | Op::LeaseRevoke { .. }
-        | Op::LeaseKeepAlive { .. }
-        | Op::LeaseTimeToLive { .. }
-        | Op::Leases {}
-        | Op::Lock { .. }
-        | Op::Unlock { .. }
-        | Op::Campaign { .. }
-        | Op::Proclaim { .. }
-        | Op::Resign { .. }
-        | Op::MemberAdd { .. }
-        | Op::MemberRemove { .. }
-        | Op::MemberPromote { .. }
-        | Op::Compact { .. }
-        | Op::AlarmRaise { .. }
-        | Op::AlarmDisarm { .. }
-        | Op::MemberList { .. }
-        | Op::Alarms {}
-        | Op::MoveLeader { .. }
-        | Op::Defragment {}
-        | Op::Hash {}
-        | Op::HashKv {}
-        | Op::V2 { .. }
-        | Op::V2Extended(_)
-        | Op::Watch { .. }
-        | Op::WatchWith { .. } => false,
-    }
 }

@@ -6,7 +6,8 @@ use super::accounts::AuthAccounts;
 use super::refusal::Refusal;
 use super::span::KeyRange;
 use super::{Caller, ReferenceModel};
-use crate::record::Op;
+use crate::operations::{key_accesses, touches_keys};
+use crate::record::{GrantKind, Op};
 
 impl ReferenceModel {
     pub(super) fn authorise(&self, caller: Caller, op: &Op) -> Result<(), Refusal> {
@@ -66,11 +67,6 @@ impl ReferenceModel {
     }
 }
 
-/// Whether the call is a key-value call, a watch or a lease call.
-fn touches_keys(op: &Op) -> bool {
-    op.is_data() || op.is_about_leases() || matches!(op, Op::Watch { .. } | Op::WatchWith { .. })
-}
-
 /// Whether the call only needs an authenticated caller, and no particular permission. This is true of the calls that
 /// list members, list alarms or get a member's status.
 fn needs_identity_only(op: &Op) -> bool {
@@ -112,46 +108,22 @@ impl AuthAccounts {
             | Op::Leases {} => true,
             Op::UserGet { user: other } if other == user => self.user(user).is_some(),
             Op::RoleGet { role } if self.holds(user, role) => true,
-            Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. } => {
-                self.allows(user, false, &KeyRange::new(key, range_end))
-            }
+            Op::Watch { .. } | Op::WatchWith { .. } => self.may_touch(user, op),
             _ if op.is_data() => self.may_touch(user, op),
             _ if maintenance_role_for(op).is_some_and(|role| self.holds(user, role)) => true,
             _ => self.is_admin(user),
         }
     }
 
-    /// Whether `user` has permission for every key that the key-value call `op` accesses.
+    /// Whether `user` has permission for every key that the key-value call or watch `op` accesses.
     ///
     /// For a transaction, both branches are checked. If only the executed branch were checked, a denial would reveal
     /// which branch the comparisons had selected.
     fn may_touch(&self, user: &str, op: &Op) -> bool {
-        let may_read = |key: &str, end: &str| self.allows(user, false, &KeyRange::new(key, end));
-        let may_write = |key: &str, end: &str| self.allows(user, true, &KeyRange::new(key, end));
-        match op {
-            Op::Get { key, range_end, .. } | Op::GetWith { key, range_end, .. } => {
-                may_read(key, range_end)
-            }
-            Op::Put { key, prev_kv, .. } | Op::PutWith { key, prev_kv, .. } => {
-                may_write(key, "") && (!prev_kv || may_read(key, ""))
-            }
-            Op::Delete {
-                key,
-                range_end,
-                prev_kv,
-            } => may_write(key, range_end) && (!prev_kv || may_read(key, range_end)),
-            Op::Txn {
-                compare,
-                success,
-                failure,
-            } => {
-                let mut ops = success.iter().chain(failure);
-                compare
-                    .iter()
-                    .all(|compare| may_read(&compare.key, compare.range_end()))
-                    && ops.all(|op| self.may_touch(user, op))
-            }
-            _ => false,
-        }
+        key_accesses(op).iter().all(|access| {
+            let range = KeyRange::new(access.key, access.range_end);
+            (access.kind == GrantKind::Read || self.allows(user, true, &range))
+                && (access.kind == GrantKind::Write || self.allows(user, false, &range))
+        })
     }
 }

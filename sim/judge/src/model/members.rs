@@ -1,6 +1,7 @@
 //! Model of membership changes and NOSPACE alarms. It does not track which members have started.
 
 use super::refusal::Refusal;
+use crate::operations::leaf_ops;
 use crate::record::Op;
 use crate::text::Text;
 use imbl::OrdSet;
@@ -116,13 +117,12 @@ impl Membership {
 /// Whether the call may write new data. Such a call is rejected while a NOSPACE alarm is active. A transaction may
 /// write new data if either of its branches may.
 fn writes(op: &Op) -> bool {
-    match op {
-        Op::Put { .. } | Op::PutWith { .. } | Op::LeaseGrant { .. } => true,
-        Op::Txn {
-            success, failure, ..
-        } => success.iter().chain(failure).any(writes),
-        _ => false,
-    }
+    leaf_ops(op).any(|op| {
+        matches!(
+            op,
+            Op::Put { .. } | Op::PutWith { .. } | Op::LeaseGrant { .. }
+        )
+    })
 }
 
 #[cfg(test)]

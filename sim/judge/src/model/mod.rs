@@ -236,12 +236,7 @@ impl ReferenceModel {
     /// `index` is the index of the call's log entry.
     pub(crate) fn perform(&mut self, index: u64, op: &Op) -> Reply {
         match op {
-            Op::Put { .. }
-            | Op::PutWith { .. }
-            | Op::Delete { .. }
-            | Op::Txn { .. }
-            | Op::Get { .. }
-            | Op::GetWith { .. } => self.keys.perform(op),
+            _ if op.is_data() => self.keys.perform(op),
             Op::LeaseGrant { .. } | Op::LeaseRevoke { .. } | Op::LeaseKeepAlive { .. } => {
                 self.keys.perform_on_lease(index, op)
             }

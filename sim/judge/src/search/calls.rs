@@ -1,15 +1,13 @@
 //! Extracts the calls of a history as the clients saw them: send time, end time and response. Events that members
 //! recorded are not read.
 
+use crate::calls::NEVER;
 use crate::inconclusive_errors::is_inconclusive;
 use crate::model::Refusal;
+use crate::operations::{is_read, leaf_ops};
 use crate::record::{History, HistoryEventKind, Op, Outcome, Reply, SimpleTokenSettings};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Value that is used as the index of a call's return event if the call never returned. It is greater than every real
-/// event index.
-pub(super) const NEVER: usize = usize::MAX;
 
 /// Outcome of a call, classified by what it tells the linearization search.
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +64,8 @@ pub(super) struct UnsupportedCall {
     pub(super) call: u64,
 }
 
-/// Extracts the calls from `history`, in the order in which they were sent.
+/// Extracts the calls from `history`, in the order in which they were sent. Unlike [`crate::calls::read`], this
+/// keeps every request of a call number: the check of a real cluster replaces one call with several writes.
 ///
 /// # Errors
 /// Returns an error for the first call that cannot be checked using only what the clients observed. These calls are:
@@ -210,14 +209,7 @@ fn ensure_supported(
 
 /// Returns whether the response depends on which revisions have been compacted.
 fn depends_on_compaction(op: &Op) -> bool {
-    match op {
-        Op::Compact { .. } => true,
-        Op::Get { revision, .. } => *revision > 0,
-        Op::Txn {
-            success, failure, ..
-        } => success.iter().chain(failure).any(depends_on_compaction),
-        _ => false,
-    }
+    leaf_ops(op).any(|op| matches!(op, Op::Compact { .. } | Op::Get { revision: 1.., .. }))
 }
 
 /// Returns a copy of `calls` in which only the calls whose indices are in `set` keep their responses. The outcome of
@@ -349,25 +341,7 @@ impl ObservedCall<'_> {
     }
 
     pub(super) fn only_reads(&self) -> bool {
-        only_reads(self.op)
-    }
-}
-
-fn only_reads(op: &Op) -> bool {
-    match op {
-        Op::Get { .. }
-        | Op::AuthStatus {}
-        | Op::UserGet { .. }
-        | Op::UserList {}
-        | Op::RoleGet { .. }
-        | Op::RoleList {}
-        | Op::LeaseTimeToLive { .. }
-        | Op::Leases {}
-        | Op::Watch { .. } => true,
-        Op::Txn {
-            success, failure, ..
-        } => success.iter().chain(failure).all(only_reads),
         // No other response reveals the leader or the size of a store, so maintenance calls count as reads.
-        op => op.is_maintenance(),
+        leaf_ops(self.op).all(is_read)
     }
 }

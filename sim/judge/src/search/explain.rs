@@ -1,7 +1,7 @@
 //! Explains why a history is not linearizable. The explanation has a small set of conflicting calls, the longest valid
 //! order of them, and the reason why the next call cannot follow. [`minimise`](super::minimise) selects the calls.
 
-use super::calls::{CallOutcomeForLinearization, NEVER, ObservedCall};
+use super::calls::{CallOutcomeForLinearization, ObservedCall};
 use super::minimise::{
     self, CounterexampleMinimiser, MinimisedCounterexample, NonLinearizabilityEvidence,
 };
@@ -11,6 +11,7 @@ use super::problem::{
 };
 use super::solve::NonLinearizabilityProof;
 use super::state::{CallExecutionResult, CallsToLinearize, SearchState};
+use crate::calls::NEVER;
 use crate::linearizability::Budget;
 use crate::model::Refusal;
 use crate::record::{Op, SimpleTokenSettings};

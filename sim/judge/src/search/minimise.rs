@@ -17,6 +17,7 @@ use super::slice::CallsOnOneUserOrRole;
 use super::solve::{LinearizationResult, NonLinearizabilityProof, solve};
 use super::state::CallsToLinearize;
 use crate::linearizability::Budget;
+use crate::operations::leaf_ops;
 use crate::record::{Op, SimpleTokenSettings};
 use std::collections::BTreeSet;
 
@@ -369,11 +370,5 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
 
 /// Returns whether `op` can write a value to the key named `to`. For a transaction, both branches are considered.
 fn may_put(op: &Op, to: &str) -> bool {
-    match op {
-        Op::Put { key, .. } => key == to,
-        Op::Txn {
-            success, failure, ..
-        } => success.iter().chain(failure).any(|op| may_put(op, to)),
-        _ => false,
-    }
+    leaf_ops(op).any(|op| matches!(op, Op::Put { key, .. } if key == to))
 }

@@ -6,9 +6,11 @@
 //! narrows the time interval in which each call can take effect, and often proves without a search that no order
 //! exists.
 
-use super::calls::{CallOutcomeForLinearization, NEVER, ObservedCall};
+use super::calls::{CallOutcomeForLinearization, ObservedCall};
 use super::facts::{InferredKeyFacts, KeyValuePairWithUnknownWriter, KvRevisionBeforeCall};
 use super::state::CallsToLinearize;
+use crate::calls::NEVER;
+use crate::operations::executed_branch;
 use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -419,17 +421,6 @@ fn changed(op: &Op, reply: &Reply) -> bool {
     match op {
         Op::Put { .. } => true,
         Op::Delete { .. } => reply.count > 0,
-        Op::Txn {
-            success, failure, ..
-        } => {
-            let branch = if reply.succeeded == Some(true) {
-                success
-            } else {
-                failure
-            };
-            let mut each = branch.iter().zip(&reply.responses);
-            each.any(|(op, reply)| changed(op, reply))
-        }
-        _ => false,
+        _ => executed_branch(op, reply).any(|(op, reply)| changed(op, reply)),
     }
 }

@@ -1,12 +1,13 @@
 //! Checks that each v2 call has its audit record, and that the records name their callers (property P24).
 
 use crate::audit_records::{AuditLevel, CallRecords, ExpectedRecord, Reception, escaped};
+use crate::calls;
 use crate::record::{History, HistoryEventKind, Op, Outcome, V2Ask, V2ExtendedAsk, V2ExtendedCall};
 use crate::verdict::Verdict;
 use crate::words::describe_op;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Error that a client records if a watch ends without a change. A running member ends a watch in this way when its
 /// caller has lost access.
@@ -18,24 +19,20 @@ pub(super) fn check(history: &History) -> Option<Verdict> {
 }
 
 fn check_calls(history: &History) -> Option<Verdict> {
-    let ops = history.events.iter().filter_map(|event| match &event.what {
-        HistoryEventKind::Invoke { call, op, .. } => Some((*call, &**op)),
-        _ => None,
-    });
-    let ops: BTreeMap<u64, &Op> = ops.collect();
+    let sent = calls::read(history);
     CallRecords::by_member(history)
         .iter()
         .find_map(|(member, records)| {
             let calls = records.due_calls();
             let expected = calls.flat_map(|(call, reception, outcome)| {
-                expected_records(call, ops[&call], reception, outcome)
+                expected_records(call, sent[&call].op, reception, outcome)
             });
             let expected: Vec<ExpectedRecord> = expected.collect();
             let missing = records.first_missing(&expected)?;
             let sentence = format!(
                 "the audit log of n{member} has no record of call {} ({}) with {}",
                 missing.call,
-                describe_op(ops[&missing.call]),
+                describe_op(sent[&missing.call].op),
                 missing.describe()
             );
             Some(Verdict::violation("P24", sentence, vec![missing.call]))

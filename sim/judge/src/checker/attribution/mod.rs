@@ -15,6 +15,7 @@ use super::findings::PropertyViolation;
 use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::model::Refusal;
+use crate::operations::touches_keys;
 use crate::record::{Op, Outcome};
 use reasons::ViolationReason;
 
@@ -284,31 +285,7 @@ fn describe_decision(decision: Result<(), Refusal>) -> String {
 /// Whether the call is an administrative call. Such a call manages users, roles or the cluster, or turns auth on or
 /// off. Login and AuthStatus are not administrative calls, because any caller may send them.
 fn is_admin(op: &Op) -> bool {
-    !matches!(
-        op,
-        Op::Put { .. }
-            | Op::PutWith { .. }
-            | Op::Get { .. }
-            | Op::GetWith { .. }
-            | Op::Delete { .. }
-            | Op::Txn { .. }
-            | Op::LeaseGrant { .. }
-            | Op::LeaseRevoke { .. }
-            | Op::LeaseKeepAlive { .. }
-            | Op::LeaseTimeToLive { .. }
-            | Op::Leases {}
-            | Op::Lock { .. }
-            | Op::Unlock { .. }
-            | Op::Campaign { .. }
-            | Op::Proclaim { .. }
-            | Op::Resign { .. }
-            | Op::Leader { .. }
-            | Op::Observe { .. }
-            | Op::Watch { .. }
-            | Op::WatchWith { .. }
-            | Op::Login { .. }
-            | Op::AuthStatus {}
-    )
+    !touches_keys(op) && !matches!(op, Op::Login { .. } | Op::AuthStatus {})
 }
 
 /// Whether the call could break the following rule: while auth is enabled, the user root must exist and have the role

@@ -3,6 +3,7 @@
 //! (P14).
 
 use crate::model::{AuthAccounts, KeyRange};
+use crate::operations::key_accesses;
 use crate::record::{GrantKind, Op};
 
 /// One access that a call needs permission for: either a read or a write of one key range.
@@ -17,59 +18,19 @@ pub(crate) struct RequiredKeyAccess {
 /// Returns the key ranges that `op` needs permission to read or write. The list is empty if `op` touches no keys.
 pub(crate) fn of(op: &Op) -> Vec<RequiredKeyAccess> {
     let mut needs = Vec::new();
-    collect(op, 0, &mut needs);
-    needs
-}
-
-fn collect(op: &Op, depth: u32, needs: &mut Vec<RequiredKeyAccess>) {
-    let mut add = |key: &str, range_end: &str, to_write| {
-        needs.push(RequiredKeyAccess {
-            key_range: KeyRange::new(key, range_end),
-            to_write,
-            is_nested: depth > 1,
-        });
-    };
-    match op {
-        Op::Get { key, range_end, .. }
-        | Op::GetWith { key, range_end, .. }
-        | Op::Watch { key, range_end, .. }
-        | Op::WatchWith { key, range_end, .. } => {
-            add(key, range_end, false);
-        }
-        Op::Put { key, prev_kv, .. } | Op::PutWith { key, prev_kv, .. } => {
-            add(key, "", true);
-            if *prev_kv {
-                add(key, "", false);
-            }
-        }
-        Op::Delete {
-            key,
-            range_end,
-            prev_kv,
-        } => {
-            add(key, range_end, true);
-            if *prev_kv {
-                add(key, range_end, false);
-            }
-        }
-        Op::Txn {
-            compare,
-            success,
-            failure,
-        } => {
-            for compare in compare {
-                needs.push(RequiredKeyAccess {
-                    key_range: KeyRange::new(&compare.key, compare.range_end()),
-                    to_write: false,
-                    is_nested: depth > 0,
-                });
-            }
-            for op in success.iter().chain(failure) {
-                collect(op, depth + 1, needs);
-            }
-        }
-        _ => {}
+    for access in key_accesses(op) {
+        let modes: &[bool] = match access.kind {
+            GrantKind::Read => &[false],
+            GrantKind::Write => &[true],
+            GrantKind::Readwrite => &[true, false],
+        };
+        needs.extend(modes.iter().map(|to_write| RequiredKeyAccess {
+            key_range: KeyRange::new(access.key, access.range_end),
+            to_write: *to_write,
+            is_nested: access.depth > 1,
+        }));
     }
+    needs
 }
 
 /// Returns the key accesses that `op` requires and that `user` has no permission for. Each access is a read or a write

@@ -5,6 +5,7 @@ use super::describe;
 use super::log::AgreedLog;
 use super::run::{ClientCall, ClientCallTable};
 use crate::checker::findings::CheckFindings;
+use crate::operations::is_read;
 use crate::record::Op;
 
 /// Maximum number of times that a member may evaluate one call against its current state. A higher count indicates an
@@ -49,7 +50,7 @@ fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut CheckFi
             findings.violation(end.event, "LIN", &sentence, calls);
         }
         Some(_) => {} // The replay checks the response.
-        None if call.is_read() && call.served.is_some() => {}
+        None if is_read(call.op) && call.served.is_some() => {}
         // A health check reveals no state.
         None if matches!(call.op, Op::Health { .. }) => {}
         // A member executes a Lock or Election call as several raft proposals. The history records each of them as a

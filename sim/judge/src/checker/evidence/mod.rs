@@ -16,6 +16,7 @@ mod run;
 mod snapshots;
 mod stalls;
 
+use crate::operations::is_read;
 pub(crate) use applied_indices::AppliedIndices;
 pub(crate) use bounds::{CallLogIndexBounds, LogIndexBoundsByCall, log_position};
 use jwt_keys::JwtKeyTimeline;
@@ -81,7 +82,7 @@ impl<'h> IndexedHistory<'h> {
         if self.log.deciding_entry(call.number).is_some() || matches!(call.op, Op::Login { .. }) {
             return None;
         }
-        let decided_there = call.reveals_state() && (call.is_read() || !call.is_ok());
+        let decided_there = call.reveals_state() && (is_read(call.op) || !call.is_ok());
         decided_there.then_some(call.served?.index)
     }
 }

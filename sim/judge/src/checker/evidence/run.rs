@@ -120,32 +120,6 @@ impl ClientCall<'_> {
     pub(crate) fn is_serializable(&self) -> bool {
         self.op.is_local()
     }
-
-    /// Whether the call is a read, in the sense that a member can serve it without writing a log entry.
-    pub(crate) fn is_read(&self) -> bool {
-        match self.op {
-            Op::Get { .. }
-            | Op::GetWith { .. }
-            | Op::AuthStatus {}
-            | Op::UserGet { .. }
-            | Op::UserList {}
-            | Op::RoleGet { .. }
-            | Op::RoleList {}
-            | Op::LeaseTimeToLive { .. }
-            | Op::Leases {}
-            | Op::Leader { .. }
-            | Op::Observe { .. }
-            | Op::Watch { .. }
-            | Op::WatchWith { .. } => true,
-            Op::Txn {
-                success, failure, ..
-            } => success
-                .iter()
-                .chain(failure)
-                .all(|op| matches!(op, Op::Get { .. } | Op::GetWith { .. })),
-            op => op.is_maintenance(),
-        }
-    }
 }
 
 /// All client calls of one history. The table also stores the raft proposals of these calls, and the JWTs and client

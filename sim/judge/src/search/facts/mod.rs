@@ -8,6 +8,7 @@ mod matching;
 
 use super::calls::{CallOutcomeForLinearization, ObservedCall};
 use crate::model::{KeyRange, Keyspace};
+use crate::operations::{executed_branch, leaf_ops};
 use crate::record::{Op, Reply, ReturnedKeyValue};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -120,18 +121,10 @@ impl<'h> InferredKeyFacts<'h> {
     }
 
     fn register_keys(&mut self, op: &'h Op) {
-        match op {
-            Op::Put { key, .. } => {
+        for op in leaf_ops(op) {
+            if let Op::Put { key, .. } = op {
                 self.keys.entry(key).or_default();
             }
-            Op::Txn {
-                success, failure, ..
-            } => {
-                for op in success.iter().chain(failure) {
-                    self.register_keys(op);
-                }
-            }
-            _ => {}
         }
     }
 
@@ -175,15 +168,8 @@ impl<'h> InferredKeyFacts<'h> {
                 }
                 self.note_deletes(op, at);
             }
-            Op::Txn {
-                success, failure, ..
-            } => {
-                let branch = if reply.succeeded == Some(true) {
-                    success
-                } else {
-                    failure
-                };
-                let each = branch.iter().zip(&reply.responses);
+            Op::Txn { .. } => {
+                let each = executed_branch(op, reply);
                 // Use only the reads before the first write, because later reads see the transaction's own changes.
                 for (op, reply) in each.take_while(|(op, _)| matches!(op, Op::Get { .. })) {
                     self.record_reply(op, reply, at);
@@ -198,28 +184,19 @@ impl<'h> InferredKeyFacts<'h> {
     }
 
     fn note_puts(&mut self, op: &'h Op, reply: &Reply, revision: i64) {
-        match op {
-            Op::Put { key, .. } => {
-                self.keys.entry(key).or_default().puts.insert(revision);
-            }
-            Op::Txn {
-                success, failure, ..
-            } => {
-                let succeeded = reply.succeeded == Some(true);
-                let branch = if succeeded { success } else { failure };
-                for (op, reply) in branch.iter().zip(&reply.responses) {
-                    self.note_puts(op, reply, revision);
-                }
-            }
-            _ => {}
+        if let Op::Put { key, .. } = op {
+            self.keys.entry(key).or_default().puts.insert(revision);
+        }
+        for (op, reply) in executed_branch(op, reply) {
+            self.note_puts(op, reply, revision);
         }
     }
 
     /// Records, for each key in a range that `op` deletes, that the key may have been deleted at the revision that `op`
     /// created.
     fn note_deletes(&mut self, op: &Op, at: KvRevisionBeforeCall) {
-        match op {
-            Op::Delete { key, range_end, .. } if at.writes => {
+        for op in leaf_ops(op).filter(|_| at.writes) {
+            if let Op::Delete { key, range_end, .. } = op {
                 let span = KeyRange::new(key, range_end);
                 let from = (Bound::Included(key.as_str()), Bound::Unbounded);
                 for (name, observations) in self.keys.range_mut::<str, _>(from) {
@@ -229,14 +206,6 @@ impl<'h> InferredKeyFacts<'h> {
                     observations.deletes.insert(at.revision.saturating_add(1));
                 }
             }
-            Op::Txn {
-                success, failure, ..
-            } => {
-                for op in success.iter().chain(failure) {
-                    self.note_deletes(op, at);
-                }
-            }
-            _ => {}
         }
     }
 
@@ -442,17 +411,12 @@ impl<'h> InferredKeyFacts<'h> {
 /// Calls the closure `each` once for every key range that `op` may write. The closure's arguments are the first key and
 /// the range end.
 fn for_each_written(op: &Op, each: &mut dyn FnMut(&str, &str)) {
-    match op {
-        Op::Put { key, .. } => each(key, ""),
-        Op::Delete { key, range_end, .. } => each(key, range_end),
-        Op::Txn {
-            success, failure, ..
-        } => {
-            for op in success.iter().chain(failure) {
-                for_each_written(op, each);
-            }
+    for op in leaf_ops(op) {
+        match op {
+            Op::Put { key, .. } => each(key, ""),
+            Op::Delete { key, range_end, .. } => each(key, range_end),
+            _ => {}
         }
-        _ => {}
     }
 }
 
@@ -469,18 +433,6 @@ fn writes_several(op: &Op) -> bool {
 
 /// Returns whether the operation can write `value` to `key`.
 fn may_write(op: &Op, key: &str, value: &str) -> bool {
-    match op {
-        Op::Put {
-            key: to,
-            value: what,
-            ..
-        } => to == key && what == value,
-        Op::Txn {
-            success, failure, ..
-        } => success
-            .iter()
-            .chain(failure)
-            .any(|op| may_write(op, key, value)),
-        _ => false,
-    }
+    leaf_ops(op)
+        .any(|op| matches!(op, Op::Put { key: to, value: what, .. } if to == key && what == value))
 }

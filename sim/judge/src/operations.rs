@@ -1,0 +1,155 @@
+//! Properties of operations that several checks need: their kind, the parts of a transaction, and the keys that they
+//! access.
+
+use crate::record::{GrantKind, Op, Reply};
+use std::iter;
+
+/// A key range that a key-value call or a watch names.
+pub(crate) struct KeyAccess<'o> {
+    pub(crate) key: &'o str,
+    pub(crate) range_end: &'o str,
+    /// The permission that the access needs. A write with `prev_kv` needs `Readwrite`.
+    pub(crate) kind: GrantKind,
+    /// The lease to which a put attaches the key, or 0.
+    pub(crate) lease: i64,
+    /// Number of transactions that enclose the operation or comparison.
+    pub(crate) depth: usize,
+}
+
+/// Returns the key accesses of `op`. Those of a transaction are its comparisons, followed by both of its branches.
+pub(crate) fn key_accesses(op: &Op) -> Vec<KeyAccess<'_>> {
+    let mut accesses = Vec::new();
+    collect_accesses(op, 0, &mut accesses);
+    accesses
+}
+
+fn collect_accesses<'o>(op: &'o Op, depth: usize, accesses: &mut Vec<KeyAccess<'o>>) {
+    let mut add = |key: &'o str, range_end: &'o str, kind, lease, depth| {
+        accesses.push(KeyAccess {
+            key,
+            range_end,
+            kind,
+            lease,
+            depth,
+        });
+    };
+    let write = |prev_kv: &bool| match prev_kv {
+        true => GrantKind::Readwrite,
+        false => GrantKind::Write,
+    };
+    match op {
+        Op::Get { key, range_end, .. }
+        | Op::GetWith { key, range_end, .. }
+        | Op::Watch { key, range_end, .. }
+        | Op::WatchWith { key, range_end, .. } => add(key, range_end, GrantKind::Read, 0, depth),
+        Op::Put {
+            key,
+            prev_kv,
+            lease,
+            ..
+        }
+        | Op::PutWith {
+            key,
+            prev_kv,
+            lease,
+            ..
+        } => add(key, "", write(prev_kv), *lease, depth),
+        Op::Delete {
+            key,
+            range_end,
+            prev_kv,
+        } => add(key, range_end, write(prev_kv), 0, depth),
+        Op::Txn {
+            compare,
+            success,
+            failure,
+        } => {
+            for it in compare {
+                add(&it.key, it.range_end(), GrantKind::Read, 0, depth + 1);
+            }
+            for op in success.iter().chain(failure) {
+                collect_accesses(op, depth + 1, accesses);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Returns the operations in both branches of a transaction, with nested transactions replaced by their operations in
+/// turn. If `op` is not a transaction, returns `op` itself.
+pub(crate) fn leaf_ops(op: &Op) -> impl Iterator<Item = &Op> {
+    let (mut first, mut stack) = (Some(op), Vec::new());
+    iter::from_fn(move || {
+        loop {
+            match first.take().or_else(|| stack.pop())? {
+                Op::Txn {
+                    success, failure, ..
+                } => stack.extend(success.iter().chain(failure).rev()),
+                op => return Some(op),
+            }
+        }
+    })
+}
+
+/// Returns the operations of the branch that a transaction took according to `reply`, each with its response. Returns
+/// nothing if `op` is not a transaction.
+pub(crate) fn executed_branch<'o, 'r>(
+    op: &'o Op,
+    reply: &'r Reply,
+) -> impl Iterator<Item = (&'o Op, &'r Reply)> {
+    let branch: &[Op] = match op {
+        Op::Txn { success, .. } if reply.succeeded == Some(true) => success,
+        Op::Txn { failure, .. } => failure,
+        _ => &[],
+    };
+    branch.iter().zip(&reply.responses)
+}
+
+/// Whether `op` is a key-value call, a watch, or a call on leases, locks or elections.
+pub(crate) fn touches_keys(op: &Op) -> bool {
+    op.is_data() || op.is_about_leases() || matches!(op, Op::Watch { .. } | Op::WatchWith { .. })
+}
+
+/// Whether `op` modifies users or roles, or turns auth on or off.
+pub(crate) fn is_auth_change(op: &Op) -> bool {
+    matches!(
+        op,
+        Op::AuthEnable {}
+            | Op::AuthDisable {}
+            | Op::UserAdd { .. }
+            | Op::UserDelete { .. }
+            | Op::ChangePassword { .. }
+            | Op::GrantRole { .. }
+            | Op::RevokeRole { .. }
+            | Op::RoleAdd { .. }
+            | Op::RoleDelete { .. }
+            | Op::GrantPermission { .. }
+            | Op::RevokePermission { .. }
+    )
+}
+
+/// Whether a member can serve `op` without writing a log entry. A nested transaction always needs one.
+pub(crate) fn is_read(op: &Op) -> bool {
+    match op {
+        Op::Get { .. }
+        | Op::GetWith { .. }
+        | Op::AuthStatus {}
+        | Op::UserGet { .. }
+        | Op::UserList {}
+        | Op::RoleGet { .. }
+        | Op::RoleList {}
+        | Op::LeaseTimeToLive { .. }
+        | Op::Leases {}
+        | Op::Leader { .. }
+        | Op::Observe { .. }
+        | Op::Watch { .. }
+        | Op::WatchWith { .. } => true,
+        Op::Txn {
+            success, failure, ..
+        } => success
+            .iter()
+            .chain(failure)
+            .all(|op| matches!(op, Op::Get { .. } | Op::GetWith { .. })),
+        op => op.is_maintenance(),
+    }
+}
