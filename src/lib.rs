@@ -63,6 +63,8 @@ pub mod state;
 #[doc(hidden)]
 pub mod storage;
 #[doc(hidden)]
+pub mod tuning;
+#[doc(hidden)]
 pub mod window;
 mod wire;
 

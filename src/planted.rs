@@ -4,8 +4,6 @@
 //!
 //! The active bug is thread-local, because each simulation runs on one thread. Bug names must stay stable: they appear
 //! on the command line (`--bug authn-changepw-toctou/a`), in reports and in stored plans.
-//!
-//! The file is long because it is the one list of all planted bugs.
 
 /// Defines [`Bug`] from rows with a description, a variant, a name, and the properties that may detect the bug.
 macro_rules! bugs {
@@ -302,6 +300,8 @@ bugs! {
     /// If the event queue of a watch is full, the watch loses an event. A correct watch would read that event from the
     /// store later (etcd #17529).
     WatchEventStarved = "watch-event-starved" [P11],
+    /// A watch that reads from the store loses the rest of a revision in which a batch becomes full.
+    WatchBatchCutsRevision = "watch-batch-cuts-revision" [P11],
     /// A write transaction that reads at a compacted revision is not rejected (etcd #18667).
     CompactedReadInTxn = "compacted-read-in-txn" [P1],
     /// A watch stays open when its member installs a snapshot with auth changes. The snapshot can hide that the watch's

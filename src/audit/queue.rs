@@ -8,6 +8,7 @@
 use super::line::AuditLineBuilder;
 use crate::planted::{Bug, planted};
 use crate::platform::{Clock, rfc3339};
+use crate::tuning;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::Notify;
 
@@ -19,10 +20,6 @@ const PENDING_BYTES_MAX: usize = 16 << 20;
 /// entries skipped by a raft snapshot). Records of client calls cannot use this space, so a flood of calls cannot cause
 /// a `change` or `gap` record to be dropped.
 const RESERVED_BYTES: usize = 16 << 20;
-
-/// Total size of the queued audit records, in bytes, at which the writer task is woken to write them at once. Below
-/// this size, the writer waits briefly to collect more records.
-const BATCH_BYTES: usize = 1 << 20;
 
 /// Counts of the audit log's records and errors since the member started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -155,7 +152,8 @@ impl AuditRecordQueue {
         state.counts.records += 1;
         state.pending_bytes += line.len();
         state.lines.extend_from_slice(line);
-        if queued < BATCH_BYTES && state.lines.len() >= BATCH_BYTES {
+        if queued < tuning::audit_batch_bytes() && state.lines.len() >= tuning::audit_batch_bytes()
+        {
             self.urgent.notify_one();
         }
         true

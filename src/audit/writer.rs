@@ -3,6 +3,7 @@
 
 use super::queue::AuditRecordQueue;
 use crate::platform::{AppendFile, HangupSignal, WatchChannelSender};
+use crate::tuning;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,11 +15,6 @@ const WRITE_DELAY: Duration = Duration::from_millis(50);
 
 /// Delay between writing an audit record to the file and syncing the file.
 const SYNC_DELAY: Duration = Duration::from_secs(1);
-
-/// Total size of unsynced audit records, in bytes, at which the writer syncs the file at once instead of waiting for
-/// [`SYNC_DELAY`]. Syncing early keeps the queue from filling up, because a record takes up queue capacity until it is
-/// synced.
-const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 
 /// Delay before the next attempt after writing or syncing the audit log has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -121,7 +117,7 @@ impl AuditWriter {
         self.unsynced.extend(lines);
         self.taken = sequence;
         let is_due = self.unsynced_since.elapsed() >= SYNC_DELAY
-            || self.unsynced.len() >= UNSYNCED_BYTES_MAX;
+            || self.unsynced.len() >= tuning::audit_unsynced_bytes();
         self.flush(must_sync || is_due).await
     }
 

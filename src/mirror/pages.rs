@@ -4,16 +4,11 @@ use super::error::MirrorError;
 use super::position::is_position_key;
 use super::remote::ClusterClient;
 use crate::pb::{etcdserverpb as pb, mvccpb};
+use crate::tuning;
 use std::collections::VecDeque;
-
-/// Number of keys in the first page.
-const FIRST_PAGE_KEYS: i64 = 256;
 
 /// Maximum number of keys in a page.
 const PAGE_KEYS_MAX: i64 = 8192;
-
-/// Target size of a page, in bytes.
-const PAGE_BYTES: i64 = 2 << 20;
 
 /// Reads the keys of a range in order, one page at a time.
 pub(super) struct RangePager<'a> {
@@ -34,7 +29,7 @@ impl<'a> RangePager<'a> {
         first: pb::RangeRequest,
         position_key: &'a str,
     ) -> RangePager<'a> {
-        let limit = FIRST_PAGE_KEYS;
+        let limit = to_i64(tuning::mirror_first_page_keys());
         RangePager {
             remote,
             next: Some(pb::RangeRequest { limit, ..first }),
@@ -75,9 +70,13 @@ impl<'a> RangePager<'a> {
 }
 
 /// Returns the maximum number of keys to request for the next page. `page` is the previous page, which was requested
-/// with `limit`. The limit is scaled up or down so that the next page has about `PAGE_BYTES` bytes.
+/// with `limit`. The limit is scaled up or down so that the next page has about the target size.
 fn next_limit(limit: i64, page: &[mvccpb::KeyValue]) -> i64 {
     let bytes: usize = page.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
-    let bytes = i64::try_from(bytes).unwrap_or(i64::MAX).max(1);
-    (limit.saturating_mul(PAGE_BYTES) / bytes).clamp(1, PAGE_KEYS_MAX)
+    let scaled = limit.saturating_mul(to_i64(tuning::mirror_page_bytes()));
+    (scaled / to_i64(bytes.max(1))).clamp(1, PAGE_KEYS_MAX)
+}
+
+fn to_i64(count: usize) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
 }

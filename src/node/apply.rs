@@ -19,6 +19,7 @@ use crate::state::{
     StoreWrite, Version,
 };
 use crate::storage::{CommitDurability, DatabaseCommitCounter, Storage, StorageError};
+use crate::tuning;
 use crate::wire::entry;
 use raft::eraftpb::{ConfChangeV2, Entry, HardState, SnapshotMetadata};
 use std::sync::Arc;
@@ -29,18 +30,6 @@ use tokio::sync::oneshot;
 /// The value is the default of etcd's `--warning-apply-duration`, although etcd times each entry rather than each
 /// batch.
 pub(super) const SLOW_APPLY: Duration = Duration::from_millis(100);
-
-/// Base value of the limit on how many old raft log entries are removed at a time. Removing thousands at once would
-/// delay the next request. After applying a batch of `n` entries, the member removes at most `TRUNCATION_STEP + 2 * n`
-/// old ones, so removal keeps up with the growth of the log.
-const TRUNCATION_STEP: u64 = 250;
-
-/// Number of deleted keys from which a batch of log entries counts as a large deletion. Deleting this many takes a few
-/// milliseconds. Simulation builds use a much lower number, so that their small stores reach it.
-const LARGE_DELETION_KEYS: usize = if cfg!(simulated) { 8 } else { 5_000 };
-
-/// Number of writes from which a log entry is stored at once, instead of in the write buffer.
-const UNBUFFERED_WRITES_MIN: usize = if cfg!(simulated) { 16 } else { 512 };
 
 /// Results of applying a batch of log entries, or of installing a raft snapshot. The event loop acts on these results
 /// when it makes the new state visible to readers.
@@ -180,9 +169,12 @@ impl LogEntryApplier {
         for entry in committed {
             let command = self.decode(entry)?;
             if let Some(Command { op, .. }) = &command {
-                deleted += self.state.keys_deleted_by(op, LARGE_DELETION_KEYS);
+                deleted += self
+                    .state
+                    .keys_deleted_by(op, tuning::large_deletion_keys());
             }
-            if let Some(notify) = before_large_deletion.take_if(|_| deleted >= LARGE_DELETION_KEYS)
+            if let Some(notify) =
+                before_large_deletion.take_if(|_| deleted >= tuning::large_deletion_keys())
             {
                 results.is_large_deletion = true;
                 notify();
@@ -212,7 +204,7 @@ impl LogEntryApplier {
             self.metrics.slow_applies.add(1);
         }
         log.set_hard_state(hard_state);
-        let limit = TRUNCATION_STEP + 2 * committed.len() as u64;
+        let limit = tuning::truncation_step_entries() as u64 + 2 * committed.len() as u64;
         self.truncate(!results.conf_changes.is_empty(), limit, log, observer)?;
         Ok(results)
     }
@@ -440,7 +432,7 @@ impl LogEntryApplier {
         writes: &[StoreWrite],
         hard_state: &HardState,
     ) -> Result<(), StorageError> {
-        if writes.len() < UNBUFFERED_WRITES_MIN {
+        if writes.len() < tuning::unbuffered_writes() {
             self.storage.buffer_writes(writes);
             return Ok(());
         }
@@ -495,7 +487,7 @@ impl LogEntryApplier {
         });
         self.store_writes(&applied.writes, hard_state)?;
         let auth_changed = applied.events.contains(&KeyOrAuthChangeEvent::AuthChanged);
-        if applied.events.len() >= LARGE_DELETION_KEYS {
+        if applied.events.len() >= tuning::large_deletion_keys() {
             drop_in_background(std::mem::take(&mut applied.events));
         }
         results.effects.push(AppliedEntryEffects {

@@ -3,15 +3,12 @@
 
 use crate::platform::{Disk, ReplacedFileSpace, charge_rows, spawn_on_own_thread};
 use crate::storage::{ReplacedStoreFile, Storage, StorageError, StoreCopy};
+use crate::tuning;
 use std::io;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::task::JoinHandle;
-
-/// Minimum free disk space that a defragmentation needs in order to continue, in bytes. This space is reserved for the
-/// member's other writes, because a full disk would stop the member.
-const RESERVED_BYTES: u64 = if cfg!(simulated) { 128 << 10 } else { 32 << 20 };
 
 /// Interval at which the cleanup after a defragmentation checks whether any reader still uses the old database file.
 const READER_POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -45,7 +42,9 @@ pub(super) enum DefragmentError {
 /// Returns [`DefragmentError::DiskAlmostFull`] if it does not.
 pub(super) fn check_free_space(disk: &Disk) -> Result<(), DefragmentError> {
     match disk.free_bytes()? {
-        free if free < RESERVED_BYTES => Err(DefragmentError::DiskAlmostFull(free)),
+        free if free < tuning::defragment_reserved_bytes() as u64 => {
+            Err(DefragmentError::DiskAlmostFull(free))
+        }
         _ => Ok(()),
     }
 }

@@ -4,7 +4,7 @@ use super::apply::LogEntryApplier;
 use super::barriers::ReadIndexBatcher;
 use super::compaction::AutoCompactor;
 use super::corruption_check::CorruptionChecker;
-use super::event_loop::{APPEND_BYTES_MAX, DeferredEventLoopWork, EventLoop};
+use super::event_loop::{DeferredEventLoopWork, EventLoop};
 use super::failure::MemberError;
 use super::join;
 use super::lease::LeaseExpirer;
@@ -34,6 +34,7 @@ use crate::storage::{
     CommitDurability, DatabaseCommitCounter, LoadedStore, Storage, StorageError,
     StoreSpaceEstimateInputs,
 };
+use crate::tuning;
 use raft::RawNode;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -43,16 +44,9 @@ use tokio::task::JoinHandle;
 /// disk. Once the queue is full, further client calls are rejected.
 const EVENTS_WAITING_MAX: usize = 8192;
 
-/// Maximum number of append messages that the leader may have in flight to one follower without an acknowledgement.
-const INFLIGHT_APPENDS_MAX: usize = 256;
-
 /// Maximum total size of the uncommitted log entries, in bytes. While this size is exceeded, raft drops new proposals
 /// until some entries have been committed.
 const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
-
-/// Maximum total size in bytes of the committed log entries that are applied in one batch. The limit ensures that
-/// replaying a long log does not delay raft's ticks.
-const COMMITTED_BYTES_MAX: u64 = 1 << 20;
 
 /// Options for starting a member that are not part of its [`Config`].
 #[derive(Clone, Copy, Debug, Default)]
@@ -389,10 +383,10 @@ fn start_raft(
         // Raft requires the election timeout to be longer than the heartbeat interval.
         election_tick: usize::try_from(ticks).unwrap_or(usize::MAX / 2).max(2),
         applied: loaded.image.meta.applied_index,
-        max_size_per_msg: APPEND_BYTES_MAX as u64,
-        max_inflight_msgs: INFLIGHT_APPENDS_MAX,
+        max_size_per_msg: tuning::append_bytes() as u64,
+        max_inflight_msgs: tuning::inflight_appends(),
         max_uncommitted_size: UNCOMMITTED_BYTES_MAX,
-        max_committed_size_per_ready: COMMITTED_BYTES_MAX,
+        max_committed_size_per_ready: tuning::apply_batch_bytes() as u64,
         // A partitioned member must not depose a working leader when it returns, or keep leading without a quorum.
         pre_vote: true,
         check_quorum: true,

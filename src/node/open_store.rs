@@ -6,9 +6,7 @@ use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking, unix_socket_path};
 use crate::state::{MemberRecord, PersistedStateRecords, State, Version};
 use crate::storage::{DatabaseCommitCounter, LoadedStore, Storage, StoreOpenOrCreateOptions};
-
-/// Size of redb's cache, in bytes. It is small in simulations, which run many members with small stores in one process.
-const CACHE_BYTES: usize = if cfg!(simulated) { 1 << 20 } else { 32 << 20 };
+use crate::tuning;
 
 /// Opens the member's store, and verifies that the store has not lost any committed transaction. `uses_tls` is true if
 /// connections to peers use TLS. If the store does not exist, it is created only if `may_create` is true.
@@ -63,7 +61,15 @@ pub(super) async fn open_as(
     };
     let journal = disk.journal().map_err(MemberError::Disk)?;
     let blobs = disk.blobs().map_err(MemberError::Disk)?;
-    let opened = blocking(|| Storage::open(backend, journal, blobs, &identity, CACHE_BYTES));
+    let opened = blocking(|| {
+        Storage::open(
+            backend,
+            journal,
+            blobs,
+            &identity,
+            tuning::store_cache_bytes(),
+        )
+    });
     let (storage, mut loaded) = opened.map_err(open_error)?;
     if planted(Bug::RevisionFromLiveVersions) {
         planted_derive_revision_from_live_versions(&mut loaded.image);

@@ -6,7 +6,9 @@ use super::row_checksum::verify_checksum;
 use super::tables::KV;
 use super::version::{decode_version, read_version};
 use super::{StorageError, StoreFile};
+use crate::planted::{Bug, planted};
 use crate::state::{KvRecord, KvRevision, KvValueReadError, KvValueSource};
+use crate::tuning;
 use bytes::Bytes;
 use imbl::OrdMap;
 use redb::{ReadOnlyTable, ReadableDatabase as _, ReadableTable};
@@ -64,13 +66,6 @@ impl KvValueReader {
         }
     }
 }
-
-/// Soft limit on the number of rows that one call of `KvValueReader::changes` scans. If the scan reaches the limit in
-/// the middle of a revision, it continues to the end of that revision.
-const ROWS_SOFT_MAX: usize = 1000;
-
-/// Soft limit on the total size in bytes of the keys and values that one call of `KvValueReader::changes` returns.
-const BYTES_SOFT_MAX: usize = 1 << 20;
 
 impl KvValueReader {
     /// Returns the key changes made in the revisions `from..=last`. Only changes to keys for which `wanted` returns
@@ -187,9 +182,13 @@ impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
         at: KvRevision,
         record: impl FnOnce(&dyn Fn(&[u8]) -> bool) -> Result<Option<KvRecord>, StorageError>,
     ) -> Result<bool, StorageError> {
-        let full = self.rows >= ROWS_SOFT_MAX || self.bytes >= BYTES_SOFT_MAX;
+        let full =
+            self.rows >= tuning::change_batch_rows() || self.bytes >= tuning::change_batch_bytes();
         if full && at.main > self.current {
             return Ok(false);
+        }
+        if full && planted(Bug::WatchBatchCutsRevision) {
+            return Ok(true);
         }
         let record = record(&self.wanted)?;
         (self.current, self.rows) = (at.main, self.rows + 1);

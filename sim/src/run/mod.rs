@@ -292,6 +292,9 @@ fn simulate(
     }
     let simulation = move || {
         plant(bug);
+        for (name, value) in &plan.tuning {
+            gatehouse::tuning::set(name, *value);
+        }
         let tracker = InjectedDelayTracker::install(&plan, seed, recorder.clone());
         // The send cannot fail, because the receiver outlives the thread.
         let _ = tracker_sender.send(tracker.clone());

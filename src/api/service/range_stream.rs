@@ -15,13 +15,10 @@ use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::charge_reads;
 use crate::state::{Caller, KeyAndRangeEnd, KeyValue, Range, RangeResult};
+use crate::tuning;
 use crate::wire::request;
 use crate::wire::response::{self, key_value};
 use std::sync::Arc;
-
-/// Soft limit on the size of one chunk of a `RangeStream` response, in bytes. No more keys are added to a chunk that
-/// has reached this size.
-const CHUNK_BYTES_SOFT_MAX: usize = 1 << 20;
 
 /// Iterator over the remaining chunks of a `RangeStream` response.
 pub(in crate::api) struct RangeResponseChunks {
@@ -98,7 +95,7 @@ impl RangeResponseChunks {
 
     fn read_chunk(&mut self, view: &ReadView) -> Result<Option<pb::RangeResponse>, ApiError> {
         let (mut kvs, mut bytes) = (Vec::new(), 0);
-        while bytes < CHUNK_BYTES_SOFT_MAX
+        while bytes < tuning::range_chunk_bytes()
             && let Some(key) = self.keys.next()
         {
             let kv = self.with_value(key, view)?;

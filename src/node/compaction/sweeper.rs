@@ -6,22 +6,9 @@
 //! the versions that it hides.
 
 use crate::state::{CompactionSweep, KvRevision, State, StoreWrite};
+use crate::tuning;
 use std::collections::BTreeSet;
 use tokio::sync::oneshot;
-
-/// Number of key versions that the background compaction examines or removes in one step. Such a step takes about a
-/// millisecond. Simulation builds use a much lower number, so that compacting their small stores still takes several
-/// steps.
-const STEP_ROWS: usize = if cfg!(simulated) { 8 } else { 500 };
-
-/// Maximum number of newly written rows that one step makes up for. Later steps make up for the others, so that a large
-/// deletion does not cause an equally large step.
-const WRITTEN_ROWS_PER_STEP_MAX: usize = if cfg!(simulated) { 16 } else { 10_000 };
-
-/// Number of obsolete key versions that compaction removes from the store between two disk syncs. A lower number lets
-/// the store reuse freed pages sooner, because it can reuse them only after a sync. It also keeps each sync short. A
-/// higher number means fewer syncs.
-const ROWS_PER_SYNC: usize = if cfg!(simulated) { 24 } else { 10_000 };
 
 /// Removes the key versions that a compaction has made obsolete. The work is split into small steps that run in the
 /// background.
@@ -91,9 +78,9 @@ impl CompactedVersionRemover {
     /// the in-memory key index of `state`. It returns the deletions that the caller must write to the store.
     pub(in crate::node) fn step(&mut self, state: &mut State) -> CompactionStepResult {
         // A version costs one unit in the index and one in the store.
-        let written = self.written.min(WRITTEN_ROWS_PER_STEP_MAX);
+        let written = self.written.min(tuning::compaction_written_rows());
         self.written -= written;
-        let limit = STEP_ROWS + 2 * written;
+        let limit = tuning::compaction_step_rows() + 2 * written;
         let mut budget = limit;
         let sweep = self.sweep.get_or_insert_with(|| state.begin_sweep());
         let removed = state.sweep(sweep, &mut budget);
@@ -110,7 +97,7 @@ impl CompactedVersionRemover {
             self.written = 0;
         }
         // The last rows wait for the store's next regular sync, so that a small compaction costs no sync of its own.
-        let sync = self.unsynced >= ROWS_PER_SYNC;
+        let sync = self.unsynced >= tuning::compaction_sync_rows();
         if sync || is_done {
             self.unsynced = 0;
         }
@@ -146,7 +133,7 @@ mod tests {
 
     #[test]
     fn large_deletion_does_not_cause_an_equally_large_compaction_step() {
-        let rows_max = STEP_ROWS + 2 * WRITTEN_ROWS_PER_STEP_MAX;
+        let rows_max = tuning::compaction_step_rows() + 2 * tuning::compaction_written_rows();
         let versions = i64::try_from(3 * rows_max).unwrap();
         let mut image = PersistedStateRecords::default();
         (image.meta.kv_revision, image.meta.compact_revision) = (versions, versions);

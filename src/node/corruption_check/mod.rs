@@ -16,8 +16,9 @@ use crate::pb::gatehousepb::DigestRequest;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{ClientTls, WatchChannelSender, addresses_in};
 use crate::state::{Alarm, MemberRecord, MemberRole};
+use crate::tuning;
 use std::collections::{BTreeMap, BTreeSet};
-use stored_values::{READS_PER_CHECK, StoredValueScan};
+use stored_values::StoredValueScan;
 use tokio::time::{Instant, sleep};
 
 /// Background task that detects corruption by comparing a hash of this member's state with the hashes of its peers.
@@ -61,7 +62,9 @@ impl CorruptionChecker {
             sleep(every).await;
             was_inconclusive =
                 self.node.check_leads().is_ok() && self.run_periodic_check(was_inconclusive).await;
-            values.advance(&self.node, READS_PER_CHECK).await;
+            values
+                .advance(&self.node, tuning::corruption_check_batches())
+                .await;
         }
     }
 

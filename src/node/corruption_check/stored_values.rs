@@ -4,9 +4,6 @@
 use crate::node::Node;
 use crate::platform::BackgroundPool;
 
-/// Number of reads in one periodic check. Each covers about 1,000 versions or 1 MiB.
-pub(super) const READS_PER_CHECK: usize = if cfg!(simulated) { 1 } else { 256 };
-
 /// A scan over all versions of all keys, in the order of their revisions.
 #[derive(Default)]
 pub(super) struct StoredValueScan {

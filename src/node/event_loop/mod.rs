@@ -7,8 +7,6 @@ mod propose;
 mod snapshots;
 mod sweep;
 
-pub(super) use propose::APPEND_BYTES_MAX;
-
 use super::apply::{AppliedBatchResults, LogEntryApplier, SLOW_APPLY};
 use super::barriers::ReadIndexBatcher;
 use super::compaction::sweeper::CompactedVersionRemover;
@@ -32,6 +30,7 @@ use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{WatchChannelSender, charge_rows, drop_in_background, wait_for_reads};
 use crate::storage::StoreSpaceEstimateInputs;
+use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
@@ -39,10 +38,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{mpsc, watch};
-
-/// Maximum number of events handled per loop iteration. It is large enough that many proposals share one disk sync, and
-/// small enough not to delay a raft tick.
-const EVENTS_PER_WAKE_MAX: usize = 512;
 
 pub(super) struct EventLoop {
     pub(super) raft: RawNode<RaftLogStore>,
@@ -125,7 +120,7 @@ impl EventLoop {
             // The only voter need not wait for an election timeout.
             self.raft.campaign()?;
         }
-        let mut events = Vec::with_capacity(EVENTS_PER_WAKE_MAX);
+        let mut events = Vec::with_capacity(tuning::events_per_wake());
         loop {
             self.wait(&mut events).await;
             wait_for_reads(self.raft.raft.id).await;
@@ -165,13 +160,13 @@ impl EventLoop {
             () = self.applier.storage.failed() => {}
             () = self.ticker.tick() => events.push(EventLoopInput::Tick),
             () = self.deferred.defragmentation.background_task_ended() => {}
-            _ = self.queue.recv_many(events, EVENTS_PER_WAKE_MAX) => {}
+            _ = self.queue.recv_many(events, tuning::events_per_wake()) => {}
             () = tokio::task::yield_now(), if busy => {}
         }
         if has_maintenance {
             // If a step takes longer than a heartbeat interval, a tick is always due and would starve the queue.
             let waiting = std::iter::from_fn(|| self.queue.try_recv().ok());
-            events.extend(waiting.take(EVENTS_PER_WAKE_MAX.saturating_sub(events.len())));
+            events.extend(waiting.take(tuning::events_per_wake().saturating_sub(events.len())));
         }
     }
 

@@ -5,13 +5,10 @@ use crate::node::conf_change::{ProposalAppendOutcome, ProposalRejection};
 use crate::node::event::ForwardedProposal;
 use crate::node::versions::needs_newer_cluster;
 use crate::planted::{Bug, planted};
+use crate::tuning;
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, StateRole};
 use tokio::sync::oneshot;
-
-/// Maximum total size in bytes of the log entries in one `MsgPropose`. For each `MsgPropose`, raft sends one append
-/// message to each follower, so this also limits the size of those messages.
-pub(in crate::node) const APPEND_BYTES_MAX: usize = 1 << 20;
 
 impl EventLoop {
     /// Passes all pending proposals to raft if this member is the leader, and otherwise forwards them to the leader.
@@ -89,7 +86,7 @@ impl EventLoop {
             self.report_append_result(origin, appended, term);
             return;
         }
-        if batch.bytes + entry.len() > APPEND_BYTES_MAX {
+        if batch.bytes + entry.len() > tuning::append_bytes() {
             self.append_batch(std::mem::take(batch), term);
         }
         batch.bytes += entry.len();

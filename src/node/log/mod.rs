@@ -15,8 +15,10 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 /// Maximum number of log entries that are cached in memory. If a follower needs older entries, they are read from the
-/// store.
-const TAIL_ENTRIES_MAX: usize = 4096;
+/// store. The cache is larger than the write buffer, so the log never has to read that buffer.
+fn tail_entries_max() -> usize {
+    8 * crate::tuning::write_buffer_entries()
+}
 
 /// Maximum total size of the entries cached in memory, in bytes.
 const TAIL_BYTES_MAX: usize = 16 << 20;
@@ -446,7 +448,7 @@ impl LogTailCache {
     fn push(&mut self, entry: Entry) {
         self.bytes += encoded_size(&entry);
         self.entries.push_back(entry);
-        while self.entries.len() > TAIL_ENTRIES_MAX || self.bytes > TAIL_BYTES_MAX {
+        while self.entries.len() > tail_entries_max() || self.bytes > TAIL_BYTES_MAX {
             let Some(oldest) = self.entries.pop_front() else {
                 return;
             };

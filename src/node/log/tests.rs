@@ -76,7 +76,7 @@ fn cache_of_newest_log_entries_stays_within_its_limits() {
     for first in (1..20_000).step_by(1000) {
         append(&mut log, entries(first..=first + 999, 1, 10));
     }
-    assert_eq!(log.tail.entries.len(), TAIL_ENTRIES_MAX);
+    assert_eq!(log.tail.entries.len(), tail_entries_max());
     let total_bytes: usize = log.tail.entries.iter().map(encoded_size).sum();
     assert_eq!(log.tail.bytes, total_bytes);
 }

@@ -31,6 +31,7 @@ use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ClientTls, Clock, address_in, addresses_in, is_unsent};
 use crate::state::{MemberRecord, Version};
+use crate::tuning;
 use background_heartbeats::{BackgroundHeartbeats, SendQueue, heartbeat};
 use lane::MainOrHeartbeatConnection;
 use message_info::summarise_message;
@@ -40,7 +41,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use stream::{FRAME_BYTES_SOFT_MAX, NO_VERSION, PeerStreamSender, encode};
+use stream::{NO_VERSION, PeerStreamSender, encode};
 use timeouts::PeerTimeouts;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -49,10 +50,6 @@ use tokio::time::Instant;
 /// Maximum number of raft messages in the send queue of one connection to a peer. It is twice the number of
 /// unacknowledged append messages that raft allows per follower.
 const SEND_QUEUE_MESSAGES_MAX: usize = 1024;
-
-/// Traffic threshold for opening a separate heartbeat connection to a peer. The connection is opened once this many
-/// bytes have been sent to the peer within one raft tick.
-const BULK_BYTES_PER_TICK: usize = 1 << 10;
 
 /// Outgoing connections to all peers.
 pub(in crate::node) struct PeerTransport {
@@ -206,7 +203,7 @@ impl PeerTransport {
     }
 
     /// Adds `bytes` to the amount of data that has been sent to peer `id` on the main connection during this tick. If
-    /// the amount reaches `BULK_BYTES_PER_TICK`, opens a separate heartbeat connection to that peer.
+    /// the amount reaches a threshold, opens a separate heartbeat connection to that peer.
     fn count_bulk(&mut self, id: u64, bytes: usize) {
         let Some(link) = self.links.get_mut(&id) else {
             return;
@@ -214,7 +211,7 @@ impl PeerTransport {
         link.tick_bytes += bytes;
         let planted_shares_connection =
             planted(Bug::FixedPeerTimeouts) || planted(Bug::HeartbeatsBehindAppends);
-        if link.tick_bytes < BULK_BYTES_PER_TICK
+        if link.tick_bytes < tuning::bulk_bytes_per_tick()
             || link.heartbeats.is_some()
             || planted_shares_connection
         {
@@ -394,7 +391,7 @@ impl PeerTransport {
         offer: Arc<OutgoingSnapshot>,
     ) -> bool {
         let to = message.to;
-        self.count_bulk(to, BULK_BYTES_PER_TICK);
+        self.count_bulk(to, tuning::bulk_bytes_per_tick());
         let Some(link) = self.links.get_mut(&to) else {
             return false;
         };
@@ -449,7 +446,7 @@ impl PeerTransport {
         for proposal in proposals {
             self.count_bulk(leader, proposal.entry.len());
             bytes += proposal.entry.len();
-            if bytes > FRAME_BYTES_SOFT_MAX && !batch.is_empty() {
+            if bytes > tuning::frame_bytes() && !batch.is_empty() {
                 self.forward_batch(leader, term, std::mem::take(&mut batch));
                 bytes = proposal.entry.len();
             }

@@ -5,12 +5,8 @@
 //! therefore sent without its entries. The empty copy follows the original on the same stream, so the follower's
 //! response to it shows whether the original was lost. If it was, raft's next attempt is sent in full.
 
+use crate::tuning;
 use raft::eraftpb::{Message, MessageType};
-
-/// Size from which a raft append message counts as large, measured in bytes of its log entries. If raft repeats a large
-/// append message before the follower has answered, the repeat is sent without its entries. A smaller message is
-/// repeated in full, because that costs less than an extra round trip.
-const LARGE_APPEND_BYTES_MIN: usize = 512;
 
 /// Keeps the entries of a large `MsgAppend` from being sent to a follower twice. It remembers the last large
 /// `MsgAppend` that the follower has not answered yet. If raft repeats that message, the repeat is sent without its
@@ -28,7 +24,7 @@ impl RepeatedMsgAppendFilter {
     /// bandwidth.
     pub(super) fn filter(&mut self, message: &mut Message) {
         if message.get_msg_type() != MessageType::MsgAppend
-            || entry_bytes(message) < LARGE_APPEND_BYTES_MIN
+            || entry_bytes(message) < tuning::large_append_bytes()
         {
             return;
         }
@@ -69,7 +65,7 @@ mod tests {
     fn is_sent_in_full(appends: &mut RepeatedMsgAppendFilter, index: u64) -> bool {
         let mut append = message(MessageType::MsgAppend, index, false);
         append.entries.push(Entry {
-            data: vec![0; LARGE_APPEND_BYTES_MIN].into(),
+            data: vec![0; tuning::large_append_bytes()].into(),
             ..Entry::default()
         });
         appends.filter(&mut append);

@@ -12,6 +12,7 @@ use crate::pb::gatehousepb::RaftFrame;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{Channel, random_u64};
 use crate::state::Version;
+use crate::tuning;
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::Message;
@@ -22,14 +23,6 @@ use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
-
-/// Maximum number of raft messages in one frame. A frame is a batch of raft messages that is sent to a peer as one gRPC
-/// message. The size of a frame is limited separately, by [`FRAME_BYTES_SOFT_MAX`].
-const FRAME_MESSAGES_MAX: usize = 256;
-
-/// Soft limit on the size of a frame (a batch of raft messages), in bytes. Once a frame has reached this size, no
-/// further message is added to it. A frame can still be larger, because a single message may exceed the limit.
-pub(super) const FRAME_BYTES_SOFT_MAX: usize = 1 << 20;
 
 /// Maximum number of frames (batches of raft messages) that may wait to be written to the connection. The limit is
 /// small on purpose. On a slow connection, further messages then pile up in the send queue for the peer, and the member
@@ -186,8 +179,8 @@ impl PeerStreamSender {
         self.stream.record_sent(message_id);
         let mut messages = vec![encode(&first)];
         let mut bytes = messages[0].len();
-        while messages.len() < FRAME_MESSAGES_MAX
-            && bytes < FRAME_BYTES_SOFT_MAX
+        while messages.len() < tuning::frame_messages()
+            && bytes < tuning::frame_bytes()
             && let Ok((next, message_id)) = self.mailbox.try_recv()
         {
             self.stream.record_sent(message_id);

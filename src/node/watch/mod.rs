@@ -18,20 +18,13 @@ use crate::state::{
     ApplyError, Caller, CallerIdentity, KeyAndRangeEnd, KvRecord, KvRevision, State, StoreWrite,
     UserName,
 };
+use crate::tuning;
 use queue::WatchQueue;
 use range_index::RangeIndex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
-
-/// Size of the changes that may be queued for the watches of one stream, and for those of all streams. A watch without
-/// room reads its changes from the store. Simulations must reach these limits with few writes.
-const STREAM_BYTES_MAX: usize = if cfg!(simulated) { 2 << 10 } else { 4 << 20 };
-const MEMBER_BYTES_MAX: usize = if cfg!(simulated) { 4 << 10 } else { 128 << 20 };
-
-/// Size of the changes that a stream may queue even if other streams have used up [`MEMBER_BYTES_MAX`].
-const STREAM_BYTES_RESERVED: usize = if cfg!(simulated) { 1 << 8 } else { 16 << 10 };
 
 /// Effects of one applied log entry that are relevant to watches.
 pub(super) struct AppliedEntryEffects {
@@ -233,9 +226,9 @@ impl WatchRegistry {
         let Some(stream) = self.streams.get_mut(&watch.stream) else {
             return;
         };
-        let limit = match self.queued_bytes < MEMBER_BYTES_MAX {
-            true => STREAM_BYTES_MAX,
-            false => STREAM_BYTES_RESERVED,
+        let limit = match self.queued_bytes < tuning::watch_member_bytes() {
+            true => tuning::watch_stream_bytes(),
+            false => tuning::watch_reserved_bytes(),
         };
         let has_room = stream.queued_bytes < limit || planted(Bug::WatchQueuesUnlimited);
         let before = watch.queue.bytes();

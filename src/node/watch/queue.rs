@@ -4,11 +4,8 @@
 use crate::node::ReadView;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, KvRecord, KvRevision};
+use crate::tuning;
 use std::sync::Arc;
-
-/// Maximum number of key changes that are queued for one watch. In simulations the limit is small, because a simulation
-/// makes few writes and should still reach the limit.
-const CHANGES_MAX: usize = if cfg!(simulated) { 4 } else { 1024 };
 
 /// Maximum total size of the changes queued for one watch, in bytes.
 const BYTES_MAX: usize = 1 << 20;
@@ -62,7 +59,8 @@ impl WatchQueue {
             return false;
         }
         let bytes = CHANGE_BYTES + record.key.len() + record.value.len();
-        let full = self.changes.len() >= CHANGES_MAX || self.bytes + bytes > BYTES_MAX;
+        let full =
+            self.changes.len() >= tuning::watch_queue_changes() || self.bytes + bytes > BYTES_MAX;
         if full && planted(Bug::WatchEventStarved) {
             return false;
         }

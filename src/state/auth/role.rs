@@ -10,7 +10,13 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// Maximum number of permissions that a role stores in a single database row. A larger role is split over several rows.
 /// In tests the limit is tiny, so that the roles in tests often exceed it.
-const ONE_ROW_MAX: usize = if cfg!(test) { 2 } else { 128 };
+fn one_row_max() -> usize {
+    if cfg!(test) {
+        2
+    } else {
+        crate::tuning::role_row_permissions()
+    }
+}
 
 /// The permissions of a role: a map from each key range to the access (read, write or both) that the role has to it.
 /// The ranges are sorted by start key and then by range end. A range appears only once, even if it was granted several
@@ -59,7 +65,7 @@ impl Role {
         kind: Option<PermissionKind>,
     ) -> (Option<PermissionKind>, Vec<RoleRowWrite>) {
         let before = set(&mut self.permissions, range, kind);
-        let writes = if self.permissions.len() <= ONE_ROW_MAX {
+        let writes = if self.permissions.len() <= one_row_max() {
             let gone = std::mem::take(&mut self.pages);
             let gone = gone.keys().map(|page| (page_row_name(name, *page), None));
             gone.chain(self.first_row(name)).collect()
@@ -238,7 +244,7 @@ mod tests {
             let (before, writes) = role.set(&name, &range(key), kind);
             assert_eq!(before.is_none(), kind.is_some());
             // A change writes one row, except when the role is split into pages or merged back.
-            let edges = [ONE_ROW_MAX + 1, 80 - ONE_ROW_MAX];
+            let edges = [one_row_max() + 1, 80 - one_row_max()];
             assert!(
                 writes.len() == 1 || edges.contains(&count),
                 "{count}: {writes:?}"

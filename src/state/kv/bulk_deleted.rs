@@ -6,10 +6,6 @@ use crate::state::record::KvRevision;
 use imbl::OrdMap;
 use std::sync::Arc;
 
-/// Number of keys from which a deletion gets its own list. A read of an old revision searches every later list, so
-/// there must be few of them. In a simulation, the number is so low that ordinary plans create lists.
-pub(super) const BULK_KEYS_MIN: usize = if cfg!(simulated) { 2 } else { 10_000 };
-
 /// The superseded versions of all large deletions that have not been compacted. Clones share their data.
 #[derive(Clone, Debug, Default)]
 pub(super) struct BulkDeletedVersions {

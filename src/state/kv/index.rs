@@ -4,10 +4,11 @@
 use super::super::command::KeyAndRangeEnd;
 use super::super::lease::LeaseTable;
 use super::super::record::{KvRecord, KvRevision};
-use super::bulk_deleted::{BULK_KEYS_MIN, BulkDeletedVersions};
+use super::bulk_deleted::BulkDeletedVersions;
 use super::tree::KeyTree;
 use super::version::{KeyVersion, LatestKeyVersion, LiveKeyMetadata, SupersededKeyVersion};
 use crate::planted::{Bug, planted};
+use crate::tuning;
 use bytes::Bytes;
 use imbl::OrdMap;
 use std::collections::BTreeMap;
@@ -188,7 +189,7 @@ impl KvIndex {
     /// Adds a tombstone for each of `keys`, which must be live, sorted and distinct. The first tombstone gets the
     /// revision `first`, and the others the following sub-revisions.
     pub(super) fn delete_sorted(&mut self, first: KvRevision, keys: &[Bytes]) {
-        let is_bulk = keys.len() >= BULK_KEYS_MIN;
+        let is_bulk = keys.len() >= tuning::bulk_deletion_keys();
         let mut bulk = Vec::with_capacity(if is_bulk { keys.len() } else { 0 });
         let mut next = first;
         self.newest.update_sorted(keys, |key, latest| {

@@ -5,9 +5,6 @@ use super::BlobRef;
 use std::cmp::Ordering;
 use std::ops::Range;
 
-/// Size in bytes of a block, the unit in which free space in the blob file is tracked.
-const BLOCK: u64 = if cfg!(simulated) { 16 } else { 1 << 10 };
-
 /// Space allocator for the blob file. It divides the file into fixed-size blocks, and keeps a reference count for each
 /// block.
 #[derive(Debug, Default)]
@@ -48,7 +45,7 @@ impl BlobAllocator {
         let offset = self.free_range.start;
         if cfg!(simulated) {
             // The block in which the blob begins may also hold the end of the previous one.
-            let mut own = blocks(offset.next_multiple_of(BLOCK)..offset + len);
+            let mut own = blocks(offset.next_multiple_of(block_bytes())..offset + len);
             assert!(
                 !own.any(|block| self.is_used(block)),
                 "a new blob must not overwrite a block that is in use"
@@ -103,14 +100,14 @@ impl BlobAllocator {
     /// Returns the total size in bytes of the free blocks that lie before the last used block.
     pub(super) fn gap_bytes(&self) -> u64 {
         let at_end = self.ref_counts.iter().rev().take_while(|uses| **uses == 0);
-        (self.free - at_end.count()) as u64 * BLOCK
+        (self.free - at_end.count()) as u64 * block_bytes()
     }
 
     /// Prepares the allocator for defragmentation, by making the next allocation search for free space from the start
     /// of the file. Returns the size in bytes that the file would have if it had no gaps.
     pub(super) fn begin_packing(&mut self) -> u64 {
         self.free_range = 0..0;
-        (self.ref_counts.len() - self.free) as u64 * BLOCK
+        (self.ref_counts.len() - self.free) as u64 * block_bytes()
     }
 
     /// Removes the free blocks at the end of the blob file from the allocator. Returns the length in bytes to which the
@@ -121,7 +118,7 @@ impl BlobAllocator {
         self.free -= self.ref_counts.len() - used;
         self.ref_counts.truncate(used);
         self.free_range = 0..0;
-        used as u64 * BLOCK
+        used as u64 * block_bytes()
     }
 
     /// Checks that the allocator counts exactly the references in `used`.
@@ -138,7 +135,7 @@ impl BlobAllocator {
                 Ordering::Greater => "is leaked",
                 Ordering::Less => "can be overwritten while it is in use",
                 Ordering::Equal
-                    if found > 0 && self.free_range.contains(&(block as u64 * BLOCK)) =>
+                    if found > 0 && self.free_range.contains(&(block as u64 * block_bytes())) =>
                 {
                     "is about to be allocated again"
                 }
@@ -173,20 +170,20 @@ impl BlobAllocator {
     /// Returns the byte range of the next free gap in the blob file that has room for `len` bytes. If there is no such
     /// gap, returns a range that starts after the last allocated block and ends at `u64::MAX`.
     fn next_free_range(&mut self, len: u64) -> Range<u64> {
-        let wanted = usize::try_from(len.div_ceil(BLOCK)).unwrap_or(usize::MAX);
-        let from = usize::try_from(self.free_range.end / BLOCK).unwrap_or(usize::MAX);
+        let wanted = usize::try_from(len.div_ceil(block_bytes())).unwrap_or(usize::MAX);
+        let from = usize::try_from(self.free_range.end / block_bytes()).unwrap_or(usize::MAX);
         let from = from.min(self.ref_counts.len());
         let mut start = from;
         for block in from..self.ref_counts.len() {
             if self.ref_counts[block] > 0 {
                 if block - start >= wanted {
-                    return start as u64 * BLOCK..block as u64 * BLOCK;
+                    return start as u64 * block_bytes()..block as u64 * block_bytes();
                 }
                 start = block + 1;
             }
         }
         self.skipped = self.free - (self.ref_counts.len() - start);
-        start as u64 * BLOCK..u64::MAX
+        start as u64 * block_bytes()..u64::MAX
     }
 }
 
@@ -194,7 +191,11 @@ fn blocks(bytes: Range<u64>) -> Range<usize> {
     let block = |byte: u64| {
         usize::try_from(byte).expect("a block number of the blob file always fits in a usize")
     };
-    block(bytes.start / BLOCK)..block(bytes.end.div_ceil(BLOCK))
+    block(bytes.start / block_bytes())..block(bytes.end.div_ceil(block_bytes()))
+}
+
+fn block_bytes() -> u64 {
+    crate::tuning::blob_block_bytes() as u64
 }
 
 #[cfg(test)]
@@ -218,7 +219,7 @@ mod tests {
         };
         let mut total = 0;
         for round in 0..4_000 {
-            let len = 1 + below(BLOCK * 5);
+            let len = 1 + below(block_bytes() * 5);
             let offset = space.allocate(len);
             let before = blobs.range(..offset + len).next_back();
             if let Some((&start, &taken)) = before {
@@ -235,7 +236,7 @@ mod tests {
             }
             space.maybe_reuse_gaps();
         }
-        let end = space.ref_counts.len() as u64 * BLOCK;
+        let end = space.ref_counts.len() as u64 * block_bytes();
         let live: u64 = blobs.values().sum();
         assert!(end < live * 3, "{end} bytes for {live} of {total}");
         for (offset, len) in std::mem::take(&mut blobs) {
@@ -248,9 +249,9 @@ mod tests {
 
     #[test]
     fn blob_allocator_only_appends_while_block_usage_is_unknown() {
-        let mut space = BlobAllocator::append_only(BLOCK * 3 + 1);
-        assert_eq!(space.allocate(10), BLOCK * 3 + 1);
+        let mut space = BlobAllocator::append_only(block_bytes() * 3 + 1);
+        assert_eq!(space.allocate(10), block_bytes() * 3 + 1);
         space.maybe_reuse_gaps();
-        assert_eq!(space.allocate(10), BLOCK * 3 + 11);
+        assert_eq!(space.allocate(10), block_bytes() * 3 + 11);
     }
 }

@@ -2,11 +2,9 @@
 
 use super::{BlobFile, BlobRef};
 use crate::planted::{Bug, planted};
+use crate::tuning;
 use bytes::Bytes;
 use std::io;
-
-/// Size in bytes of the buffer that combines adjacent blob writes.
-const BUFFER_BYTES: usize = 1 << 20;
 
 /// The changes that one store transaction makes to the blob file: the blobs that it writes and the blobs that it stops
 /// using. If the change set is dropped before the transaction has committed, these changes are rolled back.
@@ -52,11 +50,11 @@ impl BlobChangeSet {
         self.acquired.push(blob);
         self.last = Some(blob);
         let follows = self.buffer_at + self.buffer.len() as u64 == offset;
-        if !follows || self.buffer.len() + bytes.len() > BUFFER_BYTES {
+        if !follows || self.buffer.len() + bytes.len() > tuning::blob_buffer_bytes() {
             self.flush()?;
             self.buffer_at = offset;
         }
-        if bytes.len() > BUFFER_BYTES {
+        if bytes.len() > tuning::blob_buffer_bytes() {
             self.blobs.write(offset, bytes)?;
             self.buffer_at = blob.end();
         } else {

@@ -3,12 +3,9 @@
 //! address.
 
 use super::BlobRef;
+use crate::tuning;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-
-/// Maximum total size in bytes of the log entries that `LogEntryBlobOffsets` tracks. It keeps the data of those entries in
-/// memory. The entries have been stored but not yet applied, so raft holds the same data in memory anyway.
-const TRACKED_BYTES_MAX: usize = 16 << 20;
 
 /// A map from the in-memory data of unapplied log entries to the location of that data in the blob file.
 ///
@@ -59,10 +56,10 @@ impl LogEntryBlobOffsets {
 
     /// Stops tracking the log entries up to and including index `applied`, because their writes are in the store.
     ///
-    /// If the tracked entries take more than `TRACKED_BYTES_MAX` bytes, stops tracking the unapplied ones too, to limit
+    /// If the tracked entries take too many bytes, stops tracking the unapplied ones too, to limit
     /// memory use.
     pub(super) fn release_applied(&mut self, applied: u64) {
-        let too_many = self.bytes > TRACKED_BYTES_MAX;
+        let too_many = self.bytes > tuning::blob_tracked_bytes();
         self.entries
             .retain(|_, source| source.index > applied && !too_many);
         self.bytes = self.entries.values().map(|source| source.bytes.len()).sum();

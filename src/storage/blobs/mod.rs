@@ -18,6 +18,7 @@ pub(super) use packing::BlobDefragmenter;
 pub(super) use reference::{BlobRef, join, split};
 
 use super::StorageError;
+use crate::tuning;
 use allocator::BlobAllocator;
 use bytes::Bytes;
 use entry_locations::LogEntryBlobOffsets;
@@ -27,34 +28,12 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// Minimum size in bytes at which a value or log entry is stored in the blob file. The limit is tiny in the simulation
-/// build, so that the short values of simulated clients also exercise the blob file.
-pub(super) const BLOB_BYTES_MIN: usize = if cfg!(simulated) { 3 } else { 1 << 10 };
-
-/// Size in bytes from which the write-ahead log (journal) stores references to log entries instead of their data. The
-/// threshold applies to the total size of the large entries in one journal record.
-///
-/// With references, the data is written only to the blob file. That costs an extra sync, but from this size on it is
-/// cheaper than writing the data to both files.
-pub(super) const BY_REFERENCE_BYTES_MIN: usize = if cfg!(simulated) { 200 } else { 64 << 10 };
-
-/// Number of bytes written to the blob file after which the store should be synced. The count restarts at each sync of
-/// the store. This limit bounds the work that a member has to redo after a restart.
-const WRITTEN_BYTES_SOFT_MAX: u64 = 64 << 20;
-
-/// Number of bytes by which the blob file grows at a time.
-const GROWTH_BYTES: u64 = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
-
-/// Maximum number of bytes that one truncation removes from the blob file. Writes wait during a truncation, and its
-/// duration grows with the number of bytes.
-const TRUNCATED_BYTES_MAX: u64 = if cfg!(simulated) { 256 << 10 } else { 8 << 20 };
-
 /// Returns whether the write-ahead log (journal) should store `entries` by reference. That is the case if the entries
 /// are large. Their data is then written only to the blob file, and the journal holds references to it.
 pub(super) fn should_journal_by_reference(entries: &[Entry]) -> bool {
     let large = entries.iter().map(|entry| entry.data.len());
-    let large = large.filter(|len| *len >= BLOB_BYTES_MIN);
-    large.sum::<usize>() >= BY_REFERENCE_BYTES_MIN
+    let large = large.filter(|len| *len >= tuning::blob_bytes());
+    large.sum::<usize>() >= tuning::blob_reference_bytes()
 }
 
 /// The open blob file, which holds large values and log entries. Clones refer to the same file.
@@ -220,7 +199,7 @@ impl BlobFile {
     /// Returns whether the store should be synced now. That is the case once the data written to the blob file since
     /// the store's last sync has reached a size limit.
     pub(super) fn is_sync_due(&self) -> bool {
-        self.state().written >= WRITTEN_BYTES_SOFT_MAX
+        self.state().written >= tuning::blob_unsynced_bytes() as u64
     }
 
     /// Returns the size in bytes of the free space that lies between blobs.
@@ -231,9 +210,9 @@ impl BlobFile {
     }
 
     /// Returns whether the gaps between blobs take up more than an eighth of the file. They must also exceed
-    /// `GROWTH_BYTES`, the step by which the file grows, so that a small file does not count as fragmented.
+    /// the step by which the file grows, so that a small file does not count as fragmented.
     pub(super) fn has_large_gaps(&self) -> bool {
-        self.gap_bytes() > GROWTH_BYTES.max(self.size_bytes() / 8)
+        self.gap_bytes() > (tuning::blob_growth_bytes() as u64).max(self.size_bytes() / 8)
     }
 
     /// Returns the file size in bytes.
@@ -260,7 +239,7 @@ impl BlobFile {
         let mut state = self.state();
         let end = offset + bytes.len() as u64;
         if end > state.len {
-            let len = end.next_multiple_of(GROWTH_BYTES);
+            let len = end.next_multiple_of(tuning::blob_growth_bytes() as u64);
             self.0.file.set_len(len)?;
             state.len = len;
         }
@@ -279,7 +258,7 @@ impl BlobFile {
         Ok(())
     }
 
-    /// Cuts up to `TRUNCATED_BYTES_MAX` of free space off the end of the file. Returns whether more is left.
+    /// Cuts up to `tuning::blob_truncation_bytes` of free space off the end of the file. Returns whether more is left.
     ///
     /// # Errors
     /// Returns an I/O error if the file cannot be truncated.
@@ -287,7 +266,11 @@ impl BlobFile {
         let mut state = self.state();
         state.reclaim();
         let used = state.space.trim();
-        let len = used.max(state.len.saturating_sub(TRUNCATED_BYTES_MAX));
+        let len = used.max(
+            state
+                .len
+                .saturating_sub(tuning::blob_truncation_bytes() as u64),
+        );
         if len < state.len {
             self.0.file.set_len(len)?;
             state.len = len;

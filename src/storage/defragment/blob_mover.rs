@@ -7,20 +7,9 @@ use crate::storage::row_checksum::{
 };
 use crate::storage::tables::{KV, LOG};
 use crate::storage::{CommitDurability, Storage, StorageError, TransactionTables};
+use crate::tuning;
 use redb::{ReadTransaction, ReadableDatabase as _, ReadableTable as _};
 use std::ops::Bound;
-
-/// Maximum number of rows that one step of moving large values examines. The limit is small in the simulation build, so
-/// that even a small store takes several steps.
-const STEP_ROWS: usize = if cfg!(simulated) { 8 } else { 2_000 };
-
-/// Limit on the total size of the large values that one defragmentation step moves, in bytes. The step selects no
-/// further values once it has reached the limit.
-const STEP_BYTES: u64 = 1 << 20;
-
-/// Number of bytes of large values that a defragmentation moves between two syncs of the store. Syncing this often
-/// keeps each sync short.
-const BYTES_PER_SYNC: u64 = if cfg!(simulated) { 1 << 10 } else { 4 << 20 };
 
 /// State of one defragmentation pass over the blob file, which holds the large values. The pass scans the raft log and
 /// the key versions, and moves their large values into gaps nearer the start of the file.
@@ -131,7 +120,7 @@ impl BlobMover {
                 .move_next(storage, KV, &mut self.defragmenter)?,
         };
         self.unsynced_bytes += bytes;
-        let is_sync_due = self.unsynced_bytes >= BYTES_PER_SYNC;
+        let is_sync_due = self.unsynced_bytes >= tuning::defragment_sync_bytes() as u64;
         if is_sync_due {
             self.unsynced_bytes = 0;
         }
@@ -163,7 +152,9 @@ impl<K: BlobReferencingTableKey> UnscannedTableKeyRange<K> {
         storage.health.guard(|| {
             let rows = file.database.begin_read()?.open_table(table)?;
             for row in rows.range::<K>((self.start, Bound::Included(last)))? {
-                if examined == STEP_ROWS || bytes >= STEP_BYTES {
+                if examined == tuning::defragment_move_rows()
+                    || bytes >= tuning::defragment_move_bytes() as u64
+                {
                     self.last = Some(last);
                     break;
                 }

@@ -12,17 +12,9 @@ use crate::storage::panic_guard::{PanicGuard, StoreHealth};
 use crate::storage::snapshot::{copy_staged, has_staged_tables};
 use crate::storage::tables::KV;
 use crate::storage::{Storage, StorageError, StoreFile};
+use crate::tuning;
 use redb::{ReadableDatabase as _, StorageBackend};
 use std::sync::{Arc, PoisonError};
-
-/// Maximum number of changed rows that a defragmentation normally leaves for its final step. A background task copies
-/// changed rows until at most this many are left. The event loop then copies the rest, which takes a few milliseconds.
-const FINAL_ROWS_MAX: usize = if cfg!(simulated) { 24 } else { 1_000 };
-
-/// Maximum number of catch-up rounds in a defragmentation. In each round, a background task copies the rows that
-/// changed during the previous round. The limit ensures that the defragmentation finishes even if the member changes
-/// rows as fast as they can be copied.
-const CATCH_UP_ROUNDS_MAX: u32 = 16;
 
 /// Keys of the changed rows that a defragmentation must copy again, grouped by table. Each item is the table's position
 /// in `TABLES` and its keys in descending order.
@@ -45,7 +37,7 @@ enum StoreCopyStage {
     },
     /// The stage after the initial copy of all tables. It runs in rounds, and each round copies the rows that have
     /// changed in the meantime.
-    CatchingUp { rounds: u32, keys: KeysToCopy },
+    CatchingUp { rounds: usize, keys: KeysToCopy },
 }
 
 /// A complete and synced copy of the store's database, ready to replace the original.
@@ -105,7 +97,8 @@ impl StoreCopy {
     pub(crate) fn is_caught_up(&self) -> bool {
         match &self.stage {
             StoreCopyStage::CatchingUp { rounds, keys } if keys.is_empty() => {
-                self.changed.count() <= FINAL_ROWS_MAX || *rounds >= CATCH_UP_ROUNDS_MAX
+                self.changed.count() <= tuning::defragment_final_rows()
+                    || *rounds >= tuning::defragment_rounds()
             }
             _ => false,
         }
@@ -118,7 +111,7 @@ impl StoreCopy {
     pub(crate) fn has_much_left(&self) -> Result<bool, StorageError> {
         let old = self.storage.store_file();
         let has_snapshot = guard(|| has_staged_tables(&old.database.begin_read()?))?;
-        Ok(has_snapshot || self.changed.count() > FINAL_ROWS_MAX)
+        Ok(has_snapshot || self.changed.count() > tuning::defragment_final_rows())
     }
 
     /// Copies the next batch of rows to the new database file, and syncs that file. Returns the number of copied rows.

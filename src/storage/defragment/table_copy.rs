@@ -5,6 +5,7 @@ use crate::storage::bulk_insert::put_in_order;
 use crate::storage::panic_guard::PanicGuard;
 use crate::storage::row_checksum::{ChecksummedTable, PrintableRedbKey, verify_checksum};
 use crate::storage::tables::{KV, LEASES, LOG, MEMBERS, META, ROLES, TOKENS, USERS, V2};
+use crate::tuning;
 use redb::{
     ReadOnlyTable, ReadTransaction, ReadableTableMetadata as _, TableError, WriteTransaction,
 };
@@ -14,14 +15,6 @@ use std::ops::Bound;
 pub(super) const TABLES: [&dyn CopyableTable; 9] = [
     &META, &USERS, &ROLES, &TOKENS, &LEASES, &MEMBERS, &V2, &LOG, &KV,
 ];
-
-/// Maximum number of rows that a defragmentation copies to the new database file in one transaction. The limit is small
-/// in the simulation build, so that even a small store takes several transactions.
-const STEP_ROWS: usize = if cfg!(simulated) { 32 } else { 20_000 };
-
-/// Number of copied bytes after which a defragmentation commits its transaction on the new database file. The limit
-/// keeps each sync of that file short, so that it does not hold up the syncs of the write-ahead log for long.
-const STEP_BYTES: usize = 2 << 20;
 
 /// The state of one step in which a defragmentation copies rows to a new database file. It holds a read transaction on
 /// the store, a write transaction on the new file, and the amount of data copied so far.
@@ -35,7 +28,7 @@ pub(super) struct StoreCopyBatch {
 impl StoreCopyBatch {
     /// Whether the step has reached its limit of rows or bytes.
     pub(super) fn is_full(&self) -> bool {
-        self.rows >= STEP_ROWS || self.bytes >= STEP_BYTES
+        self.rows >= tuning::defragment_copy_rows() || self.bytes >= tuning::defragment_copy_bytes()
     }
 
     /// Opens `table` in the store, or returns `None` if the store has no such table yet.

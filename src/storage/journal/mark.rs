@@ -8,6 +8,7 @@
 
 use super::record::{COMMIT_TAG, HEADER_BYTES, record_at, seed};
 use crate::storage::load::DatabaseCommitAndSyncPosition;
+use crate::tuning;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Magic bytes at the start of a `JournalSyncMarker` in the journal file. They cannot be mistaken for the start of a
@@ -17,14 +18,6 @@ const MAGIC: [u8; 8] = *b"GHJMARK1";
 /// Size in bytes of an encoded `JournalSyncMarker`. The encoding consists of magic bytes, the store id, a transaction
 /// number, and a checksum over those three fields.
 pub(super) const MARK_BYTES: usize = 32;
-
-/// Alignment in bytes of each `JournalSyncMarker` in the journal file. Each marker thus lies in its own disk block, so
-/// that one torn write cannot damage two markers.
-const BLOCK: usize = if cfg!(simulated) { 512 } else { 4 << 10 };
-
-/// Minimum offset of a `JournalSyncMarker` in the journal file. The first record after a marker is written at offset 0.
-/// This minimum leaves enough room that a record of normal size does not overwrite the marker.
-const OFFSET_MIN: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
 
 /// A marker that ties the write-ahead log (journal) to its store. One is written to the journal before each sync of the
 /// store. It holds the store's id and the number of the transaction that makes the sync. Startup compares both with the
@@ -39,13 +32,18 @@ pub(super) struct JournalSyncMarker {
     pub(super) at: u64,
 }
 
+fn alignment() -> usize {
+    512 * tuning::journal_marker_sectors()
+}
+
 /// Returns the offset in the journal file at which to write a new `JournalSyncMarker`. `end` is the offset at which the
 /// journal's records end, and `taken` is the offset of the previous marker. The new marker overwrites neither the
 /// records nor the previous marker.
 pub(super) fn next_offset(end: u64, taken: Option<u64>) -> u64 {
-    let at = end.next_multiple_of(BLOCK as u64).max(OFFSET_MIN);
+    let at = end.max(tuning::journal_marker_offset() as u64);
+    let at = at.next_multiple_of(alignment() as u64);
     match taken {
-        Some(taken) if taken == at => at + BLOCK as u64,
+        Some(taken) if taken == at => at + alignment() as u64,
         _ => at,
     }
 }
@@ -63,7 +61,7 @@ pub(super) fn encode(store_id: u64, generation: u64) -> [u8; MARK_BYTES] {
 /// Returns every valid `JournalSyncMarker` in `bytes`, which holds the contents of the journal file. The result
 /// includes any markers that are left over from earlier syncs of the store.
 pub(super) fn find(bytes: &[u8]) -> Vec<JournalSyncMarker> {
-    let blocks = bytes.chunks(BLOCK).enumerate();
+    let blocks = bytes.chunks(alignment()).enumerate();
     let marks = blocks.filter_map(|(number, block)| {
         let number_at = |at: usize| {
             let bytes = block.get(at..)?.first_chunk()?;
@@ -72,7 +70,7 @@ pub(super) fn find(bytes: &[u8]) -> Vec<JournalSyncMarker> {
         let mark = JournalSyncMarker {
             store_id: number_at(8)?,
             generation: number_at(16)?,
-            at: (number * BLOCK) as u64,
+            at: (number * alignment()) as u64,
         };
         let expected = encode(mark.store_id, mark.generation);
         block.starts_with(&expected).then_some(mark)

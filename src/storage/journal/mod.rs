@@ -22,31 +22,16 @@ use super::StorageError;
 use super::load::DatabaseCommitAndSyncPosition;
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
+use crate::tuning;
 use mark::MARK_BYTES;
 use prost::Message as _;
 use record::{COMMIT_TAG, HEADER_BYTES, RECORD_BYTES_MAX, checksum, record_at, seed};
 use redb::StorageBackend;
 use std::io;
 
-/// Soft limit on the total size in bytes of the records that the journal collects between two syncs of the store. When
-/// the journal reaches this limit, the store is synced and the journal restarts at offset 0.
-///
-/// The limit bounds the duration of a store sync, during which all writes wait. It also bounds the time that startup
-/// spends replaying the journal, and the memory that the store uses for unsynced changes.
-const BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX: u64 = 3 << 20;
-
 /// Size limit of the write-ahead log (journal) in Gatehouse releases before 0.5, in bytes. Today's limit is lower, but
 /// the larger journal files of those releases must remain readable.
 const EARLIER_BYTES_BETWEEN_STORE_SYNCS: u64 = 16 << 20;
-
-/// Maximum number of records that the journal collects between two syncs of the store. When the journal reaches this
-/// limit, the store is synced and the journal restarts at offset 0. The limit is small in the simulation build, so that
-/// even a short simulation reaches it many times.
-const RECORDS_BETWEEN_STORE_SYNCS_MAX: u64 = if cfg!(simulated) { 8 } else { 1 << 20 };
-
-/// Number of bytes by which the journal file grows at a time. The new space is filled with zeros, so that later syncs
-/// need not update file system metadata.
-const GROWTH_BYTES: usize = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
 /// The piece in which new space is filled. Linux caches a larger write as one unit, and would go through all of that
 /// unit for each small record that is written into it.
@@ -63,8 +48,8 @@ static ZEROS: [u8; 4 << 10] = [0; 4 << 10];
 const SEARCHED_BYTES_MAX: usize = 1 << 30;
 
 /// Maximum size in bytes of a journal file. No valid journal is larger. Startup rejects a larger file, because it has
-/// to read the whole file into memory.
-const BYTES_MAX: u64 = EARLIER_BYTES_BETWEEN_STORE_SYNCS + (RECORD_BYTES_MAX + GROWTH_BYTES) as u64;
+/// to read the whole file into memory. The last term is one step of growth.
+const BYTES_MAX: u64 = EARLIER_BYTES_BETWEEN_STORE_SYNCS + RECORD_BYTES_MAX as u64 + (1 << 20);
 
 #[derive(Debug)]
 pub(super) struct Journal {
@@ -213,8 +198,8 @@ impl Journal {
     /// Returns whether the journal has reached its maximum size or its maximum number of records. The caller should
     /// then sync the store, after which the journal restarts empty.
     pub(super) fn is_full(&self) -> bool {
-        self.end >= BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX
-            || self.records >= RECORDS_BETWEEN_STORE_SYNCS_MAX
+        self.end >= tuning::journal_bytes() as u64
+            || self.records >= tuning::journal_records() as u64
     }
 
     /// Appends `record` to the journal file, and syncs the file to disk.
@@ -258,7 +243,7 @@ impl Journal {
 
     fn grow_to(&mut self, end: u64) -> io::Result<()> {
         while self.len < end {
-            let len = self.len + GROWTH_BYTES as u64;
+            let len = self.len + (tuning::journal_growth_pages() * ZEROS.len()) as u64;
             self.file.set_len(len)?;
             for offset in (self.len..len).step_by(ZEROS.len()) {
                 self.file.write(offset, &ZEROS)?;

@@ -6,18 +6,10 @@
 use crate::state::{KvRecord, KvRevision, StateMeta, StoreWrite};
 use crate::storage::blobs::BlobRef;
 use crate::storage::reader::KvTableSnapshot;
+use crate::tuning;
 use imbl::OrdMap;
 use raft::eraftpb::{Entry, HardState};
 use std::sync::Arc;
-
-/// Maximum number of log entries in the write buffer. The buffered writes of applied entries have a separate limit of
-/// the same size.
-///
-/// The limit is below the size of the raft log's cache of recent entries (`node::log`). Every buffered entry is thus in
-/// that cache, and the log never has to read the write buffer.
-const BUFFERED_MAX: usize = 512;
-/// Maximum total size in bytes of the buffered entries, keys and values.
-const BUFFERED_BYTES_MAX: usize = 1 << 20;
 
 /// In-memory buffer of changes that are waiting for the next store transaction. It holds new raft log entries, and the
 /// state machine's writes from applied entries.
@@ -54,8 +46,8 @@ impl WriteBuffer {
     /// Returns whether `entries` fit in the buffer.
     pub(in crate::storage) fn has_room_for(&self, entries: &[Entry]) -> bool {
         let bytes = entries.iter().map(|entry| entry.data.len()).sum::<usize>();
-        self.entries.len() + entries.len() <= BUFFERED_MAX
-            && self.bytes + bytes <= BUFFERED_BYTES_MAX
+        self.entries.len() + entries.len() <= tuning::write_buffer_entries()
+            && self.bytes + bytes <= tuning::write_buffer_bytes()
     }
 
     /// Buffers `entries` and the accompanying hard state.
@@ -111,6 +103,8 @@ impl WriteBuffer {
     /// Returns whether the write buffer can accept more data. If it cannot, it must be flushed to the store.
     pub(in crate::storage) fn has_room(&self) -> bool {
         let count = self.entries.len().max(self.writes.len());
-        count < BUFFERED_MAX && self.bytes < BUFFERED_BYTES_MAX && !self.has_removals
+        count < tuning::write_buffer_entries()
+            && self.bytes < tuning::write_buffer_bytes()
+            && !self.has_removals
     }
 }

@@ -2,7 +2,8 @@
 
 use super::record::{decode_entry, encode_entry};
 use crate::storage::StorageError;
-use crate::storage::blobs::{BLOB_BYTES_MIN, BlobChangeSet, BlobReader, BlobRef, join, split};
+use crate::storage::blobs::{BlobChangeSet, BlobReader, BlobRef, join, split};
+use crate::tuning;
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 
@@ -15,7 +16,7 @@ pub(in crate::storage) fn entry_row(
     entry: &Entry,
     blobs: &mut BlobChangeSet,
 ) -> Result<Vec<u8>, StorageError> {
-    if entry.data.len() < BLOB_BYTES_MIN {
+    if entry.data.len() < tuning::blob_bytes() {
         return Ok(encode_entry(entry));
     }
     let blob = blobs.put_entry(entry.index, &entry.data);

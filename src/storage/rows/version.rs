@@ -4,7 +4,8 @@ use super::record::{decode_kv, encode_kv};
 use super::row_checksum::CHECKSUM_BYTES;
 use crate::state::KvRecord;
 use crate::storage::StorageError;
-use crate::storage::blobs::{BLOB_BYTES_MIN, BlobChangeSet, BlobReader, BlobRef, join, split};
+use crate::storage::blobs::{BlobChangeSet, BlobReader, BlobRef, join, split};
+use crate::tuning;
 use bytes::Bytes;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
@@ -25,7 +26,7 @@ pub(in crate::storage) fn encode_version(
     version: &KvRecord,
     blobs: &mut BlobChangeSet,
 ) -> Result<Vec<u8>, StorageError> {
-    if version.value.len() < BLOB_BYTES_MIN {
+    if version.value.len() < tuning::blob_bytes() {
         return Ok(encode_kv(version));
     }
     let blob = blobs

@@ -5,7 +5,7 @@
 use super::{EncodedSnapshotRow, SnapshotRowKey, SnapshotRowTable};
 use crate::planted::{Bug, planted};
 use crate::state::{PersistedStateRecords, StateMeta};
-use crate::storage::blobs::{BLOB_BYTES_MIN, split};
+use crate::storage::blobs::split;
 use crate::storage::bulk_insert::put_in_order;
 use crate::storage::load::{blobs_in, load_image};
 use crate::storage::panic_guard::PanicGuard;
@@ -18,6 +18,7 @@ use crate::storage::tables::{
 };
 use crate::storage::version::encode_version;
 use crate::storage::{CommitDurability, Storage, StorageError, TransactionTables, record};
+use crate::tuning;
 use raft::eraftpb::SnapshotMetadata;
 use redb::{
     ReadTransaction, ReadableDatabase as _, TableDefinition, TableHandle as _, WriteTransaction,
@@ -155,7 +156,7 @@ impl TransactionTables<'_> {
     /// Writes the key versions of an incoming snapshot to the temporary table that will replace the `kv` table. Large
     /// values are written to the blob file instead of into the rows.
     fn stage_versions(&self, rows: &[EncodedSnapshotRow]) -> Result<(), StorageError> {
-        let is_small = |row: &EncodedSnapshotRow| row.value.len() < BLOB_BYTES_MIN;
+        let is_small = |row: &EncodedSnapshotRow| row.value.len() < tuning::blob_bytes();
         if rows.iter().all(is_small) {
             return self.stage_in(KV_STAGED, KV, rows);
         }

@@ -3,13 +3,15 @@
 use super::journal::InMemoryMemberFiles;
 use super::{append, entries};
 use crate::state::{KvRecord, KvRevision, KvValueSource as _, StateMeta, StoreWrite};
-use crate::storage::blobs::{BLOB_BYTES_MIN, BY_REFERENCE_BYTES_MIN};
 use crate::storage::{CommitDurability, SnapshotCursor as SnapshotPlace, Storage, StorageError};
+use crate::tuning;
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
 use redb::StorageBackend as _;
 
-const LARGE: usize = BLOB_BYTES_MIN * 4;
+fn large_bytes() -> usize {
+    tuning::blob_bytes() * 4
+}
 
 fn at(main: i64) -> KvRevision {
     KvRevision { main, sub: 0 }
@@ -18,12 +20,12 @@ fn at(main: i64) -> KvRevision {
 /// Builds a log entry that imitates the put of a large value. The value consists of `fill` bytes, and starts at byte 10
 /// of the entry's data. Returns the entry, and the store write that applying it would produce.
 fn put(index: u64, fill: u8) -> (Entry, StoreWrite) {
-    let mut data = vec![fill; LARGE + 20];
+    let mut data = vec![fill; large_bytes() + 20];
     data[..10].fill(0);
     let data = Bytes::from(data);
     let version = KvRecord {
         key: Bytes::from_static(b"key"),
-        value: data.slice(10..10 + LARGE),
+        value: data.slice(10..10 + large_bytes()),
         ..KvRecord::default()
     };
     let entry = Entry {
@@ -98,11 +100,11 @@ fn applying_a_large_put_does_not_write_the_value_a_second_time() {
         }
         apply(&storage, &[write], 1);
         sync(&storage);
-        assert_eq!(used(&files), LARGE + 10, "stored once");
+        assert_eq!(used(&files), large_bytes() + 10, "stored once");
         drop(storage);
         let (storage, _) = files.crashed().open();
         let value = storage.reader().unwrap().value(at(2)).unwrap();
-        assert_eq!(value, vec![7; LARGE]);
+        assert_eq!(value, vec![7; large_bytes()]);
         assert_eq!(storage.entries(1, 2, u64::MAX).unwrap(), [entry]);
     }
 }
@@ -132,9 +134,9 @@ fn open_reader_prevents_reuse_of_the_space_of_a_removed_blob() {
         }
     }
     let (reader, snapshot) = early.unwrap();
-    assert_eq!(reader.value(at(21)).unwrap(), vec![21; LARGE]);
+    assert_eq!(reader.value(at(21)).unwrap(), vec![21; large_bytes()]);
     let (rows, _) = snapshot.rows(&SnapshotPlace::START, usize::MAX).unwrap();
-    assert!(rows.iter().any(|row| row.value.len() > LARGE));
+    assert!(rows.iter().any(|row| row.value.len() > large_bytes()));
     drop((reader, snapshot));
     let before = files.blobs.len().unwrap();
     for index in 201..=400 {
@@ -148,9 +150,12 @@ fn open_reader_prevents_reuse_of_the_space_of_a_removed_blob() {
         transaction.commit().unwrap();
     }
     let after = files.blobs.len().unwrap();
-    assert!(after <= before.max(LARGE as u64 * 40), "{before} {after}");
+    assert!(
+        after <= before.max(large_bytes() as u64 * 40),
+        "{before} {after}"
+    );
     let newest = storage.reader().unwrap().value(at(401)).unwrap();
-    assert_eq!(newest, vec![3; LARGE]);
+    assert_eq!(newest, vec![3; large_bytes()]);
 }
 
 #[test]
@@ -167,9 +172,9 @@ fn transaction_rollback_frees_newly_written_blobs() {
     append(&storage, &[entry], 0, 1);
     apply(&storage, &[write], 1);
     sync(&storage);
-    assert!(files.blobs.len().unwrap() < LARGE as u64 * 20 + (1 << 20));
+    assert!(files.blobs.len().unwrap() < large_bytes() as u64 * 20 + (1 << 20));
     let value = storage.reader().unwrap().value(at(2)).unwrap();
-    assert_eq!(value, vec![9; LARGE]);
+    assert_eq!(value, vec![9; large_bytes()]);
 }
 
 #[test]
@@ -233,7 +238,7 @@ fn defragmentation_shrinks_the_blob_file() {
         let reader = storage.reader().unwrap();
         for index in (10..=100).step_by(10) {
             let value = reader.value(at(main(index))).unwrap();
-            assert_eq!(value, vec![1 + u8::try_from(index).unwrap(); LARGE]);
+            assert_eq!(value, vec![1 + u8::try_from(index).unwrap(); large_bytes()]);
         }
         assert_eq!(storage.entries(99, 101, u64::MAX).unwrap().len(), 2);
     };
@@ -272,7 +277,7 @@ fn large_put_survives_a_defragmentation_between_append_and_apply() {
         sync(&storage);
     }
     let value = storage.reader().unwrap().value(at(21)).unwrap();
-    assert_eq!(value, vec![21; LARGE]);
+    assert_eq!(value, vec![21; large_bytes()]);
 }
 
 #[test]
@@ -298,7 +303,7 @@ fn journal_replay_does_not_double_free_blobs_of_overwritten_log_entries() {
 fn journal_stores_large_entry_batches_as_references_into_the_blob_file() {
     let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
-    let count = (BY_REFERENCE_BYTES_MIN / LARGE + 1) as u64;
+    let count = (tuning::blob_reference_bytes() / large_bytes() + 1) as u64;
     let (entries, writes): (Vec<_>, Vec<_>) = (1..=count).map(|index| put(index, 7)).unzip();
     let hard_state = HardState {
         commit: count,
@@ -307,17 +312,25 @@ fn journal_stores_large_entry_batches_as_references_into_the_blob_file() {
     storage.journal(&entries, &hard_state).unwrap().unwrap();
     let mut journal = vec![0; usize::try_from(files.journal.len().unwrap()).unwrap()];
     files.journal.read(0, &mut journal).unwrap();
-    assert!(!journal.windows(LARGE).any(|bytes| bytes == [7; LARGE]));
+    assert!(
+        !journal
+            .windows(large_bytes())
+            .any(|bytes| bytes == [7; large_bytes()])
+    );
     let killed = files.crashed();
     // Let the member continue, then cut the power.
     apply(&storage, &writes, count);
     sync(&storage);
-    assert_eq!(used(&files), (LARGE + 10) * entries.len(), "stored once");
+    assert_eq!(
+        used(&files),
+        (large_bytes() + 10) * entries.len(),
+        "stored once"
+    );
     drop(storage);
     for files in [killed, files.crashed()] {
         let (storage, loaded) = files.open();
         assert_eq!(loaded.last_index, count);
         assert_eq!(storage.entries(1, count + 1, u64::MAX).unwrap(), entries);
-        assert_eq!(used(&files), (LARGE + 10) * entries.len());
+        assert_eq!(used(&files), (large_bytes() + 10) * entries.len());
     }
 }

@@ -20,16 +20,13 @@ use super::{StorageError, StoreOpenOrCreateOptions, record};
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
 use crate::state::{StateMeta, StoreWrite, Version};
+use crate::tuning;
 use crate::wire::row_to_bytes;
 use raft::eraftpb::{Entry, HardState};
 use redb::{Database, Table, WriteTransaction};
 use std::cell::{Cell, RefCell};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-/// Maximum number of key versions that are encoded before they are inserted. It limits the memory that a large
-/// deletion needs.
-const ENCODED_ROWS_MAX: usize = 1024;
 
 /// Selects which files a store transaction syncs when it commits, and therefore when its changes become durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -376,7 +373,7 @@ impl<'t> TransactionTables<'t> {
     /// Stores `writes` in the tables, in the given order. They are the state machine's changes from applied log
     /// entries.
     pub(crate) fn put_writes(&mut self, writes: &[StoreWrite]) -> Result<(), StorageError> {
-        for chunk in writes.chunks(ENCODED_ROWS_MAX) {
+        for chunk in writes.chunks(tuning::encoded_rows()) {
             self.put_versions(chunk)?;
         }
         for write in writes {

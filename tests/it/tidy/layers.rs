@@ -127,25 +127,30 @@ const JUDGE: &ModuleLayerTable = &[
 /// may use the modules drawn to its right.
 const SERVER: &ModuleLayerTable = &[
     ("planted", &[]),
+    ("tuning", &[]),
     ("mutant", &[]),
     ("bolt", &[]),
     ("pb", &[]),
     ("window", &["planted"]),
     ("message_hooks", &[]),
-    ("state", &["planted"]),
+    ("state", &["planted", "tuning"]),
     ("config", &["state"]),
     ("observer", &["state"]),
     ("platform", &["planted"]),
     ("metrics", &["platform", "state"]),
     ("wire", &["pb", "state"]),
-    ("mirror", &["pb", "planted", "platform"]),
+    ("mirror", &["pb", "planted", "platform", "tuning"]),
     (
         "audit",
-        &["config", "observer", "planted", "platform", "state"],
+        &[
+            "config", "observer", "planted", "platform", "state", "tuning",
+        ],
     ),
     (
         "storage",
-        &["bolt", "pb", "planted", "platform", "state", "wire"],
+        &[
+            "bolt", "pb", "planted", "platform", "state", "tuning", "wire",
+        ],
     ),
     (
         "node",
@@ -160,6 +165,7 @@ const SERVER: &ModuleLayerTable = &[
             "platform",
             "state",
             "storage",
+            "tuning",
             "window",
             "wire",
         ],
@@ -182,6 +188,7 @@ const SERVER: &ModuleLayerTable = &[
             "planted",
             "platform",
             "state",
+            "tuning",
             "window",
             "wire",
         ],

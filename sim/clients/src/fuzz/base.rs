@@ -5,6 +5,7 @@ use crate::plan::{
     ClusterSpec, LivenessCheck, NetworkSpec, Plan, RunExpectations, SimpleTokenConfig, VERSION,
 };
 use crate::rng::{Rng, RngPurpose};
+use std::collections::BTreeMap;
 
 /// A part of a generated test plan, such as its clients or its faults. Each part has its own random number generator,
 /// which is seeded with the part's discriminant. The discriminants must not change, because the same seed would then
@@ -46,6 +47,7 @@ pub(super) enum GeneratedPlanPart {
     WholeApi = 71,
     SpecialFocus = 72,
     ExtraChecks = 73,
+    Tuning = 74,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {
@@ -73,6 +75,7 @@ pub(super) fn empty_plan(
         limit_ms: LIMIT_MS,
         setup: Vec::new(),
         tokens: SimpleTokenConfig::default(),
+        tuning: BTreeMap::new(),
         liveness: None,
         expect: RunExpectations::default(),
         mirror: None,

@@ -130,6 +130,7 @@ fn unsupported_features(plan: &Plan) -> Vec<&'static str> {
         (plan.bug.is_some(), "a planted bug"),
         (plan.mirror.is_some(), "the mirror"),
         (plan.greedy.is_some(), "greedy clients"),
+        (!plan.tuning.is_empty(), "tuning values"),
         (cluster.tls, "TLS"),
         (cluster.audit.is_some(), "the audit log"),
         (!cluster.versions.is_empty(), "versions of Gatehouse"),

@@ -182,6 +182,7 @@ fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
     plan.tokens = SimpleTokenConfig::default();
     plan.expect = RunExpectations::default();
     plan.windows.clear();
+    plan.tuning.clear();
     plan.checks.clear();
     let mut omitted = 0;
     let mut adapt_step = |step: &mut PlanStep| {

@@ -31,6 +31,7 @@ mod recovery;
 mod steps;
 mod topics;
 mod transports;
+mod tuning;
 mod whole_api;
 
 #[cfg(test)]
@@ -52,17 +53,18 @@ pub use crate::deprecated::fuzz::*;
 
 /// Generates the plan for `profile` and `seed`. The result passes [`Plan::check`].
 pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
-    if profile == FuzzProfile::Mirror {
-        return mirror::plan(seed);
-    }
-    if profile == FuzzProfile::Greedy {
-        return greedy::plan(seed);
-    }
-    let mut plan = plan_without_extra_checks(profile, seed);
-    extra_checks::add(
-        &mut plan,
-        &mut part_rng(profile, seed, GeneratedPlanPart::ExtraChecks),
-    );
+    let rng = |part| part_rng(profile, seed, part);
+    let mut plan = match profile {
+        // The limits on time and memory in these plans (P32) are calculated for the default tuning values.
+        FuzzProfile::Greedy => return greedy::plan(seed),
+        FuzzProfile::Mirror => mirror::plan(seed),
+        _ => {
+            let mut plan = plan_without_extra_checks(profile, seed);
+            extra_checks::add(&mut plan, &mut rng(GeneratedPlanPart::ExtraChecks));
+            plan
+        }
+    };
+    tuning::add(&mut plan, &mut rng(GeneratedPlanPart::Tuning));
     plan
 }
 

@@ -76,6 +76,18 @@ fn leases_and_watches_each_appear_in_about_a_third_of_mixed_workload_plans() {
 }
 
 #[test]
+fn generated_plans_use_the_lowest_and_the_real_value_of_each_tunable() {
+    let plans = Vec::from_iter((1..=300).map(|seed| plan(FuzzProfile::Disk, seed)));
+    for tunable in gatehouse::tuning::ALL {
+        let value = |plan: &Plan| *plan.tuning.get(tunable.name).unwrap_or(&tunable.default);
+        let values: BTreeSet<usize> = plans.iter().map(value).collect();
+        assert_eq!(values.first(), Some(&tunable.min), "{}", tunable.name);
+        assert_eq!(values.last(), Some(&tunable.real), "{}", tunable.name);
+        assert!(values.len() > 5, "{}", tunable.name);
+    }
+}
+
+#[test]
 fn auth_enable_is_the_last_setup_step_of_generated_plans() {
     for seed in SEEDS {
         let mut setup = plan(FuzzProfile::Disk, seed).setup.into_iter();

@@ -155,7 +155,7 @@ impl Plan {
     /// Returns whether the plan describes a healthy cluster, which must keep its leader and serve every call. This
     /// requires that:
     ///
-    /// - the plan has no faults;
+    /// - the plan has no faults, and the default tuning values, for which the costs are estimated;
     /// - the election timeout is long enough for the speed of the network, disks and CPUs;
     /// - every call can finish within the members' request timeout;
     /// - no client times out before the members do.
@@ -165,6 +165,7 @@ impl Plan {
             && self.mirror.is_none()
             && self.greedy.is_none()
             && self.windows.is_empty()
+            && self.tuning.is_empty()
             && !self.variation.has_schedule()
             && network.loss == 0.0
             && cluster.drift_ppm.is_empty()

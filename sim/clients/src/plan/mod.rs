@@ -101,6 +101,9 @@ pub struct Plan {
     /// Latency, loss and bandwidth of the network.
     #[serde(default)]
     pub network: NetworkSpec,
+    /// Internal limits of the server that differ from their defaults, by their names in [`gatehouse::tuning::ALL`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tuning: BTreeMap<String, usize>,
     /// Settings of the liveness check, which logs in at the end of the run and verifies that the cluster has recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub liveness: Option<LivenessCheck>,

@@ -14,7 +14,10 @@ pub(crate) fn nearest<'n>(
     let words = Vec::from_iter(typed.split(|c: char| !c.is_alphanumeric()));
     names.into_iter().min_by_key(|name| {
         let errors = strsim::osa_distance(&typed, name);
-        let has = |word: &&&str| name.split(['-', '/']).any(|part| is_same_word(word, part));
+        let has = |word: &&&str| {
+            name.split(['-', '/', '_'])
+                .any(|part| is_same_word(word, part))
+        };
         (
             errors.min(3),
             Reverse(words.iter().filter(has).count()),

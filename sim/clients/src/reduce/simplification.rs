@@ -11,7 +11,8 @@ use gatehouse_judge::record::Op;
 pub type PlanSimplifier = fn(&Plan) -> Vec<Plan>;
 
 /// All functions that simplify a plan, in the order in which the minimiser tries them.
-pub const SIMPLIFIERS: [PlanSimplifier; 5] = [
+pub const SIMPLIFIERS: [PlanSimplifier; 6] = [
+    simplify_tuning,
     simplify_settings,
     halve_all_times,
     simplify_clients,
@@ -32,6 +33,16 @@ fn with_each_change(plan: &Plan, changes: &[&dyn Fn(&mut Plan)]) -> Vec<Plan> {
         plan
     };
     changes.iter().map(change).collect()
+}
+
+/// Returns copies of `plan` that lack all tuning values, or one of them.
+fn simplify_tuning(plan: &Plan) -> Vec<Plan> {
+    let mut plans = with_each_change(plan, &[&|plan| plan.tuning.clear()]);
+    for name in plan.tuning.keys() {
+        let remove = |plan: &mut Plan| plan.tuning.retain(|other, _| other != name);
+        plans.extend(with_each_change(plan, &[&remove]));
+    }
+    plans
 }
 
 fn simplify_settings(plan: &Plan) -> Vec<Plan> {

@@ -6,14 +6,11 @@ use crate::node::{BackupStream, NodeError};
 use crate::pb::etcdserverpb as pb;
 use crate::platform::{BackgroundPool, Share};
 use crate::state::Version;
+use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
 use bytes::Bytes;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
-
-/// Maximum number of backup bytes in one response message. The limit exists because some clients might reject larger
-/// messages.
-const CHUNK_BYTES: usize = 64 << 10;
 
 /// A backup that is being streamed to a client in chunks.
 pub(in crate::api) struct BackupChunkStream {
@@ -52,7 +49,9 @@ impl BackupChunkStream {
             (self.buffer, self.unread_bytes) = (read, backup.left());
             self.backup = Some(backup);
         }
-        let blob = self.buffer.split_to(CHUNK_BYTES.min(self.buffer.len()));
+        let blob = self
+            .buffer
+            .split_to(tuning::backup_chunk_bytes().min(self.buffer.len()));
         Ok(Some(pb::SnapshotResponse {
             header: Some(self.header),
             remaining_bytes: self.unread_bytes + self.buffer.len() as u64,

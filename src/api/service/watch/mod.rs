@@ -17,6 +17,7 @@ use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::{Share, charge_reads, wait_for_reads};
 use crate::state::{ApplyError, KeyAndRangeEnd};
+use crate::tuning;
 use bytes::Bytes;
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{Stream, StreamExt as _};
@@ -35,9 +36,6 @@ const ENDED_IDS_MAX: usize = 10_000;
 
 /// Estimated memory of an open watch, without its key range.
 const WATCH_BYTES: usize = 1 << 10;
-
-/// Largest number of missed changes that a watch looks up in the key index. With more, it scans the store's rows.
-const INDEXED_CHANGES_MAX: usize = if cfg!(simulated) { 4 } else { 10_000 };
 
 /// How often a lagging watch tries in one turn to reach the newest revision. By its next turn, there may be a newer one.
 const CATCH_UP_ATTEMPTS: usize = 4;
@@ -81,7 +79,7 @@ struct LaggingWatch {
     number: u64,
     /// The next revision to read.
     from: i64,
-    /// Whether the watch has missed more than [`INDEXED_CHANGES_MAX`] changes.
+    /// Whether the watch has missed more than [`tuning::watch_indexed_changes`] changes.
     scans_rows: bool,
 }
 
@@ -471,7 +469,7 @@ where
             true => None,
             false => view
                 .state
-                .changes_since(&watch.range, from, INDEXED_CHANGES_MAX),
+                .changes_since(&watch.range, from, tuning::watch_indexed_changes()),
         };
         lagging.scans_rows = indexed.is_none();
         let member_id = self.api.node.member_id();

@@ -7,13 +7,11 @@ use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
 use crate::planted::{Bug, planted};
 use crate::state::{Caller, KeyAndRangeEnd, KvRecord, KvRevision, Range};
+use crate::tuning;
 use crate::wire::response::key_value;
 use mvccpb::event::EventType;
 use pb::watch_create_request::FilterType;
 use prost::Message as _;
-
-/// Soft limit on the size of a watch response, in bytes. A response that has reached this size counts as full.
-const BYTES_SOFT_MAX: usize = 1 << 20;
 
 /// A watch response together with the reason why the watch was cancelled, if it was. The reason is kept in structured
 /// form here. The transport layer converts it to text before it sends the response.
@@ -148,7 +146,7 @@ pub(super) fn event_responses(
         if !wanted {
             continue;
         }
-        if bytes >= BYTES_SOFT_MAX && (at.main > last || options.fragment) {
+        if bytes >= tuning::watch_response_bytes() && (at.main > last || options.fragment) {
             responses.push(build_response(&mut events, at.main == last));
             bytes = 0;
         }

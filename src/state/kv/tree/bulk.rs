@@ -1,25 +1,27 @@
 //! Bulk loading, which builds a tree from the leaves upwards without copying or splitting any node.
 
 use super::keys::ConcatenatedKeys;
-use super::{BRANCH_MAX, KEY_BYTES_MAX, KeyTree, KeyTreeNode, LEAF_MAX, Subtree};
+use super::{KeyTree, KeyTreeNode, Subtree};
 use crate::state::kv::version::LatestKeyVersion;
+use crate::tuning;
 
 impl KeyTree {
     /// Builds a tree from keys that are sorted and distinct.
     pub(in crate::state::kv) fn from_sorted<'k>(
         keys: impl Iterator<Item = (&'k [u8], LatestKeyVersion)>,
     ) -> KeyTree {
-        let mut nodes = build_level(keys, LEAF_MAX, |keys, latest| KeyTreeNode::Leaf {
-            keys,
-            latest,
+        let mut nodes = build_level(keys, tuning::tree_leaf_keys(), |keys, latest| {
+            KeyTreeNode::Leaf { keys, latest }
         });
         while nodes.len() > 1 {
-            nodes = build_level(nodes.into_iter(), BRANCH_MAX, |separators, children| {
-                KeyTreeNode::Branch {
+            nodes = build_level(
+                nodes.into_iter(),
+                tuning::tree_branch_children(),
+                |separators, children| KeyTreeNode::Branch {
                     separators,
                     children,
-                }
-            });
+                },
+            );
         }
         let root = nodes.pop().map(|(_, root)| root).unwrap_or_default();
         KeyTree { root }
@@ -41,8 +43,8 @@ fn build_level<'k, T>(
         // A node always takes two items, however long their keys are, so that each level is smaller than the one below
         // it.
         while keys.len() < most
-            && let Some((key, item)) =
-                items.next_if(|(key, _)| keys.len() < 2 || bytes + key.len() <= KEY_BYTES_MAX)
+            && let Some((key, item)) = items
+                .next_if(|(key, _)| keys.len() < 2 || bytes + key.len() <= tuning::tree_key_bytes())
         {
             bytes += key.len();
             keys.push(key);

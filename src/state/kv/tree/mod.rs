@@ -8,23 +8,9 @@ mod walk;
 
 use super::version::LatestKeyVersion;
 use crate::planted::{Bug, planted};
+use crate::tuning;
 use keys::ConcatenatedKeys;
 use std::sync::Arc;
-
-/// Maximum number of keys in a leaf. The limit keeps changes cheap, because each change copies one leaf and the branch
-/// nodes above that leaf. In a simulation, nodes are so small that a few keys split and merge them on several levels.
-const LEAF_MAX: usize = if cfg!(simulated) { 3 } else { 64 };
-
-/// Maximum number of children of a branch node. It is kept small because copying a branch updates the reference count
-/// of every child.
-const BRANCH_MAX: usize = if cfg!(simulated) { 4 } else { 32 };
-
-/// Maximum total size of a node's keys in bytes. A larger node is split, unless it has only one key.
-const KEY_BYTES_MAX: usize = 16 << 10;
-
-/// Threshold for merging two neighbouring tree nodes after a removal. The nodes are merged if together they have at
-/// most this many items. The items are keys in a leaf and children in a branch node.
-const MERGE_MAX: usize = BRANCH_MAX / 2;
 
 /// B+ tree that maps each key to its latest version. Cloning it is cheap, because clones share their nodes.
 #[derive(Clone, Debug, Default)]
@@ -254,13 +240,14 @@ impl Subtree {
     }
 }
 
-/// Merges the two child nodes at the indices `left` and `left + 1` into one node, if together they have at most
-/// `MERGE_MAX` items.
+/// Merges the two child nodes at the indices `left` and `left + 1` into one node, if together they have few
+/// items. The items are keys in a leaf and children in a branch.
 fn merge_siblings(separators: &mut ConcatenatedKeys, children: &mut Vec<Subtree>, left: usize) {
     let Some(right) = children.get(left + 1) else {
         return;
     };
-    if children[left].node.len() + right.node.len() > MERGE_MAX {
+    let items_max = tuning::tree_leaf_keys().min(tuning::tree_branch_children() / 2);
+    if children[left].node.len() + right.node.len() > items_max {
         return;
     }
     let right = children.remove(left + 1);
@@ -325,10 +312,10 @@ impl KeyTreeNode {
     fn split(&mut self, grown: usize) -> KeyTreeNodeSplit {
         let len = self.len();
         let (keys, max_len) = match self {
-            KeyTreeNode::Leaf { keys, .. } => (keys, LEAF_MAX),
-            KeyTreeNode::Branch { separators, .. } => (separators, BRANCH_MAX),
+            KeyTreeNode::Leaf { keys, .. } => (keys, tuning::tree_leaf_keys()),
+            KeyTreeNode::Branch { separators, .. } => (separators, tuning::tree_branch_children()),
         };
-        let is_long = len > 1 && keys.bytes() > KEY_BYTES_MAX;
+        let is_long = len > 1 && keys.bytes() > tuning::tree_key_bytes();
         if len <= max_len && !is_long {
             return None;
         }

@@ -18,6 +18,7 @@ mod retention;
 mod sending;
 mod snapshot;
 mod transaction;
+mod tuning;
 mod value;
 mod versions;
 mod waits;
@@ -69,6 +70,7 @@ impl Plan {
         }
         time("limit_ms", self.limit_ms)?;
         self.check_cluster()?;
+        self.check_tuning()?;
         if let Some(bug) = &self.bug {
             check_bug_name("bug", bug)?;
         }

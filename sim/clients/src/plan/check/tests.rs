@@ -69,6 +69,22 @@ fn error_for_an_unknown_member_number_names_the_offending_field() {
 }
 
 #[test]
+fn unknown_and_out_of_range_tuning_values_are_rejected() {
+    for (line, message) in [
+        ("tree_leaf_keys = 1", "must be 2 to 64, not 1"),
+        ("tree_leaf_keys = 65", "must be 2 to 64, not 65"),
+        (
+            "leaf_keys = 2",
+            "there is no such tuning value; the most similar one is tree_leaf_keys",
+        ),
+    ] {
+        let name = line.split(' ').next().unwrap();
+        let error = validation_error(&format!("{BASE}\n[tuning]\n{line}"));
+        assert_eq!(error, format!("tuning.{name}: {message}"));
+    }
+}
+
+#[test]
 fn out_of_range_values_are_rejected_with_the_field_name() {
     assert_errors(&[
         (

@@ -14,6 +14,7 @@ use crate::storage::snapshot::{
     SnapshotCursor, SnapshotRowKey as _, SnapshotRowTable, StoreSnapshot,
 };
 use crate::storage::tables::KV;
+use crate::tuning;
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
@@ -21,10 +22,6 @@ use std::io;
 
 /// Size of a page in the generated bbolt file, in bytes. bbolt itself uses this size on most machines.
 const PAGE_BYTES: u64 = 4096;
-
-/// Soft limit on the total size in bytes of the rows that are read at a time. It is small in the simulation build, so
-/// that even a small backup is sent in several chunks.
-const ROWS_BYTES_SOFT_MAX: usize = if cfg!(simulated) { 1 << 10 } else { 1 << 20 };
 
 /// A backup in etcd's snapshot format, generated chunk by chunk while it is sent to a client.
 pub struct BackupStream {
@@ -142,8 +139,10 @@ impl BackupWriter {
         let read = match self.count_only {
             true => source
                 .snapshot
-                .rows_with_zeroed_blobs(&self.cursor, ROWS_BYTES_SOFT_MAX),
-            false => source.snapshot.rows(&self.cursor, ROWS_BYTES_SOFT_MAX),
+                .rows_with_zeroed_blobs(&self.cursor, tuning::backup_read_bytes()),
+            false => source
+                .snapshot
+                .rows(&self.cursor, tuning::backup_read_bytes()),
         };
         let (rows, next) = read.map_err(|failure| source.snapshot.report_failure(failure))?;
         for stored in rows
