@@ -117,7 +117,8 @@ pub trait Observer: Send + Sync + 'static {
     #[doc(hidden)]
     fn published_state(&self, _state: &crate::state::State) {}
 
-    /// Called before an unequal [`ObservedEvent::Compared`], with the parts of the state that differ.
+    /// Called with the parts of the state that differ from what a restart would derive, for example before an unequal
+    /// [`ObservedEvent::Compared`].
     #[doc(hidden)]
     fn state_differs(&self, _index: u64, _parts: &[&str]) {}
 

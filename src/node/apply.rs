@@ -487,6 +487,9 @@ impl LogEntryApplier {
         });
         self.store_writes(&applied.writes, hard_state)?;
         let auth_changed = applied.events.contains(&KeyOrAuthChangeEvent::AuthChanged);
+        if auth_changed {
+            self.note_outdated_permissions();
+        }
         if applied.events.len() >= tuning::large_deletion_keys() {
             drop_in_background(std::mem::take(&mut applied.events));
         }

@@ -37,6 +37,16 @@ impl LogEntryApplier {
         Ok(())
     }
 
+    /// Tells the observer if the permission cache is wrong, so that a report can show the change that caused it. The
+    /// verdict is left to the later checks.
+    pub(super) fn note_outdated_permissions(&self) {
+        if cfg!(simulated) && self.state.has_outdated_permissions() {
+            let index = self.state.meta().applied_index;
+            self.observer
+                .state_differs(index, &["the permission cache"]);
+        }
+    }
+
     /// Checks that the store's write with the sequence number `number` is durable.
     pub(super) fn check_durable(&self, number: u64) {
         if cfg!(simulated)

@@ -167,6 +167,11 @@ impl State {
         }
     }
 
+    /// Whether the permission cache differs from one that is rebuilt from the users and roles.
+    pub(crate) fn has_outdated_permissions(&self) -> bool {
+        self.auth.has_outdated_permissions()
+    }
+
     /// Names the parts in which this state differs from `other`.
     pub(crate) fn differences(&self, other: &State) -> Vec<&'static str> {
         let position = |state: &State| (state.applied_index, state.applied_term, state.digest);

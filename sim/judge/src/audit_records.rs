@@ -80,6 +80,10 @@ impl ExpectedRecord {
         self.present.push(name);
     }
 
+    fn has_index(&self) -> bool {
+        self.fields.iter().any(|(name, _)| *name == "index")
+    }
+
     fn is_met_by(&self, record: &Value) -> bool {
         self.wrong_fields(record).next().is_none()
     }
@@ -251,8 +255,8 @@ impl<'h> CallRecords<'h> {
 
     /// Returns a clause that shows the record of the same call, if only one field of it is wrong and its index is right.
     pub(crate) fn near_miss(&self, missing: &ExpectedRecord) -> Option<String> {
-        missing.fields.iter().find(|(name, _)| *name == "index")?;
-        self.lines.iter().find_map(|line| {
+        let mut lines = self.lines.iter().filter(|_| missing.has_index());
+        lines.find_map(|line| {
             let record: Value = serde_json::from_str(line).ok()?;
             match Vec::from_iter(missing.wrong_fields(&record))[..] {
                 [name] if name != "index" && !record["index"].is_null() => {
@@ -293,13 +297,13 @@ impl<'h> CallRecords<'h> {
             candidates: Vec::new(),
             owners: vec![None; records.len()],
         };
-        expected
-            .iter()
-            .filter(|it| it.level <= level)
-            .find(|expected| {
-                let candidates = (0..records.len()).filter(|at| expected.is_met_by(&records[*at]));
-                !matching.add(candidates.collect())
-            })
+        // If two calls compete for a record, it belongs to the one of which more is known.
+        let mut expected = Vec::from_iter(expected.iter().filter(|it| it.level <= level));
+        expected.sort_by_key(|it| !it.has_index());
+        expected.into_iter().find(|expected| {
+            let candidates = (0..records.len()).filter(|at| expected.is_met_by(&records[*at]));
+            !matching.add(candidates.collect())
+        })
     }
 }
 

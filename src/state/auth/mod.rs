@@ -101,12 +101,20 @@ impl AuthStore {
             }),
             permissions: PermissionCache::default(),
         };
-        for (name, user) in &store.users {
-            store
-                .permissions
-                .set_user(name, None, Some(user), &store.roles);
-        }
+        store.permissions = store.rebuilt_permissions();
         store
+    }
+
+    fn rebuilt_permissions(&self) -> PermissionCache {
+        let mut permissions = PermissionCache::default();
+        for (name, user) in &self.users {
+            permissions.set_user(name, None, Some(user), &self.roles);
+        }
+        permissions
+    }
+
+    pub(super) fn has_outdated_permissions(&self) -> bool {
+        self.permissions != self.rebuilt_permissions()
     }
 
     /// Implements a planted bug: restores outdated permissions. `before` is an earlier copy of the auth store. Each

@@ -1,7 +1,7 @@
 //! The steps of a race that happen to members: faults, restarts, snapshots, changes of keys, and delays.
 
 use super::step::{Importance, Participant, RaceStep};
-use super::subjects::{Subjects, numbers_after};
+use super::subjects::{Subjects, annotations, numbers_after};
 use gatehouse_judge::record::{
     Annotation, AnnotationKind, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind,
 };
@@ -49,15 +49,49 @@ pub(super) fn steps(history: &History, subjects: &Subjects<'_>, span: (u64, u64)
     steps
 }
 
-/// Returns the first difference between memory and store at a member that the verdict names, unless it names a call.
-pub(super) fn inconsistency(history: &History, subjects: &Subjects<'_>) -> Option<RaceStep> {
-    let mut all = annotations(history, AnnotationKind::Inconsistency);
-    let first =
-        all.find(|found| subjects.blamed.is_none() && subjects.members.contains(&found.member))?;
+pub(super) fn inconsistency(subjects: &Subjects<'_>) -> Option<RaceStep> {
     Some(RaceStep {
-        is_blamed: true,
-        ..annotated(first, "check", "differs", Importance::Cause)
+        is_blamed: subjects.blamed.is_none(),
+        ..annotated(
+            subjects.inconsistency?,
+            "check",
+            "differs",
+            Importance::Cause,
+        )
     })
+}
+
+/// Returns the last truncation of `member`'s log and its last compaction. Both release space and change its counts.
+pub(super) fn last_removals(history: &History, member: u64) -> Vec<RaceStep> {
+    let mut last = BTreeMap::new();
+    for event in &history.events {
+        let (label, text) = match &event.what {
+            HistoryEventKind::Truncated {
+                member: at,
+                first_index,
+            } if *at == member => (
+                "truncates",
+                format!("n{member} truncates its log before index {first_index}"),
+            ),
+            HistoryEventKind::Applied(entry)
+                if entry.member == member
+                    && entry.kind.ends_with("compact")
+                    && entry.decision == "ok" =>
+            {
+                (
+                    "compacts",
+                    format!("n{member} compacts its keys at index {}", entry.index),
+                )
+            }
+            _ => continue,
+        };
+        let note = Annotation::new(AnnotationKind::Inconsistency, event.at_us, member, text);
+        last.insert(
+            label,
+            annotated(&note, "entry", label, Importance::Decision),
+        );
+    }
+    last.into_values().collect()
 }
 
 /// Returns the first restart or snapshot of the blamed member after `after_us`, or a step that says that the member has
@@ -229,16 +263,6 @@ pub(super) fn delays(history: &History, steps: &[RaceStep]) -> Vec<RaceStep> {
         .map(|delay| (delay, Importance::Cause));
     let step = |(delay, importance)| annotated(delay, "delay", "delayed", importance);
     scheduled.chain(random).map(step).collect()
-}
-
-fn annotations(history: &History, kind: AnnotationKind) -> impl Iterator<Item = &Annotation> {
-    let batches = history.events.iter().filter_map(|event| match &event.what {
-        HistoryEventKind::Annotations { annotations } => Some(annotations),
-        _ => None,
-    });
-    batches
-        .flatten()
-        .filter(move |annotation| annotation.kind == kind)
 }
 
 fn annotated(

@@ -25,7 +25,14 @@ pub(super) fn steps(history: &History, verdict: &Verdict, count: usize) -> Vec<R
     }
     let subjects = Subjects::new(history, verdict);
     let mut steps = calls::steps(history, &subjects);
-    steps.extend(disturbances::inconsistency(history, &subjects));
+    let mut inconsistency = disturbances::inconsistency(&subjects);
+    // It matters to a call only if it came first, so it does not extend that race.
+    steps.extend(inconsistency.take_if(|_| subjects.blamed.is_none()));
+    if let [member, ..] = subjects.members[..]
+        && verdict.sentence.contains("storage check")
+    {
+        steps.extend(disturbances::last_removals(history, member));
+    }
     let decisive = steps
         .iter()
         .filter(|step| step.importance < Importance::Replication);
@@ -44,6 +51,7 @@ pub(super) fn steps(history: &History, verdict: &Verdict, count: usize) -> Vec<R
         };
     };
     steps.extend(disturbances::delays(history, &steps));
+    steps.extend(inconsistency);
     steps.extend(disturbances::steps(history, &subjects, span));
     let is_about_time = ["clock", "expire", " ms"]
         .iter()

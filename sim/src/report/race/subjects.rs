@@ -1,6 +1,8 @@
 //! Finds the calls, members and log indexes that a verdict is about.
 
-use gatehouse_judge::record::{History, HistoryEventKind, IssuedJwt, Op, Outcome};
+use gatehouse_judge::record::{
+    Annotation, AnnotationKind, History, HistoryEventKind, IssuedJwt, Op, Outcome,
+};
 use gatehouse_judge::verdict::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,6 +31,8 @@ pub(super) struct Subjects<'h> {
     /// The members that the verdict names, and those that received the named calls. The first is the blamed one.
     pub(super) members: Vec<u64>,
     pub(super) indexes: BTreeSet<u64>,
+    /// The first difference between memory and store at one of `members`.
+    pub(super) inconsistency: Option<&'h Annotation>,
     /// Whether the blamed call has no token, but ran as the user of an earlier call.
     pub(super) has_user_of_earlier_call: bool,
 }
@@ -45,6 +49,10 @@ impl<'h> Subjects<'h> {
                 - &numbers_after("state at index ", sentence).collect(),
             ..Subjects::default()
         };
+        // A member checks itself at arbitrary indexes.
+        if sentence.contains("storage check at index") {
+            subjects.indexes.clear();
+        }
         for event in &history.events {
             if let HistoryEventKind::Signed(jwt) = &event.what
                 && !subjects.is_login(jwt.call)
@@ -75,6 +83,11 @@ impl<'h> Subjects<'h> {
             .unwrap_or_default()
         {
             subjects.name(number);
+        }
+        let mut differences = annotations(history, AnnotationKind::Inconsistency);
+        subjects.inconsistency = differences.find(|found| subjects.members.contains(&found.member));
+        if let Some(found) = subjects.inconsistency.filter(|_| subjects.blamed.is_none()) {
+            subjects.indexes = numbers_after("index ", &found.description).collect();
         }
         if let Some(number) = subjects.earlier_call_of_same_user(history) {
             subjects.has_user_of_earlier_call = true;
@@ -289,4 +302,17 @@ pub(super) fn numbers_after<'t>(prefix: &'t str, text: &'t str) -> impl Iterator
         let begins_word = !text[..at].ends_with(char::is_alphanumeric);
         digits.parse().ok().filter(|_| begins_word)
     })
+}
+
+pub(super) fn annotations(
+    history: &History,
+    kind: AnnotationKind,
+) -> impl Iterator<Item = &Annotation> {
+    let batches = history.events.iter().filter_map(|event| match &event.what {
+        HistoryEventKind::Annotations { annotations } => Some(annotations),
+        _ => None,
+    });
+    batches
+        .flatten()
+        .filter(move |annotation| annotation.kind == kind)
 }

@@ -62,6 +62,13 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         (Bug::ForwardedInAnyTerm, &["and again in term"]),
         (Bug::SharedIdentitySlotB, &["the entry names the user"]),
         (Bug::ServesWhileStartingB, &["without"]),
+        (
+            Bug::MaintenanceRoleC,
+            &["revoke-role", "the permission cache"],
+        ),
+        (Bug::StorageMiscountA, &["truncates its log"]),
+        (Bug::StorageMiscountB, &["compacts its keys"]),
+        (Bug::AuditSkipsCancelledCall, &["indeterminate"]),
         (Bug::MirrorRevertsMovedClients, &["compact the source"]),
     ] {
         let run = failing_run(bug);
