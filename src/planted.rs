@@ -105,6 +105,8 @@ bugs! {
     KeyRotationD = "key-rotation/d" [P7],
     /// A watch that was opened with a JWT stays open although the JWT's signing key is no longer trusted.
     KeyRotationE = "key-rotation/e" [P13],
+    /// A client is taken for the user in its certificate although the member runs without `--client-cert-auth`.
+    CertificateNameWithoutFlag = "certificate-name-without-flag" [P1 P2 P4 P8 P12 P16],
     /// A token that an identity provider issued for another audience is accepted.
     ProviderTokenA = "provider-token/a" [P6],
     /// A member accepts a token from an external identity provider even if the token names the user `root`. Such a
@@ -116,6 +118,8 @@ bugs! {
     ProviderTokenD = "provider-token/d" [P29],
     /// A Lock or Campaign call keeps waiting, and can succeed, after the identity provider's token has expired.
     ProviderTokenE = "provider-token/e" [P29],
+    /// A token from an identity provider is accepted up to twice the allowed time before its `nbf` claim.
+    ProviderTokenF = "provider-token/f" [P6],
     /// A key-value request is rejected if an auth change is applied after the request's token was checked but before
     /// the request is applied. As in etcd, this happens even if the change concerns another user.
     StaleStampRefused = "stale-stamp-refused" [P18],
@@ -354,6 +358,8 @@ bugs! {
     AuditSkipsV2WatchEnd = "audit-log/i" [P24],
     /// Audit records omit the options of a request, such as the revision of a compaction.
     AuditOmitsRequestOptions = "audit-log/j" [P24],
+    /// The audit record of a denied call names its first key as missing, even if the user lacks only a later one.
+    AuditNamesWrongPermission = "audit-log/k" [P24],
     /// `--force-new-cluster` discards the log entries after the stored commit index. That index can be out of date
     /// after a crash, so entries that the member had already applied are lost.
     RecoveryDropsLogTail = "recovery-drops-log-tail" [P25],

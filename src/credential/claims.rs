@@ -106,6 +106,7 @@ impl JwtClaimRequirements {
             return Err("the token has expired");
         }
         let tolerance = u64::from(self.revision_optional) * PROVIDER_CLOCK_SKEW_S;
+        let tolerance = tolerance << u8::from(planted(Bug::ProviderTokenF));
         if now.saturating_add(tolerance) < not_before {
             return Err("the token's nbf claim is in the future");
         }

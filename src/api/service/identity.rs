@@ -139,9 +139,9 @@ impl Api {
     /// Identifies the caller of a call that has no token. With `--client-cert-auth`, the caller is the user named by
     /// the CN of the client certificate. Otherwise the caller is anonymous.
     fn resolve_certificate(&self, call: &CallContext, view: Arc<ReadView>) -> ResolvedCaller {
-        let common_name = call
-            .certificate()
-            .filter(|_| self.node.config().certificate_names);
+        let common_name = call.certificate().filter(|_| {
+            self.node.config().certificate_names || planted(Bug::CertificateNameWithoutFlag)
+        });
         let caller = match common_name {
             None => Caller::ANONYMOUS,
             Some(name) => {

@@ -108,19 +108,27 @@ impl RecordingClient {
     ) -> RecordingClient {
         let name = name.into();
         let certificate = certificate.filter(|_| environment.plan().cluster.tls);
-        if let Some(user) = certificate {
-            environment.event(HistoryEventKind::Certified {
-                client: name.as_str().into(),
-                user: user.into(),
-            });
-        }
-        RecordingClient {
+        let client = RecordingClient {
             name,
             environment: Arc::clone(environment),
             certificate: certificate.map(ToOwned::to_owned),
             channels: BTreeMap::new(),
             election_revisions: ElectionLeaderKeyCreateRevisions::default(),
             max_concurrent_calls: 1,
+        };
+        client.record_certificate(&client.name);
+        client
+    }
+
+    /// Records that the calls of the client `name` without a token are those of the user in this client's certificate.
+    fn record_certificate(&self, name: &str) {
+        if let Some(user) = &self.certificate
+            && !self.environment.plan().cluster.ignores_certificate_names
+        {
+            self.environment.event(HistoryEventKind::Certified {
+                client: name.into(),
+                user: user.as_str().into(),
+            });
         }
     }
 

@@ -7,7 +7,7 @@ use super::{CallParams, CallTransport, CompletedCall, RecordingClient, reply};
 use futures_util::future::join_all;
 use futures_util::stream;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::record::{HistoryEventKind, Op, Reply};
+use gatehouse_judge::record::{Op, Reply};
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status, Streaming};
 
@@ -62,15 +62,8 @@ impl RecordingClient {
             return self.name.clone();
         }
         let name = format!("{}#{lane}", self.name);
-        if let Some(user) = self
-            .certificate
-            .as_deref()
-            .filter(|_| lane > self.max_concurrent_calls)
-        {
-            self.environment.event(HistoryEventKind::Certified {
-                client: name.as_str().into(),
-                user: user.into(),
-            });
+        if lane > self.max_concurrent_calls {
+            self.record_certificate(&name);
         }
         self.max_concurrent_calls = self.max_concurrent_calls.max(lane);
         name

@@ -48,6 +48,7 @@ pub(super) enum GeneratedPlanPart {
     SpecialFocus = 72,
     ExtraChecks = 73,
     Tuning = 74,
+    CertificateNames = 75,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {

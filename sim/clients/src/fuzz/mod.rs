@@ -64,6 +64,14 @@ pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
             plan
         }
     };
+    if plan
+        .clients
+        .iter()
+        .any(|client| client.certificate.is_some())
+    {
+        plan.cluster.ignores_certificate_names =
+            rng(GeneratedPlanPart::CertificateNames).chance(0.3);
+    }
     tuning::add(&mut plan, &mut rng(GeneratedPlanPart::Tuning));
     plan
 }

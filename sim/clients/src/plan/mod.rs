@@ -186,6 +186,9 @@ pub struct ClusterSpec {
     /// Whether all connections use TLS. A client without a token is then authenticated by its certificate's CN.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tls: bool,
+    /// Whether members run without `--client-cert-auth`, so that a client with only a certificate is anonymous.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub ignores_certificate_names: bool,
     /// The amount of key history that automatic compaction retains. `None` disables automatic compaction.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention: Option<RecordedCompactionRetention>,
@@ -232,6 +235,7 @@ impl Default for ClusterSpec {
             compare_ms: 0,
             compare_at_start: false,
             tls: false,
+            ignores_certificate_names: false,
             retention: None,
             signed_tokens: None,
             audit: None,

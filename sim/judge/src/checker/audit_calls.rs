@@ -4,6 +4,7 @@
 //! index, as far as the history shows them. That includes calls whose client gave up. A stream that the member ends
 //! because of its permission or token must have a second record.
 
+use super::audit_denials::MissingPermissions;
 use super::audit_targets::{require_targets, rpc_name_and_level};
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
@@ -16,12 +17,20 @@ use serde_json::{Value, json};
 type ExpectedFields = Vec<(&'static str, Value)>;
 
 /// Reports the first call of each member that lacks a record.
-pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(super) fn check(
+    evidence: &IndexedHistory<'_>,
+    permissions: &MissingPermissions,
+    findings: &mut CheckFindings,
+) {
     for (member, records) in CallRecords::by_member(evidence.history) {
         let mut expected = Vec::new();
         for (number, reception, outcome) in records.due_calls() {
             let call = evidence.run.call(number);
-            expected.extend(first_record(evidence, call, reception, outcome));
+            if let Some(mut record) = first_record(evidence, call, reception, outcome) {
+                let missing = permissions.by_call.get(&number).cloned();
+                record.require(missing.map(|missing| ("missing", missing)));
+                expected.push(record);
+            }
             expected.extend(second_record(evidence, call));
         }
         if let Some((missing, (event, _))) = records.first_missing(&expected).zip(records.read) {

@@ -7,7 +7,6 @@
 //! Every `change` record must agree with the raft log, so that a reader can recognise a duplicate by its log index. The
 //! log indices of the records must increase, except after a restart or a failed write.
 
-use super::audit_calls;
 use super::evidence::{AgreedLogEntry, IndexedHistory};
 use super::findings::CheckFindings;
 use crate::audit_records::{WRITE_DELAY_US, member_with_disk_fault};
@@ -121,7 +120,6 @@ pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
             findings.violation(event, PROPERTY, &sentence, calls.into_iter().collect());
         }
     }
-    audit_calls::check(evidence, findings);
 }
 
 fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {

@@ -165,7 +165,7 @@ fn keys_of(op: &Op) -> Vec<Value> {
     }]
 }
 
-fn key_item(access: Option<GrantKind>, key: &str, range_end: &str) -> Value {
+pub(super) fn key_item(access: Option<GrantKind>, key: &str, range_end: &str) -> Value {
     let mut item = json!({ "key": escaped(key) });
     if let Some(access) = access {
         item["access"] = json!(match access {

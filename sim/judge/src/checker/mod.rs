@@ -15,7 +15,7 @@
 //!    calls that outlast a provider's token.
 //!    [`staleness`] measures how long revocations took to reach all members. [`retention`] checks automatic compaction.
 //!    If a serializable read does not match the state at its reported log index, [`serializable_reads`] looks for
-//!    another index that it matches. [`audit_log`] and [`audit_calls`] check the members' audit logs, and
+//!    another index that it matches. [`audit_log`], [`audit_calls`] and [`audit_denials`] check the audit logs, and
 //!    [`login_timeouts`] the logins that a member gave up.
 //!
 //! [`attribution`] determines which property a wrong decision violates. All checks report to [`findings`], which keeps
@@ -24,6 +24,7 @@
 
 mod attribution;
 mod audit_calls;
+mod audit_denials;
 mod audit_log;
 mod audit_targets;
 mod disturbances;
@@ -62,6 +63,7 @@ pub(crate) use statistics::{CallCounts, count};
 
 use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};
+use audit_denials::MissingPermissions;
 use evidence::{ClientCallTable, IndexedHistory};
 use findings::CheckFindings;
 use observers::ElectionObserveRpcChecker;
@@ -101,12 +103,14 @@ impl<'h> ParsedHistory<'h> {
         let mut queues = LockQueueChecker::of(&evidence);
         let mut observers = ElectionObserveRpcChecker::of(&evidence);
         let mut backups = RunningBackupChecker::of(&evidence);
+        let mut missing = MissingPermissions::of(&evidence);
         let pass = replay::replay(&evidence, &mut findings, |pass, indices, findings| {
             view_reads.visit_state(pass, indices.clone(), findings);
             rejections.visit_state(pass, indices.clone(), findings);
             watches.visit_state(pass, indices.clone());
             observers.visit_state(pass, indices.clone());
             backups.visit_state(pass, indices.clone());
+            missing.visit_state(pass, indices.clone());
             queues.visit_state(pass, indices, findings);
         });
         view_reads.finish(&pass, &mut findings);
@@ -131,6 +135,7 @@ impl<'h> ParsedHistory<'h> {
         login_timeouts::check(&pass, &mut findings);
         retention::check(&pass, &mut findings);
         audit_log::check(&evidence, &mut findings);
+        audit_calls::check(&evidence, &missing, &mut findings);
         let staleness = staleness::measure(&evidence, &view_reads.stale, &mut findings);
         serializable_reads::recheck(&evidence, view_reads.mismatches, &mut findings);
         let mut verdict = findings.verdict();

@@ -80,7 +80,7 @@ fn needs_identity_only(op: &Op) -> bool {
 /// The model recognises these roles by name alone, because no ordinary role can have such a name. Every history starts
 /// without roles, and even a cluster that does not support maintenance roles yet must refuse to create a role with one
 /// of their names.
-fn maintenance_role_for(op: &Op) -> Option<&'static str> {
+pub(crate) fn maintenance_role_for(op: &Op) -> Option<&'static str> {
     match op {
         Op::Compact { .. } => Some("gatehouse:compact"),
         Op::Snapshot {} => Some("gatehouse:backup"),

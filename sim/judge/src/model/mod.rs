@@ -19,6 +19,7 @@ mod transaction;
 mod watcher;
 
 pub(crate) use accounts::{AuthAccounts, sets_too_long_password};
+pub(crate) use authorisation::maintenance_role_for;
 pub(crate) use fingerprint::FingerprintHasher;
 pub(crate) use keyspace::Keyspace;
 pub(crate) use passwords::PasswordHistory;

@@ -257,7 +257,7 @@ fn config(plan: &Plan, member: u64) -> Config {
             per_user: plan.tokens.per_user_max,
             total: plan.tokens.total_max,
         },
-        certificate_names: plan.cluster.tls,
+        certificate_names: plan.cluster.tls && !plan.cluster.ignores_certificate_names,
         snapshot_count: plan.cluster.snapshot_count,
         snapshot_part_bytes: plan.cluster.snapshot_part_bytes,
         comparisons: CorruptionCheckConfig {

@@ -55,8 +55,8 @@ impl SimulatedCluster {
         let handle = Handle::current();
         let addresses: Vec<IpAddr> = (1..=plan.cluster.machines()).map(address).collect();
         costs::install(plan, seed, &addresses);
-        let (config, events) = (plan.cluster.signed_tokens.clone(), recorder.clone());
-        let jwt_keys = SimulatedJwtKeys::new(config, seed, move |what| events.event(what));
+        let events = recorder.clone();
+        let jwt_keys = SimulatedJwtKeys::new(plan, seed, move |what| events.event(what));
         let servers: Vec<SimulatedMember> = (1..=plan.cluster.machines())
             .map(|member| {
                 boot_member(

@@ -9,12 +9,12 @@ use super::jwt_key::{FormatChooser, JwtKey};
 use super::key_file_contents::{
     InvalidKeyFile, JWKS_FILE, KeyFileContents, MemberJwtKeyIds, PRIVATE_FILE, PUBLIC_FILE,
 };
-use super::provider::IdentityProvider;
+use super::provider::{IdentityProvider, clock_lag_s};
 use super::reload_monitor::{ExpectedKeyMetrics, KeyReloadMonitor};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use gatehouse::credential::jwt::{Jwt, JwtSettings, KeyFileReader};
-use gatehouse_clients::plan::{ExternalJwt, JwtConfig, KEY_ROTATIONS_MAX};
+use gatehouse_clients::plan::{ExternalJwt, JwtConfig, KEY_ROTATIONS_MAX, Plan};
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt};
 use serde_json::Value;
@@ -129,21 +129,21 @@ pub(crate) struct SimulatedJwtKeys {
 }
 
 impl SimulatedJwtKeys {
-    /// Creates the simulated JWT keys for a run with `seed`, whose JWT settings are `config`. `record` is a callback
+    /// Creates the simulated JWT keys for a run of `plan` with `seed`. `record` is a callback
     /// that adds an event to the run's history.
     pub(crate) fn new(
-        config: Option<JwtConfig>,
+        plan: &Plan,
         seed: u64,
         record: impl Fn(HistoryEventKind) + Send + Sync + 'static,
     ) -> SimulatedJwtKeys {
-        let state = config.map(|config| {
+        let state = plan.cluster.signed_tokens.clone().map(|config| {
             let rng = config
                 .varied_formats
                 .then(|| Rng::new(seed, RngPurpose::KeyFormats));
             let mut formats = FormatChooser(rng);
             Arc::new(Mutex::new(JwtKeyState {
                 config,
-                provider: IdentityProvider::new(&mut formats),
+                provider: IdentityProvider::new(clock_lag_s(plan), &mut formats),
                 formats,
                 members: BTreeMap::new(),
                 external_key: 1,

@@ -4,7 +4,7 @@ use super::jwt_key::{
     FormatChooser, JwtKey, PROVIDER_KEY, UNTRUSTED_KEY, UNUSABLE_KEY, encode_jwt, sign_with_secret,
 };
 use gatehouse::credential::jwt::JwtClaimRequirements;
-use gatehouse_clients::plan::{ExternalJwt, KEY_ROTATIONS_MAX, ProviderTokenFlaw};
+use gatehouse_clients::plan::{ExternalJwt, FaultKind, KEY_ROTATIONS_MAX, Plan, ProviderTokenFlaw};
 use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 
@@ -14,9 +14,8 @@ const AUDIENCE: &str = "gatehouse";
 /// Key id (`kid`) of the JWKS entries that members must skip.
 const UNUSABLE_KEY_ID: &str = "unusable";
 
-/// Distance of a token's `nbf` claim from its expiry, in seconds. It exceeds the sum of the longest token lifetime and
-/// the largest clock skew in a plan, so all members agree on whether that time has come.
-const NOT_BEFORE_DISTANCE_S: u64 = 30 * 86_400;
+/// Time by which a token's `nbf` claim may be ahead of a member's clock (`docs/jwt.md`), in seconds.
+const NOT_BEFORE_TOLERANCE_S: u64 = 60;
 
 /// Use of key ids (`kid`) in the provider's JWKS file.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,10 +34,12 @@ pub(super) struct IdentityProvider {
     methods: Vec<&'static str>,
     key_ids: KeyIds,
     user_claim: &'static str,
+    /// Longest time by which a member's clock can be behind, in seconds.
+    clock_lag_s: u64,
 }
 
 impl IdentityProvider {
-    pub(super) fn new(formats: &mut FormatChooser) -> IdentityProvider {
+    pub(super) fn new(clock_lag_s: u64, formats: &mut FormatChooser) -> IdentityProvider {
         let rsa = formats.one_of(&["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"]);
         let mut methods = vec!["EdDSA", "ES256", rsa, "ES512", "ES384"];
         assert!(methods.len() as u64 > KEY_ROTATIONS_MAX);
@@ -52,6 +53,7 @@ impl IdentityProvider {
                 KeyIds::Absent,
             ]),
             user_claim: formats.one_of(&["sub", "email"]),
+            clock_lag_s,
         }
     }
 
@@ -160,7 +162,9 @@ impl IdentityProvider {
         let mut claims = json!({ "iss": ISSUER, "aud": audience, "exp": expiry });
         claims[self.user_claim] = issue.user.as_str().into();
         if formats.sometimes() {
-            claims["nbf"] = expiry.saturating_sub(NOT_BEFORE_DISTANCE_S).into();
+            // The latest time that every member must accept from now on.
+            let latest = expiry.saturating_sub(issue.ttl_s) + NOT_BEFORE_TOLERANCE_S;
+            claims["nbf"] = latest.saturating_sub(self.clock_lag_s).into();
         }
         if formats.sometimes() {
             claims["email_verified"] = true.into();
@@ -193,7 +197,8 @@ impl IdentityProvider {
             }
             ProviderTokenFlaw::NotYetValid => {
                 let expiry = claims["exp"].as_u64().unwrap_or_default();
-                claims["nbf"] = (expiry + NOT_BEFORE_DISTANCE_S).into();
+                // The earliest time with which the token expires, on any clock, before it becomes valid.
+                claims["nbf"] = (expiry + NOT_BEFORE_TOLERANCE_S).into();
             }
             ProviderTokenFlaw::UnverifiedEmail => {
                 claims["email_verified"] = formats.one_of(&[json!(false), json!("false")]);
@@ -218,6 +223,29 @@ impl IdentityProvider {
         }
         true
     }
+}
+
+/// Returns an upper bound of the time by which a member's clock falls behind in `plan`, in seconds.
+pub(super) fn clock_lag_s(plan: &Plan) -> u64 {
+    let mut kinds = plan.faults.iter().map(|fault| &fault.kind);
+    if kinds.any(|kind| {
+        matches!(
+            kind,
+            FaultKind::ClockDrift { .. } | FaultKind::ClockJump { .. }
+        )
+    }) {
+        return u64::MAX;
+    }
+    let slowest = plan
+        .cluster
+        .drift_ppm
+        .iter()
+        .min()
+        .map_or(0, |ppm| *ppm.min(&0));
+    slowest
+        .unsigned_abs()
+        .saturating_mul(plan.limit_ms)
+        .div_ceil(1_000_000_000)
 }
 
 fn remove_claim(claims: &mut Value, name: &str) {
