@@ -258,6 +258,8 @@ bugs! {
     /// The member that receives a v2 API request checks the permission against its own, possibly stale state, as etcd
     /// does.
     V2DecidedByReceiver = "v2-decided-by-receiver" [P20],
+    /// A v2 watch ignores its `waitIndex`, and waits for the next change.
+    V2WatchSkipsHistory = "v2-watch-skips-history" [P20],
     /// A member with an empty data directory starts as a new member, without asking its peers whether it has run
     /// before. If it has lost its data, it then votes without the log entries that it once acknowledged.
     BlankVotesAtOnce = "blank-votes-at-once" [P11],

@@ -125,6 +125,7 @@ fn extended_http_request(v2_request: &V2ExtendedAsk) -> Option<V2HttpRequest> {
     let (method, path, body) = match v2_request {
         V2ExtendedAsk::GetRecursive { key } => get(format!("keys{key}?recursive=true")),
         V2ExtendedAsk::WatchRecursive { key } => get(format!("keys{key}?recursive=true&wait=true")),
+        V2ExtendedAsk::WatchHistory { key } => get(format!("keys{key}?wait=true&waitIndex=1")),
         V2ExtendedAsk::Delete { key, recursive } => (
             Method::DELETE,
             format!("keys{key}?recursive={recursive}"),

@@ -46,6 +46,11 @@ pub enum V2ExtendedAsk {
         /// Key or directory to watch.
         key: Text,
     },
+    /// Returns the first change of a key (`waitIndex=1`), and waits for it if there has been none.
+    WatchHistory {
+        /// Key to watch.
+        key: Text,
+    },
     /// Deletes a key or a directory.
     Delete {
         /// Key or directory to delete.
@@ -121,6 +126,7 @@ impl V2ExtendedAsk {
         match self {
             V2ExtendedAsk::GetRecursive { key } => format!("recursive get {key}"),
             V2ExtendedAsk::WatchRecursive { key } => format!("recursive watch {key}"),
+            V2ExtendedAsk::WatchHistory { key } => format!("watch {key} from index 1"),
             V2ExtendedAsk::Delete { key, recursive } => match recursive {
                 true => format!("recursive delete {key}"),
                 false => format!("delete {key}"),

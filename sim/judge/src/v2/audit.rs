@@ -111,7 +111,9 @@ fn user_and_request(op: &Op) -> Option<(&str, AuditedRequest)> {
             &call.user,
             match &call.ask {
                 V2ExtendedAsk::GetRecursive { key } => ("V2Get", Reads, keys("read", key)),
-                V2ExtendedAsk::WatchRecursive { key } => ("V2Watch", Reads, keys("read", key)),
+                V2ExtendedAsk::WatchRecursive { key } | V2ExtendedAsk::WatchHistory { key } => {
+                    ("V2Watch", Reads, keys("read", key))
+                }
                 V2ExtendedAsk::Delete { key, .. } => ("V2Delete", Writes, keys("write", key)),
                 V2ExtendedAsk::UserGet { name } => ("V2AuthGet", Reads, user(name)),
                 V2ExtendedAsk::RoleGet { role: name } => ("V2AuthGet", Reads, role(name)),

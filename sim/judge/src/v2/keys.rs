@@ -13,6 +13,8 @@ pub(super) struct V2Keys {
     directories: BTreeSet<Text>,
     /// Every pair of key and value that has been written, because a watch may return an earlier value.
     written: BTreeSet<(Text, Text)>,
+    /// The first value of each key, which a watch from the start returns.
+    first_values: BTreeMap<Text, Option<Text>>,
 }
 
 /// Iterates over the ancestors of `path`, from the root down.
@@ -33,6 +35,10 @@ impl V2Keys {
     /// Returns the current value of the key `path`, if it is known.
     pub(super) fn value(&self, path: &str) -> Option<&Text> {
         self.values.get(path)?.as_ref()
+    }
+
+    pub(super) fn first_value(&self, path: &str) -> Option<&Text> {
+        self.first_values.get(path)?.as_ref()
     }
 
     /// Iterates over the keys in `scope` to which `value` has ever been written.
@@ -72,6 +78,9 @@ impl V2Keys {
         let above = ancestors(path).skip(1);
         self.directories.extend(above.map(Text::from));
         self.values.insert(path.clone(), value.cloned());
+        self.first_values
+            .entry(path.clone())
+            .or_insert(value.cloned());
         let pair = value.map(|value| (path.clone(), value.clone()));
         self.written.extend(pair);
         Ok(())

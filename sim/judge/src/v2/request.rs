@@ -12,6 +12,8 @@ pub(super) struct V2Scope {
     /// Whether the request names the path with a trailing slash.
     pub(super) slash: bool,
     pub(super) recursive: bool,
+    /// Whether a watch begins at the first change, instead of the next one.
+    pub(super) from_start: bool,
 }
 
 impl V2Scope {
@@ -20,6 +22,7 @@ impl V2Scope {
             path: key.trim_end_matches('/').into(),
             slash: key.ends_with('/'),
             recursive,
+            from_start: false,
         }
     }
 
@@ -128,6 +131,10 @@ impl V2Request {
         match ask.clone() {
             V2ExtendedAsk::GetRecursive { key } => V2Request::Get(V2Scope::new(&key, true)),
             V2ExtendedAsk::WatchRecursive { key } => V2Request::Watch(V2Scope::new(&key, true)),
+            V2ExtendedAsk::WatchHistory { key } => V2Request::Watch(V2Scope {
+                from_start: true,
+                ..V2Scope::new(&key, false)
+            }),
             V2ExtendedAsk::Delete { key, recursive } => {
                 V2Request::Delete(V2Scope::new(&key, recursive))
             }

@@ -76,7 +76,7 @@ impl V2State {
     }
 
     /// Returns whether the permitted watch `call` may report `value`. That is any current or earlier value of a watched
-    /// key, except of a plain key that the caller may access only as a directory.
+    /// key, except of a plain key that the caller may access only as a directory. From the start, it is the first value.
     pub(super) fn watch_may_report(&self, call: &V2Call, value: &Text) -> bool {
         call.request.scope().is_some_and(|scope| {
             let access = self
@@ -84,6 +84,7 @@ impl V2State {
                 .path_access(&self.auth.access_of(call), scope, true);
             let mut keys = self.keys.keys_written_with(scope, value);
             keys.any(|key| access == V2PathAccess::Full || *key != scope.path)
+                && (!scope.from_start || self.keys.first_value(&scope.path) == Some(value))
         })
     }
 

@@ -99,7 +99,10 @@ impl V2RequestGenerator<'_> {
         };
         let is_watch = matches!(
             request,
-            Basic(V2Ask::Watch { .. }) | Extended(V2ExtendedAsk::WatchRecursive { .. })
+            Basic(V2Ask::Watch { .. })
+                | Extended(
+                    V2ExtendedAsk::WatchRecursive { .. } | V2ExtendedAsk::WatchHistory { .. }
+                )
         );
         let password = match user {
             "" => Text::default(),
@@ -137,6 +140,7 @@ impl V2RequestGenerator<'_> {
             5 | 6 => Extended(V2ExtendedAsk::Delete { key, recursive }),
             7 if recursive => Extended(V2ExtendedAsk::WatchRecursive { key }),
             7 => Basic(V2Ask::Watch { key }),
+            12 if !recursive => Extended(V2ExtendedAsk::WatchHistory { key }),
             _ if recursive => Extended(V2ExtendedAsk::GetRecursive { key }),
             _ => Basic(V2Ask::Get {
                 key,
