@@ -315,7 +315,7 @@ fn journal_stores_large_entry_batches_as_references_into_the_blob_file() {
     assert!(
         !journal
             .windows(large_bytes())
-            .any(|bytes| bytes == [7; large_bytes()])
+            .any(|bytes| bytes == vec![7; large_bytes()])
     );
     let killed = files.crashed();
     // Let the member continue, then cut the power.
