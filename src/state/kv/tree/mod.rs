@@ -311,11 +311,15 @@ impl KeyTreeNode {
     /// Keys that are inserted in ascending order thus fill their nodes completely.
     fn split(&mut self, grown: usize) -> KeyTreeNodeSplit {
         let len = self.len();
-        let (keys, max_len) = match self {
-            KeyTreeNode::Leaf { keys, .. } => (keys, tuning::tree_leaf_keys()),
-            KeyTreeNode::Branch { separators, .. } => (separators, tuning::tree_branch_children()),
+        // A branch keeps three children, however long their keys are. If every new child split it, every new key would
+        // add a level to the tree.
+        let (keys, min_len, max_len) = match self {
+            KeyTreeNode::Leaf { keys, .. } => (keys, 1, tuning::tree_leaf_keys()),
+            KeyTreeNode::Branch { separators, .. } => {
+                (separators, 3, tuning::tree_branch_children())
+            }
         };
-        let is_long = len > 1 && keys.bytes() > tuning::tree_key_bytes();
+        let is_long = len > min_len && keys.bytes() > tuning::tree_key_bytes();
         if len <= max_len && !is_long {
             return None;
         }
@@ -350,4 +354,39 @@ fn split_and_shrink<T>(list: &mut Vec<T>, at: usize) -> Vec<T> {
     let tail = list.split_off(at);
     list.shrink_to_fit();
     tail
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::KvRevision;
+    use crate::state::kv::version::KeyVersion;
+
+    fn depth(tree: &Subtree) -> usize {
+        match &*tree.node {
+            KeyTreeNode::Leaf { .. } => 1,
+            KeyTreeNode::Branch { children, .. } => 1 + depth(&children[0]),
+        }
+    }
+
+    #[test]
+    fn tree_of_long_keys_has_logarithmic_depth() {
+        // The keys are ascending, scattered and descending.
+        for stride in [1, 37, 255] {
+            let mut tree = KeyTree::default();
+            for number in 0..=u8::MAX {
+                let key = vec![number.wrapping_mul(stride); tuning::tree_key_bytes() + 1];
+                let (at, version) = (KvRevision::default(), KeyVersion::TOMBSTONE);
+                tree.insert(
+                    &key,
+                    LatestKeyVersion {
+                        at,
+                        version,
+                        id: Default::default(),
+                    },
+                );
+            }
+            assert!(depth(&tree.root) <= 9, "{stride}: {}", depth(&tree.root));
+        }
+    }
 }
