@@ -15,6 +15,11 @@ pub(in crate::node) fn admit(
     raft: &RawNode<RaftLogStore>,
     message: &Message,
 ) -> Result<bool, MemberError> {
+    // Raft takes a message without a term for a local one, and skips all checks of the term. Only a forwarded ReadIndex
+    // request has none, and raft panics if it has to forward one that has a term.
+    if (message.term == 0) != (message.get_msg_type() == MessageType::MsgReadIndex) {
+        return Ok(false);
+    }
     match message.get_msg_type() {
         MessageType::MsgAppend => admit_append(raft, message),
         MessageType::MsgHeartbeat => admit_heartbeat(raft, message),

@@ -200,6 +200,7 @@ impl SnapshotInbox {
         let snapshot = message.get_snapshot();
         let members = snapshot.get_metadata().get_conf_state();
         let is_valid = message.get_msg_type() == MessageType::MsgSnapshot
+            && message.term > 0
             && message.to == self.member_id
             && message.from == part.sender
             && message.from != self.member_id

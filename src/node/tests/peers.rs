@@ -150,7 +150,10 @@ fn peer_messages_that_would_make_raft_panic_are_dropped() {
         );
         for message in [
             gap,
-            message(MessageType::MsgReadIndex, peer, leader),
+            Message {
+                term: 0,
+                ..message(MessageType::MsgReadIndex, peer, leader)
+            },
             message(MessageType::MsgPropose, peer, leader),
             message(MessageType::MsgSnapshot, peer, leader),
             message(MessageType::MsgHup, peer, leader),
@@ -159,6 +162,39 @@ fn peer_messages_that_would_make_raft_panic_are_dropped() {
         }
         assert_eq!(cluster.failure(leader), None);
         write(&cluster.node(leader).await, "k", "w").await.unwrap();
+    });
+}
+
+#[test]
+fn only_read_index_requests_are_accepted_without_a_term() {
+    with_peer_client(29, |cluster, leader, _| async move {
+        let (follower, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+        let channel = Channel::new(format!("10.0.0.{follower}:2380"), ChannelOptions::default());
+        let mut client = PeerClient::new(channel);
+        for (kind, term) in [
+            (MessageType::MsgAppend, 0),
+            (MessageType::MsgHeartbeat, 0),
+            (MessageType::MsgRequestVote, 0),
+            (MessageType::MsgRequestPreVote, 0),
+            (MessageType::MsgReadIndex, 1),
+        ] {
+            // The entry conflicts with a committed one, and the commit index is beyond the log.
+            let entry = Entry {
+                index: 1,
+                term: 9,
+                ..Entry::default()
+            };
+            let message = Message {
+                term,
+                commit: 1_000,
+                entries: vec![entry].into(),
+                ..message(kind, other, follower)
+            };
+            assert_eq!(stream_error_after(&mut client, frame(&message)).await, None);
+        }
+        write(&cluster.node(follower).await, "k", "w")
+            .await
+            .unwrap();
     });
 }
 
