@@ -6,7 +6,7 @@ use std::io;
 /// Length of the magic number at the start of a redb file (see redb's `docs/design.md`).
 const MAGIC_BYTES: u64 = 9;
 /// Size of the header page of a redb file, which contains the magic number.
-const HEADER_PAGE_BYTES: u64 = 4096;
+pub(super) const HEADER_PAGE_BYTES: u64 = 4096;
 
 /// Upper bound on the size of a newly created redb file, in bytes. A file that is larger than this cannot be new, and
 /// must have held data at some point.

@@ -16,6 +16,7 @@ use super::batch::SimWriteBatch;
 use super::content::SimFileContent;
 use super::data_file::DataFile;
 use super::injected_errors::{DiskOperation, InjectedDiskErrors, io_error};
+use super::interrupted_creation::HEADER_PAGE_BYTES;
 use super::sim_register::SimDatabaseCommitCounterFile;
 use super::slot::CommitRegisterSlot;
 use crate::platform::seeded_rng::SeededRng;
@@ -513,6 +514,12 @@ impl SimDiskState {
 
     /// See [`super::Disk::unsynced_write`].
     pub(super) fn unsynced_write(&self, file: DataFile, bytes: &Range<u64>) -> Option<u64> {
+        // After the sync of a commit, redb updates its lists of free pages, and a full cache writes those out. They
+        // belong to the next commit. No page is part of a commit until the header is written.
+        let since_sync = match file {
+            DataFile::Store => &(0..HEADER_PAGE_BYTES),
+            DataFile::Journal | DataFile::Blobs => bytes,
+        };
         let file = match file {
             // A power cut could lose the whole file, together with its name.
             DataFile::Store if self.store != self.durable_store => return Some(0),
@@ -520,15 +527,15 @@ impl SimDiskState {
             DataFile::Journal => JOURNAL,
             DataFile::Blobs => BLOBS,
         };
-        let sealed = self
+        let mut sealed = self
             .pending_changes
             .iter()
             .filter_map(|change| match change {
                 PendingDiskChange::Writes(to, batch) if *to == file => Some(batch),
                 _ => None,
             });
-        let mut batches = sealed.chain([&self.files[file].unsynced]);
-        batches.find_map(|batch| batch.first_write_to(bytes))
+        let in_sync = sealed.find_map(|batch| batch.first_write_to(bytes));
+        in_sync.or_else(|| self.files[file].unsynced.first_write_to(since_sync))
     }
 
     /// Sets the free space of the disk to `blocks` blocks, in addition to the blocks that are already in use. `None`
