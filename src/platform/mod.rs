@@ -57,6 +57,8 @@ pub use blocking::blocking;
 #[doc(hidden)]
 pub use dedicated_thread::spawn_on_own_thread;
 #[doc(hidden)]
+pub use disk::STORE_FILE;
+#[doc(hidden)]
 pub use disk::{
     CommitRegisterSlot, DatabaseCommitCounterFileHandle, DiskFile, REGISTER_BYTES, REPLACE,
 };

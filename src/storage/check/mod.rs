@@ -107,7 +107,7 @@ impl Storage {
 
 fn check_range(disk: &Disk, file: DataFile, bytes: Range<u64>) -> Result<(), String> {
     disk.unsynced_write(file, bytes).map_or(Ok(()), |at| {
-        let file = file.name();
+        let file = file.name().display().to_string();
         Err(format!("the write at byte {at} of {file} is not synced"))
     })
 }
