@@ -134,6 +134,18 @@ pub trait Observer: Send + Sync + 'static {
     #[doc(hidden)]
     fn not_durable(&self, _subject: &str, _problem: &str) {}
 
+    /// Called in a simulation when the member sends `count` raft messages.
+    #[doc(hidden)]
+    fn messages_sent(&self, _count: usize) {}
+
+    /// Called in a simulation at every tick. `first_busy` names a part of the event loop that holds work, if any does.
+    #[doc(hidden)]
+    fn ticked(&self, _first_busy: &dyn Fn() -> Option<&'static str>) {}
+
+    /// Called in a simulation at startup. `first_busy` names a part of the client API that holds work, if any does.
+    #[doc(hidden)]
+    fn api_started(&self, _first_busy: Box<dyn Fn() -> Option<&'static str> + Send>) {}
+
     /// Called when a member that keeps an audit log begins to handle a call, or a request on a stream. `call` is the
     /// client's `x-request-id`, empty if it sent none.
     fn audited_call_received(&self, _call: &str) {}

@@ -423,6 +423,20 @@ bugs! {
     LargeWritesShareOneQueue = "large-writes-share-one-queue" [P32],
     /// A full token table rejects the logins of root.
     RootLockedOut = "root-locked-out" [P1],
+    /// A waiting Lock or Campaign call does not watch the key ahead of its own, and misses its turn.
+    LockMissesItsTurn = "lock-misses-its-turn" [P19],
+    /// The digest does not cover the lease of a key.
+    DigestOmitsLease = "digest-omits-lease" [P9],
+    /// A user stays in the index of open watches after its last watch has closed.
+    LeakA = "resource-leak/a" [P33],
+    /// The task that sends a backup never ends.
+    LeakB = "resource-leak/b" [P33],
+    /// A client stays in the table of a shared limit after it has released its share.
+    LeakC = "resource-leak/c" [P33],
+    /// The leader sends an empty append message to every follower at every tick.
+    WastedWorkA = "wasted-work/a" [P33],
+    /// A member syncs its journal for every batch of raft's work, even for a heartbeat.
+    WastedWorkB = "wasted-work/b" [P33],
 }
 
 impl Bug {

@@ -132,6 +132,10 @@ impl ReadIndexBatcher {
         Some(self.context())
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.joining.is_empty() && self.outstanding.is_none()
+    }
+
     /// Returns a new, unique context for a ReadIndex request.
     fn context(&mut self) -> Vec<u8> {
         self.contexts += 1;

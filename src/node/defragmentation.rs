@@ -62,6 +62,10 @@ impl DefragmentationState {
         self.queued.push(caller);
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.phase.is_none() && self.callers.is_empty() && self.queued.is_empty()
+    }
+
     /// Moves the queued callers to the list of callers that the next defragmentation will answer. Returns whether any
     /// caller is waiting, that is, whether a defragmentation should start.
     pub(super) fn start(&mut self) -> bool {

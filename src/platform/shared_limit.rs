@@ -11,6 +11,7 @@ use tokio::sync::Semaphore;
 pub(crate) struct SharedLimit<K>(Mutex<Usage<K>>);
 
 struct Usage<K> {
+    capacity: usize,
     free: usize,
     /// Multiple of `free` that one owner may hold.
     factor: usize,
@@ -32,10 +33,17 @@ impl<K: Ord> SharedLimit<K> {
     /// Creates a limit of which an owner may hold `factor` times as much as is still free.
     pub(crate) fn with_factor(capacity: usize, factor: usize) -> Arc<SharedLimit<K>> {
         Arc::new(SharedLimit(Mutex::new(Usage {
+            capacity,
             free: capacity,
             factor,
             held: BTreeMap::new(),
         })))
+    }
+
+    /// Whether every share has been released.
+    pub(crate) fn is_unused(&self) -> bool {
+        let usage = lock(&self.0);
+        usage.free == usage.capacity && usage.held.is_empty()
     }
 
     /// Takes `amount` for `owner`, unless that is more than the owner may hold.
@@ -74,7 +82,7 @@ impl<K: Ord> Drop for Share<K> {
         usage.free += self.amount;
         if let Some(held) = usage.held.get_mut(&self.owner) {
             *held -= self.amount;
-            if *held == 0 {
+            if *held == 0 && !planted(Bug::LeakC) {
                 usage.held.remove(&self.owner);
             }
         }
@@ -127,7 +135,7 @@ mod tests {
         let shares = [take_all("a"), take_all("b"), take_all("c")];
         assert_eq!(shares.each_ref().map(Vec::len), [32, 16, 8]);
         drop(shares);
-        assert!(lock(&limit.0).held.is_empty());
+        assert!(limit.is_unused());
         assert!(limit.try_acquire("a", 65).is_none());
         assert!(limit.try_acquire("a", 64).is_some());
     }

@@ -14,11 +14,12 @@ use super::outcome::{
 use super::record::{
     KvRecord, KvRevision, LeaseRecord, MemberRecord, MemberRole, StateMeta, TokenRecord, UserRecord,
 };
+use crate::planted::{Bug, planted};
 
 /// Computes the digest after one more log entry. The digest is a running hash over all applied log entries. `applied`
 /// is the outcome of the new entry. `meta` must be the metadata after that entry, except that `meta.digest` must still
 /// hold the previous digest.
-pub(super) fn of_entry(meta: &StateMeta, applied: &AppliedEntry) -> u64 {
+pub fn of_entry(meta: &StateMeta, applied: &AppliedEntry) -> u64 {
     let mut fingerprint = StateHasher::default();
     fingerprint.number(meta.digest);
     fingerprint.number(applied.index);
@@ -74,7 +75,12 @@ impl StateHasher {
         self.signed_array([at.main, at.sub]);
         self.bytes(key);
         self.bytes(value);
-        self.signed_array([*create_revision, *version, *lease]);
+        let lease = if planted(Bug::DigestOmitsLease) {
+            0
+        } else {
+            *lease
+        };
+        self.signed_array([*create_revision, *version, lease]);
         self.flag(*tombstone);
     }
 

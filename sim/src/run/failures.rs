@@ -20,6 +20,7 @@ use std::time::Duration;
 pub(super) const PANIC: &str = "panic";
 const PROGRESS: &str = "P17";
 const JWT_KEYS: &str = "P7";
+const AGREEMENT: &str = "P9";
 const DERIVED_DATA: &str = "P10";
 const DURABILITY: &str = "P11";
 const SCENARIO: &str = "scenario";
@@ -32,7 +33,8 @@ pub(super) struct SetupAndLivenessResults {
     pub(super) liveness: Result<(), liveness::LivenessFailure>,
     /// First violation of the promises about loading JWT keys, in any phase.
     pub(super) jwt_key_violation: Option<String>,
-    /// First violation that the plan's extra checks, or those of its mirror or greedy clients, found at the end of the run.
+    /// First violation that the checks at the end of the run found: those of resources, the plan's extra checks, or those
+    /// of its mirror or greedy clients.
     pub(super) extra_checks: Result<(), Verdict>,
     pub(super) key_log_lines: ExpectedKeyLogLines,
 }
@@ -124,6 +126,7 @@ pub(super) fn extra_check_failure(
     log: &CapturedLog,
 ) -> Option<Verdict> {
     let findings = [
+        (AGREEMENT, &record.digests.first_failure),
         (DERIVED_DATA, &record.states.first_inconsistency),
         (DURABILITY, &record.first_not_durable),
         (DERIVED_DATA, &record.first_failed_recount),

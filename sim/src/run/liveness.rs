@@ -395,10 +395,7 @@ async fn record_hashes(
         let mut statuses = Vec::new();
         let (mut answered, mut login_member) = (0, None);
         // Recompute the list in every round, since a member can go out of service at any time.
-        let all = 1..=context.cluster.size();
-        let members: Vec<u64> = all
-            .filter(|member| context.cluster.must_serve(*member))
-            .collect();
+        let members = context.cluster.voters();
         let by_member = members.iter().map(|member| {
             let caller = callers.remove(member);
             (*member, caller.unwrap_or_else(|| hash_client(context)))

@@ -24,6 +24,7 @@ pub mod log_lines;
 mod mirror;
 mod plain_cluster;
 mod recorder;
+mod resources;
 mod watchdog;
 
 pub use batch::{RunSpec, run_all, run_each};
@@ -362,6 +363,7 @@ async fn run_phases(
     if setup.is_ok() {
         run_safety_phase(&context).await;
     }
+    let budget = resources::check_budget(&context);
     context.cluster.heal();
     tracker.heal().await;
     context.recorder.event(HistoryEventKind::Healed);
@@ -370,8 +372,9 @@ async fn run_phases(
     } else {
         Ok(())
     };
-    let mut extra_checks = Ok(());
+    let (mut extra_checks, mut checks_idle) = (Ok(()), false);
     if setup.is_ok() && liveness.is_ok() {
+        let voters = context.cluster.voters();
         context.cluster.record_audit_logs(&context.plan).await;
         if !context.plan.checks.is_empty() {
             let context = Arc::clone(&context);
@@ -379,11 +382,17 @@ async fn run_phases(
             // The task is never aborted, and its panic would end the whole simulation.
             extra_checks = checks.await.unwrap_or(Ok(()));
         }
+        // The check of backups may stop a member, and proposals stay pending without a quorum.
+        checks_idle = context.cluster.etcd().is_none() && context.cluster.voters() == voters;
     }
     context
         .recorder
         .add_to_trace(&context.cluster.io_counters());
     context.recorder.add_to_trace(&[madsim::rand::random()]);
+    extra_checks = extra_checks.and(budget);
+    if checks_idle && extra_checks.is_ok() {
+        extra_checks = resources::check_idle(&context).await;
+    }
     context.cluster.shut_down().await;
     SetupAndLivenessResults {
         setup,

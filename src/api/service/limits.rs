@@ -74,6 +74,27 @@ impl ClientLimits {
         }
     }
 
+    /// Returns a function that names a limit which is in use, if there is one.
+    pub(super) fn first_in_use(&self) -> impl Fn() -> Option<&'static str> + use<> {
+        let limits = [
+            ("the limit on request bytes", &self.request_bytes),
+            (
+                "the limit on anonymous request bytes",
+                &self.anonymous_request_bytes,
+            ),
+            ("the limit on writes", &self.writes),
+            (
+                "the limit on calls that wait for a token",
+                &self.token_waiters,
+            ),
+            ("the limit on watches", &self.watch_bytes),
+            ("the limit on administrators' backups", &self.admin_backups),
+            ("the limit on other users' backups", &self.other_backups),
+        ];
+        let limits = limits.map(|(name, limit)| (name, Arc::clone(limit)));
+        move || Some(limits.iter().find(|(_, limit)| !limit.is_unused())?.0)
+    }
+
     /// Waits until `owner` may propose a write of `bytes`. Keep the result until the write has been applied.
     pub(super) async fn admit_write(
         &self,

@@ -101,7 +101,7 @@ impl Api {
         credentials: CredentialVerifiers,
         monitoring: MonitoringOptions,
     ) -> Api {
-        Api {
+        let api = Api {
             planted_auth_enabled_at_start: node.view().state.auth_enabled(),
             limits: ClientLimits::new(node.config().max_request_bytes),
             node,
@@ -121,7 +121,18 @@ impl Api {
             closing: monitoring.closing,
             audit: monitoring.audit,
             planted_identity_slot: SharedCallerForPlantedBugs::default(),
+        };
+        if cfg!(simulated) {
+            let (calls, first_in_use) = (Arc::clone(&api.calls), api.limits.first_in_use());
+            api.node.observer().api_started(Box::new(move || {
+                let has_calls =
+                    calls.started().sum::<u64>() != calls.handled().flatten().sum::<u64>();
+                has_calls
+                    .then_some("the calls in progress")
+                    .or_else(&first_in_use)
+            }));
         }
+        api
     }
 
     /// Whether the CN of a client certificate identifies the caller. This is the case if `--client-cert-auth` is set

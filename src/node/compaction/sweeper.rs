@@ -52,6 +52,10 @@ impl CompactedVersionRemover {
         state.meta().compact_revision > self.completed
     }
 
+    pub(in crate::node) fn is_idle(&self) -> bool {
+        self.sweep.is_none() && self.pending_removals.is_empty() && self.waiters.is_empty()
+    }
+
     /// Whether all key versions that the compaction to `revision` made obsolete have been removed.
     pub(in crate::node) fn has_completed(&self, revision: i64) -> bool {
         self.completed >= revision

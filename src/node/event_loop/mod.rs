@@ -4,6 +4,7 @@
 mod defragment;
 mod members;
 mod propose;
+mod self_check;
 mod snapshots;
 mod sweep;
 
@@ -243,6 +244,12 @@ impl EventLoop {
     }
 
     fn tick(&mut self) -> Result<(), MemberError> {
+        if cfg!(simulated) {
+            self.observer.ticked(&|| self.first_busy_part());
+        }
+        if planted(Bug::WastedWorkA) && self.raft.raft.state == StateRole::Leader {
+            self.raft.raft.bcast_append();
+        }
         self.raft.tick();
         self.peers.tick();
         self.stop_if_removed()?;
@@ -337,10 +344,11 @@ impl EventLoop {
         // These entries are durable on a quorum, so their callers need not wait for the sync below.
         self.apply(&ready.take_committed_entries()).await?;
         let (entries, hard_state) = (ready.take_entries(), ready.hs().cloned());
+        let must_sync = ready.must_sync() || planted(Bug::WastedWorkB);
         let (log, observer) = (self.raft.mut_store(), self.observer.as_ref());
         let appended = self
             .applier
-            .append(entries, hard_state, ready.must_sync(), log, observer);
+            .append(entries, hard_state, must_sync, log, observer);
         appended.await?;
         // Votes and acknowledgements may be sent only now that their data is durable.
         self.send(ready.take_persisted_messages());
@@ -499,6 +507,9 @@ impl EventLoop {
                 }
                 _ => {}
             }
+        }
+        if cfg!(simulated) {
+            self.observer.messages_sent(messages.len());
         }
         let messages = self.send_snapshots(messages);
         if !messages.is_empty() {

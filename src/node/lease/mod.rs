@@ -136,6 +136,10 @@ impl LeaseExpirer {
         }
     }
 
+    pub(in crate::node) fn is_idle(&self) -> bool {
+        self.expiries.is_empty()
+    }
+
     fn restart_leases(&self) {
         if !self.uses_checkpoints && !planted(Bug::NewLeaderKeepsLeaseDeadlines) {
             self.clock.deadlines().restart(self.clock.clock.mono());

@@ -281,6 +281,10 @@ impl RaftLogStore {
         self.offers.get_mut()
     }
 
+    pub(super) fn has_offers(&self) -> bool {
+        self.offers.borrow().lowest_index().is_some()
+    }
+
     /// Records that `snapshot` has been installed. The snapshot replaces all entries in the log.
     pub(super) fn installed(&mut self, snapshot: &SnapshotMetadata) {
         self.first_index = snapshot.index + 1;

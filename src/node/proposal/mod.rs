@@ -212,6 +212,10 @@ impl ProposalTracker {
         Some(self.waiting.remove(&request_id)?.proposal.answer)
     }
 
+    pub(in crate::node) fn is_idle(&self) -> bool {
+        self.waiting.is_empty() && self.unsent.is_empty() && self.dropped.is_empty()
+    }
+
     /// Removes the proposals whose callers have stopped waiting.
     pub(in crate::node) fn prune(&mut self) {
         self.waiting

@@ -106,6 +106,10 @@ impl TokenLifetimeManager {
         report.into_iter().chain(self.expire(now, state))
     }
 
+    pub(in crate::node) fn is_idle(&self) -> bool {
+        self.report.is_none() && self.expiry.is_none() && self.reports.is_idle()
+    }
+
     fn report(&mut self, now: Duration, state: &State) -> Option<Proposal> {
         self.reports.used(now, self.uses.take());
         match self.report.as_mut().map(InternalProposalHandle::status) {

@@ -112,6 +112,10 @@ impl TokenUseReporter {
         report.is_some_and(|report| report.sent + self.retry_timeout <= now)
     }
 
+    pub(in crate::node) fn is_idle(&self) -> bool {
+        self.unreported.is_empty() && self.in_flight.is_none()
+    }
+
     /// Records that the pending token refresh proposal has been applied.
     pub(in crate::node) fn mark_applied(&mut self) {
         self.in_flight = None;

@@ -173,6 +173,15 @@ impl OpenWatches {
         }
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        let registry = self.lock();
+        registry.streams.is_empty()
+            && registry.watches.is_empty()
+            && registry.by_range.is_empty()
+            && registry.by_user.is_empty()
+            && registry.queued_bytes == 0
+    }
+
     /// Returns the current counts of streams, watches and queued changes.
     pub(crate) fn stats(&self) -> WatchStats {
         let registry = self.lock();
@@ -312,7 +321,7 @@ impl WatchRegistry {
         let user = user_of(&watch.caller);
         if let Some(others) = self.by_user.get_mut(&user) {
             others.remove(&number);
-            if others.is_empty() {
+            if others.is_empty() && !planted(Bug::LeakA) {
                 self.by_user.remove(&user);
             }
         }

@@ -52,6 +52,10 @@ impl RangeIndex {
         self.rebalance();
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
     /// Appends the watches whose range contains `key` to `found`.
     pub(super) fn find(&self, key: &Bytes, found: &mut Vec<u64>) {
         let mut subtree = self;

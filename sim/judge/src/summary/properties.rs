@@ -221,6 +221,12 @@ const PROPERTIES: &[PropertyDescription] = &[
         rule: "beside greedy clients, other users' calls succeed in time, the leader stays, and queues, log and store stay within their limits",
     },
     PropertyDescription {
+        id: "P33",
+        name: "use of resources",
+        headline: "a member leaked or wasted resources",
+        rule: "members are idle after the clients have left, and a healthy cluster stays within its budget of messages and syncs",
+    },
+    PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
         headline: "a step of the scenario had an unexpected outcome",

@@ -84,6 +84,9 @@ impl SimulatedCluster {
 
     /// Cuts the power of a member at the end of a run, and returns its disk. The history does not record this.
     pub(crate) fn stop_for_good(&self, member: u64) -> Disk {
+        self.server(member)
+            .out_of_service
+            .store(true, Ordering::Relaxed);
         let machine = self.machine(member);
         machine.cut_power();
         Disk::simulated(machine.disk().clone())

@@ -212,6 +212,13 @@ impl SimulatedCluster {
         !self.is_out_of_service(member) && (self.recorder.is_voter(member) || is_silent)
     }
 
+    /// Returns the members that must serve clients.
+    pub(crate) fn voters(&self) -> Vec<u64> {
+        (1..=self.size())
+            .filter(|member| self.must_serve(*member))
+            .collect()
+    }
+
     /// Whether a member is a learner that still takes part in the run. Such a learner must catch up with the voters
     /// once all faults are healed.
     pub(crate) fn is_running_learner(&self, member: u64) -> bool {
@@ -357,6 +364,14 @@ impl SimulatedCluster {
         for server in &self.servers {
             server.machine.disk().wipe();
         }
+    }
+
+    /// Returns the number of syncs on all disks.
+    pub(crate) fn syncs(&self) -> u64 {
+        let servers = self.servers.iter();
+        servers
+            .map(|server| server.machine.disk().counters().syncs)
+            .sum()
     }
 
     /// Returns the counts of the run's disk and network operations. They are added to the trace hash, which is compared

@@ -23,8 +23,7 @@ const INVALID_REQUESTS: &str = "P28";
 /// # Errors
 /// Returns the first violation.
 pub(super) async fn run(context: &Arc<RunContext>) -> Result<(), Verdict> {
-    let voters = (1..=context.cluster.size()).filter(|member| context.cluster.must_serve(*member));
-    let mut voters: Vec<u64> = voters.collect();
+    let mut voters = context.cluster.voters();
     let (mut session, checks) = (RootSession::new(context), &context.plan.checks);
     let rng = &mut Rng::new(context.seed, RngPurpose::ExtraChecks);
     if checks.contains(&ExtraCheck::Metrics) {

@@ -2,8 +2,10 @@
 //! recorder also updates the trace hash, which is used to detect nondeterminism, and tracks the current leader. It
 //! never waits, and uses an RNG only at a branch of the run, because recording must not affect the run otherwise.
 
+mod activity;
 mod applied;
 mod deletions;
+mod digest;
 mod etcd;
 mod expiry;
 mod lock_steps;
@@ -24,8 +26,10 @@ pub(crate) use note_hooks::DelaySubject;
 pub use notes::{InjectedDelay, MemberState, RunDiagnostics};
 pub(crate) use stop_reason::MemberStopReason;
 
+use activity::MemberActivity;
 use applied::applied_entry;
 use deletions::DeletionTimer;
+use digest::DigestCheck;
 use gatehouse::message_hooks::{
     self, MessageDeliveryDecision, MessageObserver, RaftMessageSummary,
 };
@@ -92,6 +96,10 @@ pub(crate) struct RecordedRun {
     pub(crate) tokens: Vec<String>,
     /// Raft votes cast by the members.
     pub(crate) votes: VoteTracker,
+    pub(crate) digests: DigestCheck,
+    activity: MemberActivity,
+    /// Whether the history has ended, although the members still run.
+    is_closed: bool,
     /// The client name and auth token of each call to the Lock or Election service, keyed by call number.
     ///
     /// A member executes such a call as several raft proposals. The history attributes each proposal to the client and
@@ -233,21 +241,6 @@ impl HistoryRecorder {
         self.record().members.is_learner(machine)
     }
 
-    /// Returns the applied index that a machine last reported, or 0 if it has reported none.
-    pub(crate) fn applied_index(&self, machine: u64) -> u64 {
-        let record = self.record();
-        let mut events = record.events.iter().rev();
-        let index = events.find_map(|event| match &event.what {
-            HistoryEventKind::Applied(applied) if applied.member == machine => Some(applied.index),
-            HistoryEventKind::Installed(installed) if installed.member == machine => {
-                Some(installed.index)
-            }
-            HistoryEventKind::Started { member, index } if *member == machine => Some(*index),
-            _ => None,
-        });
-        index.unwrap_or(0)
-    }
-
     /// Adds `values` to the trace hash, which is compared between runs to detect nondeterminism. No event is recorded
     /// in the history.
     pub(crate) fn add_to_trace(&self, values: &[u64]) {
@@ -267,7 +260,22 @@ impl HistoryRecorder {
 }
 
 impl RecordedRun {
+    fn published(&mut self, member: u64, index: u64) {
+        if self.is_closed {
+            return;
+        }
+        let (elapsed, messages) = time_and_message_count();
+        self.trace
+            .add_event(nanos(elapsed), messages, &("published", member, index));
+        if let Some(deletion) = self.deletions.published(member, elapsed) {
+            self.push(deletion);
+        }
+    }
+
     fn push(&mut self, what: HistoryEventKind) {
+        if self.is_closed {
+            return;
+        }
         if self.events.len() >= EVENTS_MAX {
             self.overflowed = true;
             return;
@@ -407,6 +415,28 @@ impl Observer for MemberEventRecorder {
         record.first_not_durable.get_or_insert_with(sentence);
     }
 
+    fn messages_sent(&self, count: usize) {
+        self.recorder.record().activity.messages_sent += count as u64;
+    }
+
+    fn ticked(&self, first_busy: &dyn Fn() -> Option<&'static str>) {
+        let mut record = self.recorder.record();
+        if record.is_closed {
+            record
+                .activity
+                .event_loops
+                .insert(self.member, first_busy());
+        }
+    }
+
+    fn api_started(&self, first_busy: Box<dyn Fn() -> Option<&'static str> + Send>) {
+        self.recorder
+            .record()
+            .activity
+            .apis
+            .insert(self.member, first_busy);
+    }
+
     fn audited_call_received(&self, call: &str) {
         if let Some(call) = parse_call_number(call.strip_prefix("v2-").unwrap_or(call)) {
             let member = self.member;
@@ -465,15 +495,7 @@ impl Observer for MemberEventRecorder {
                     });
                 }
             }
-            ObservedEvent::Published { index } => {
-                let (elapsed, messages) = time_and_message_count();
-                record
-                    .trace
-                    .add_event(nanos(elapsed), messages, &("published", member, index));
-                if let Some(deletion) = record.deletions.published(member, elapsed) {
-                    record.push(deletion);
-                }
-            }
+            ObservedEvent::Published { index } => record.published(member, index),
             ObservedEvent::Applied {
                 term,
                 command,
@@ -486,6 +508,7 @@ impl Observer for MemberEventRecorder {
                 if !record.members.is_former(member) {
                     record.states.apply(applied);
                 }
+                record.digests.check(applied, &meta);
                 record.push(applied_entry(member, term, command, applied, &meta));
                 let now = record.elapsed;
                 record.deletions.applied(member, applied, now);

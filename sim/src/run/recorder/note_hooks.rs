@@ -107,7 +107,10 @@ impl HistoryRecorder {
     /// Adds an annotation about `member` to the history. It does not count for the trace hash.
     pub(crate) fn annotate(&self, kind: AnnotationKind, member: u64, description: String) {
         let annotation = Annotation::new(kind, now_us(), member, description);
-        self.record().collector.annotations.push(annotation);
+        let mut record = self.record();
+        if !record.is_closed {
+            record.collector.annotations.push(annotation);
+        }
     }
 }
 

@@ -57,6 +57,7 @@ impl SnapshotRpcResponseStream {
                 biased;
                 error = denied => error,
                 forwarded = forward(chunks, &sender, &node, idle_min) => match forwarded {
+                    Ok(()) if planted(Bug::LeakB) => std::future::pending().await,
                     Ok(()) => return,
                     Err(reason) => {
                         tracing::warn!("ending a backup, because {reason}");

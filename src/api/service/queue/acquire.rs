@@ -261,7 +261,9 @@ impl LockAcquisitionTask {
                     }
                     LockQueuePosition::After(key) if watched.as_ref() == Some(&key) => break,
                     LockQueuePosition::After(key) => {
-                        watch(&key)?;
+                        if !planted(Bug::LockMissesItsTurn) {
+                            watch(&key)?;
+                        }
                         watched = Some(key);
                     }
                 }

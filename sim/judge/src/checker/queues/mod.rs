@@ -4,7 +4,7 @@
 //! oldest key holds the lock or wins the election, so there is one holder at a time. A call that acquires a lock or
 //! wins an election must have been first in the queue at some time during the call. Only an elected client that has not
 //! resigned may proclaim a value. A client that gives up or is rejected must not leave its key behind, because that key
-//! would block all other waiters.
+//! would block all other waiters. In a stable cluster, a call whose key is first in the queue must get its response.
 
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, IndexedHistory, describe};
@@ -44,6 +44,9 @@ pub(super) struct LockQueueChecker {
     /// must remove its etcd key from the queue of waiters. The calls are grouped by the log index by which their etcd
     /// key must be gone.
     abandoned: BTreeMap<u64, Vec<u64>>,
+    /// The Lock and Campaign calls that got no response in a stable cluster, by the last log index before their end.
+    /// Each has the revision of [`SLACK_US`] before its end.
+    unanswered: BTreeMap<u64, Vec<(u64, i64)>>,
 }
 
 impl LockQueueChecker {
@@ -70,6 +73,7 @@ impl LockQueueChecker {
                 let last = evidence.bounds.of_call(call.number).high;
                 checker.expired.entry(last).or_default().push(call.number);
             } else if acquire_target(call.op).is_some() && !is_unknown_to_member(outcome) {
+                checker.add_if_unanswered(evidence, &disturbances, call);
                 // Check only in a stable cluster: a disturbed member may clean up late, and a crashed one never does.
                 let deadline_us = end.at_us.saturating_add(SLACK_US);
                 if disturbances.is_stable_between(call.invoked.at_us, deadline_us) {
@@ -82,6 +86,31 @@ impl LockQueueChecker {
             }
         }
         checker
+    }
+
+    fn add_if_unanswered(
+        &mut self,
+        evidence: &IndexedHistory<'_>,
+        disturbances: &ClusterInstabilityPeriods,
+        call: &ClientCall<'_>,
+    ) {
+        let Some((end, Outcome::Unknown { .. })) = call.returned else {
+            return;
+        };
+        let last_applied = |at_us: u64| {
+            let entries = evidence.log.entries();
+            entries
+                .take_while(|entry| entry.first_applied.at_us <= at_us)
+                .last()
+        };
+        let since_us = end.at_us.saturating_sub(SLACK_US);
+        if since_us >= call.invoked.at_us
+            && disturbances.is_stable_between(since_us.saturating_sub(SLACK_US), end.at_us)
+            && let Some((earlier, last)) = last_applied(since_us).zip(last_applied(end.at_us))
+        {
+            let calls = self.unanswered.entry(last.applied.index).or_default();
+            calls.push((call.number, earlier.applied.kv_revision));
+        }
     }
 
     /// Checks lock and election calls against one state of the reference model. `indices` is the range of log indices
@@ -152,7 +181,37 @@ impl LockQueueChecker {
                 findings.violation(end.event, "P19", &sentence, vec![*number]);
             }
         }
+        self.check_unanswered(pass, indices.clone(), findings);
         self.check_abandoned(pass, indices, findings);
+    }
+
+    /// Reports each call that ended in `indices` without a response, although its key had long been first in the queue.
+    fn check_unanswered(
+        &self,
+        pass: &RaftLogReplayState<'_>,
+        indices: RangeInclusive<u64>,
+        findings: &mut CheckFindings,
+    ) {
+        let keys = pass.model.keys();
+        for (number, revision) in self.unanswered.range(indices).flat_map(|(_, calls)| calls) {
+            let call = pass.evidence.run.call(*number);
+            if let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned)
+                && let Some((earlier, last)) =
+                    keys.holder_at(name, *revision).zip(keys.holder(name))
+                && earlier.create_revision == last.create_revision
+                && [earlier, last]
+                    .iter()
+                    .all(|holder| holder.key == place_key(name, lease))
+            {
+                let sentence = format!(
+                    "{} had no response at {}, although its key had been first in the queue for {}",
+                    describe::call(call),
+                    describe::time(end),
+                    crate::words::seconds(SLACK_US)
+                );
+                findings.violation(end.event, "P19", &sentence, vec![*number]);
+            }
+        }
     }
 
     /// Reports each unsuccessful Lock or Campaign call that left its key in the queue of waiters for too long.
