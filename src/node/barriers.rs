@@ -72,6 +72,11 @@ impl ReadIndexBatcher {
             return None;
         }
         let context = self.context();
+        assert_eq!(
+            self.own_request_number(&context),
+            Some(self.contexts),
+            "the response must be recognisable"
+        );
         let callers = std::mem::take(&mut self.joining);
         self.outstanding = Some(InFlightReadIndexRequest {
             first: self.contexts,

@@ -145,6 +145,13 @@ impl EventLoop {
             self.sweep().await?;
             self.defragment().await?;
             self.publish_status();
+            assert!(
+                self.forwarded.is_empty(),
+                "forwarded proposals must be answered in their iteration"
+            );
+            if cfg!(simulated) {
+                self.assert_consistent();
+            }
         }
     }
 

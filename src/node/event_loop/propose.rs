@@ -31,6 +31,11 @@ impl EventLoop {
     /// include this member's own and those that peers have forwarded. They are passed to raft in as few messages as the
     /// size limit allows.
     fn append(&mut self, term: u64) {
+        assert_eq!(
+            self.raft.raft.state,
+            StateRole::Leader,
+            "only a leader appends proposals"
+        );
         let mut batch = ProposalBatch::default();
         for proposal in self.proposals.send(term) {
             let origin = ProposalOrigin::Local(proposal.request_id);

@@ -3,6 +3,32 @@
 use super::EventLoop;
 
 impl EventLoop {
+    /// Asserts what holds between two iterations, when raft has no `Ready` in progress.
+    pub(super) fn assert_consistent(&self) {
+        let (log, applied) = (
+            &self.raft.raft.raft_log,
+            self.applier.state.meta().applied_index,
+        );
+        assert_eq!(
+            log.applied, applied,
+            "raft and the state must agree on the applied index"
+        );
+        assert!(
+            applied <= log.committed,
+            "only committed entries may be applied"
+        );
+        assert!(
+            self.deferred.unreachable.is_empty(),
+            "deferred calls must follow their batch"
+        );
+        assert!(
+            self.deferred.snapshot_lost.is_empty(),
+            "raft must learn of every lost snapshot"
+        );
+        self.lease_keeper.assert_tracks(&self.applier.state);
+        self.watches.assert_consistent();
+    }
+
     /// Names a part that holds work or data of a client. Some time after the last client has left, there must be none.
     pub(super) fn first_busy_part(&self) -> Option<&'static str> {
         let (raft, deferred) = (&self.raft.raft, &self.deferred);

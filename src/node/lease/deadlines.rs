@@ -48,7 +48,8 @@ impl LeaseDeadlines {
         let known = self.leases.get(&id).copied();
         let Some(record) = record else {
             if let Some(known) = known {
-                self.order.remove(&(known.deadline, id));
+                let was_ordered = self.order.remove(&(known.deadline, id));
+                assert!(was_ordered, "every lease must be in the order of deadlines");
                 self.leases.remove(&id);
             }
             return;
@@ -84,10 +85,21 @@ impl LeaseDeadlines {
 
     /// Returns the leases that have expired by `now`, starting with the lease that expired first.
     pub(in crate::node) fn due(&self, now: Duration) -> impl Iterator<Item = ExpiredLease> {
-        self.until(now).map(|(_, id)| ExpiredLease {
-            id: *id,
-            renewed_index: self.leases[id].record.renewed_index,
+        self.until(now).map(|&(ordered_at, id)| {
+            let TrackedLease { record, deadline } = self.leases[&id];
+            assert_eq!(
+                ordered_at, deadline,
+                "a lease must expire by its latest deadline"
+            );
+            ExpiredLease {
+                id,
+                renewed_index: record.renewed_index,
+            }
         })
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = (i64, LeaseRecord)> {
+        self.leases.iter().map(|(id, lease)| (*id, lease.record))
     }
 
     /// Returns the remaining time of lease `id`, or `None` if the lease is unknown.
@@ -122,6 +134,11 @@ impl LeaseDeadlines {
             self.order.remove(&(before.deadline, id));
         }
         self.order.insert((time.deadline, id));
+        assert_eq!(
+            self.order.len(),
+            self.leases.len(),
+            "every lease must have one deadline"
+        );
     }
 }
 

@@ -140,6 +140,18 @@ impl LeaseExpirer {
         self.expiries.is_empty()
     }
 
+    /// Asserts that exactly the leases of `state` have deadlines, and that only a leader expires any.
+    pub(in crate::node) fn assert_tracks(&self, state: &State) {
+        assert!(
+            self.clock.deadlines().records().eq(state.leases()),
+            "the deadlines must be those of the state's leases"
+        );
+        assert!(
+            self.leader_term.is_some() || self.is_idle(),
+            "only a leader expires leases"
+        );
+    }
+
     fn restart_leases(&self) {
         if !self.uses_checkpoints && !planted(Bug::NewLeaderKeepsLeaseDeadlines) {
             self.clock.deadlines().restart(self.clock.clock.mono());

@@ -110,13 +110,11 @@ pub(in crate::node) struct ProposalTracker {
 impl ProposalTracker {
     pub(in crate::node) fn add(&mut self, proposal: Proposal) {
         self.unsent.push_back(proposal.request_id);
-        self.waiting.insert(
-            proposal.request_id,
-            UnansweredProposal {
-                proposal,
-                sent_in: None,
-            },
-        );
+        let (request_id, sent_in) = (proposal.request_id, None);
+        let replaced = self
+            .waiting
+            .insert(request_id, UnansweredProposal { proposal, sent_in });
+        assert!(replaced.is_none(), "request ids must be unique");
     }
 
     /// Returns all unsent proposals and marks them as sent in `term`.
@@ -126,6 +124,10 @@ impl ProposalTracker {
             let Some(waiting) = self.waiting.get_mut(&request_id) else {
                 continue;
             };
+            assert_eq!(
+                waiting.sent_in, None,
+                "a proposal that may be applied must not be sent again"
+            );
             if waiting.proposal.stage.try_mark_sent() {
                 waiting.sent_in = Some(term);
                 let proposal = &waiting.proposal;

@@ -96,6 +96,11 @@ impl TokenDeadlines {
             && when + self.expiry_delay <= now
         {
             self.samples.pop_front();
+            assert!(self.leader_term.is_some(), "only a leader expires tokens");
+            assert!(
+                index > self.expired_up_to_index,
+                "the sampled indices must increase"
+            );
             self.expired_up_to_index = index;
         }
         let was_paused = self.last_poll + self.pause_threshold < now;

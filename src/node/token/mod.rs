@@ -135,6 +135,10 @@ impl TokenLifetimeManager {
             return None;
         }
         self.expiry = None;
+        assert!(
+            due <= Some(state.meta().applied_index),
+            "only applied logins and refreshes can expire"
+        );
         let due = state.tokens_refreshed_until(due?);
         let due: Vec<_> = due.take(TOKENS_PER_EXPIRY_MAX).collect();
         if due.is_empty() || planted(Bug::TokenLifetimeB) {

@@ -96,7 +96,8 @@ impl TokenUseReporter {
             return None;
         }
         for key in &tokens {
-            self.reported.insert(*key, now);
+            let earlier = self.reported.insert(*key, now);
+            assert_eq!(earlier, None, "a token must be reported once per interval");
             self.order.push_back((now, *key));
         }
         self.in_flight = Some(InFlightTokenRefresh {
@@ -118,7 +119,8 @@ impl TokenUseReporter {
 
     /// Records that the pending token refresh proposal has been applied.
     pub(in crate::node) fn mark_applied(&mut self) {
-        self.in_flight = None;
+        let report = self.in_flight.take();
+        assert!(report.is_some(), "only a pending report can be applied");
     }
 
     /// Records that the outcome of the pending token refresh proposal is unknown. The tokens that it listed will be

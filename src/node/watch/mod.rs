@@ -131,6 +131,13 @@ impl OpenWatches {
     ) {
         let mut registry = self.lock();
         let before = std::mem::replace(&mut registry.view, Arc::clone(&view));
+        // A snapshot comes from a peer, so a real member does not assert on its state.
+        if cfg!(simulated) {
+            assert!(
+                view.state.meta().applied_index >= before.state.meta().applied_index,
+                "a published view must not be older than its predecessor"
+            );
+        }
         if installed {
             registry.skip_to_snapshot(&before.state, &view.state, self.cancels_on_permission_loss);
         }
@@ -180,6 +187,41 @@ impl OpenWatches {
             && registry.by_range.is_empty()
             && registry.by_user.is_empty()
             && registry.queued_bytes == 0
+    }
+
+    /// Asserts that the sizes and indexes of the registry equal a recount.
+    pub(super) fn assert_consistent(&self) {
+        let registry = self.lock();
+        let bytes = |number: &u64| registry.watches[number].queue.bytes();
+        for stream in registry.streams.values() {
+            assert!(
+                stream.ready.is_subset(&stream.watches),
+                "only open watches have updates"
+            );
+            let sum: usize = stream.watches.iter().map(bytes).sum();
+            assert_eq!(
+                stream.queued_bytes, sum,
+                "a stream's size must be that of its queues"
+            );
+            for number in stream.watches.difference(&stream.ready) {
+                assert_eq!(
+                    bytes(number),
+                    0,
+                    "a stream must know of every queued change"
+                );
+            }
+        }
+        let sum: usize = registry.watches.keys().map(bytes).sum();
+        assert_eq!(
+            registry.queued_bytes, sum,
+            "the total size must be that of all queues"
+        );
+        let indexed: usize = registry.by_user.values().map(BTreeSet::len).sum();
+        assert_eq!(
+            indexed,
+            registry.watches.len(),
+            "each watch must be indexed by its user"
+        );
     }
 
     /// Returns the current counts of streams, watches and queued changes.

@@ -58,6 +58,10 @@ impl WatchQueue {
         if !self.accepts_changes() || at.main < self.from {
             return false;
         }
+        assert!(
+            self.changes.last().is_none_or(|(last, _)| *last <= at),
+            "changes must be queued in order"
+        );
         let bytes = CHANGE_BYTES + record.key.len() + record.value.len();
         let full =
             self.changes.len() >= tuning::watch_queue_changes() || self.bytes + bytes > BYTES_MAX;
@@ -128,6 +132,23 @@ impl WatchQueue {
     pub(super) fn take(&mut self, view: Arc<ReadView>) -> WatchUpdate {
         self.bytes = 0;
         let behind = self.behind.take();
+        if let Some((last, _)) = self.changes.last() {
+            assert!(
+                !self.is_reading_store,
+                "a watch must not get changes from two sources"
+            );
+            // The revision can come from a snapshot, so a real member does not assert on it.
+            if cfg!(simulated) {
+                assert!(
+                    last.main <= view.state.meta().kv_revision,
+                    "a queued change must be published"
+                );
+            }
+            assert!(
+                behind.is_none_or(|first| last.main < first),
+                "queued changes must precede missed ones"
+            );
+        }
         self.is_reading_store |= behind.is_some();
         WatchUpdate {
             changes: std::mem::take(&mut self.changes),

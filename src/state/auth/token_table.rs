@@ -86,6 +86,11 @@ impl TokenTable {
             .insert(order_key);
         let replaced = self.by_key.insert(key, record);
         assert!(replaced.is_none(), "a log entry issues at most one token");
+        assert_eq!(
+            self.by_refresh.len(),
+            self.by_key.len(),
+            "every token must be in the expiry index once"
+        );
     }
 
     /// Records a refresh of a token at log index `index`. Returns the updated record, or `None` if the token does not
@@ -102,7 +107,8 @@ impl TokenTable {
     pub(super) fn remove(&mut self, key: &SimpleTokenId) -> Option<TokenRecord> {
         let record = self.by_key.remove(key)?;
         let order_key = (record.refresh_index, *key);
-        self.by_refresh.remove(&order_key);
+        let indexed = self.by_refresh.remove(&order_key);
+        assert!(indexed.is_some(), "every token must be in the expiry index");
         let held = self
             .by_user
             .get_mut(&record.user)
