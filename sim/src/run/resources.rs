@@ -46,9 +46,11 @@ pub(super) fn check_budget(context: &RunContext) -> Result<(), Verdict> {
         return Ok(());
     }
     let (calls, messages) = context.recorder.calls_and_messages();
-    let (elapsed_ms, busy_ms) = context.recorder.with_events(elapsed_and_busy_ms);
-    // Each heartbeat has a response. While a call is open, a tick may also repeat an append and a ReadIndex request.
-    let periodic = (2 * elapsed_ms + 4 * busy_ms) / cluster.heartbeat_ms;
+    let (elapsed_ms, waiting_ms) = context
+        .recorder
+        .with_events(|events| elapsed_and_waiting_ms(events, cluster.heartbeat_ms));
+    // Each heartbeat has a response. While a call is slow, a tick may also repeat an append and a ReadIndex request.
+    let periodic = (2 * elapsed_ms + 4 * waiting_ms) / cluster.heartbeat_ms;
     let work = calls + CALLS_PER_START;
     for (what, used, budget) in [
         (
@@ -71,19 +73,23 @@ pub(super) fn check_budget(context: &RunContext) -> Result<(), Verdict> {
     Ok(())
 }
 
-/// Returns the duration of `events`, and the time for which at least one call was open.
-fn elapsed_and_busy_ms(events: &[Event]) -> (u64, u64) {
-    let (mut now_us, mut busy_us, mut open_calls) = (0, 0, 0);
+/// Returns the duration of `events`, and the time for which some call had been open for more than `heartbeat_ms`.
+fn elapsed_and_waiting_ms(events: &[Event], heartbeat_ms: u64) -> (u64, u64) {
+    let (mut now_us, mut waiting_us, mut slow_from_us) = (0, 0, BTreeMap::new());
     for Event { at_us, what } in events {
-        busy_us += u64::from(open_calls > 0) * (at_us - now_us);
+        if let Some((_, from_us)) = slow_from_us.first_key_value() {
+            waiting_us += at_us.saturating_sub(now_us.max(*from_us));
+        }
         now_us = *at_us;
         match what {
-            HistoryEventKind::Invoke { .. } => open_calls += 1,
-            HistoryEventKind::Return { .. } => open_calls -= 1,
-            _ => {}
-        }
+            HistoryEventKind::Invoke { call, .. } => {
+                slow_from_us.insert(call, at_us + 1_000 * heartbeat_ms)
+            }
+            HistoryEventKind::Return { call, .. } => slow_from_us.remove(call),
+            _ => None,
+        };
     }
-    (now_us / 1_000, busy_us / 1_000)
+    (now_us / 1_000, waiting_us / 1_000)
 }
 
 /// Ends the history, and waits until each running member has been idle once.
@@ -126,7 +132,7 @@ fn first_busy_part(context: &RunContext, member: u64) -> Option<String> {
     tasks.into_iter().find_map(|(file, count)| {
         let lasting = LASTING_TASKS.iter().find(|(path, ..)| file.ends_with(path));
         let allowed = lasting.map_or(0, |(_, own, per_peer)| own + per_peer * peers);
-        (count > allowed).then(|| format!("its {count} tasks from {file}"))
+        (count > allowed).then(|| format!("the tasks from {file} ({count})"))
     })
 }
 

@@ -111,6 +111,8 @@ impl FuzzProfile {
             | Bug::ProviderTokenD
             | Bug::ProviderTokenE
             | Bug::AuditSkipsStreamEnd => FuzzProfile::Jwt,
+            // Every auth change wakes a waiting call, which hides this bug.
+            Bug::LockMissesItsTurn => FuzzProfile::Default,
             Bug::V2DecidedByReceiver | Bug::AuditSkipsV2WatchEnd => FuzzProfile::V2,
             Bug::MirrorFalseZero
             | Bug::MirrorRevertsMovedClients
