@@ -6,8 +6,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-/// File name of the member's store inside the data directory.
-pub(super) const STORE_FILE: &str = "member.redb";
+pub(super) use gatehouse::platform::STORE_FILE;
 
 /// Permissions of the data directory. Only the owner has access, because the directory holds password hashes.
 const DATA_DIR_MODE: u32 = 0o700;

@@ -81,7 +81,7 @@ impl ReportDirectory {
     fn back_up(&self, path: &Path, name: &str) -> Result<(), HistoryError> {
         let mut paths = (2..).map(|number| self.directory.join(format!("{name}.{number}.jsonl")));
         let backup = paths
-            .find(|path| !path.exists())
+            .find(|path| !path.exists() && !path.with_extension("toml").exists())
             .expect("some numbered file name is always unused");
         for extension in ["jsonl", "toml"] {
             let file = path.with_extension(extension);
@@ -150,7 +150,7 @@ pub(crate) fn writable_or_temporary(directory: PathBuf) -> io::Result<PathBuf> {
 /// but different events, their plans must differ.
 ///
 /// Raft messages and annotations are left out of the comparison, because not every history has them.
-fn is_from_different_plan(stored: &History, new: &History) -> bool {
+pub(crate) fn is_from_different_plan(stored: &History, new: &History) -> bool {
     let [a, b] = [stored, new].map(|history| {
         history.events.iter().filter(|event| {
             !matches!(

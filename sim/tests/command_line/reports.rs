@@ -262,22 +262,26 @@ fn why_names_no_event_if_every_branch_fails_without_a_call() {
 }
 
 #[test]
-fn report_repeats_an_edited_generated_plan_from_its_file() {
+fn report_tells_a_generated_plan_from_its_edited_copy() {
     let report = tempfile::tempdir().unwrap();
-    let file = |extension: &str| {
-        let name = format!("fuzz-auth-3-role-delete-keeps-membership.{extension}");
-        report.path().join(name).to_str().unwrap().to_owned()
-    };
+    let file = |name: &str| report.path().join(name).to_str().unwrap().to_owned();
     let page = || {
-        simulate(report.path(), &["report", &file("jsonl")]);
-        std::fs::read_to_string(file("html")).unwrap()
+        simulate(report.path(), &["report", &file("fuzz-v2-1.jsonl")]);
+        std::fs::read_to_string(file("fuzz-v2-1.html")).unwrap()
     };
-    run_line(
+    run_line(report.path(), "fuzz --seed 1 --profile v2");
+    let failing = "version = 1\nname = 'fuzz-v2'\n[[client]]\nname = 'c'\n\
+                   steps = [{ do = 'get', key = 'k', expect = 'denied' }]";
+    std::fs::write(file("fuzz-v2-1.toml"), failing).unwrap();
+    assert_has(&page(), &["replay 1 --profile v2"]);
+    simulate(
         report.path(),
-        "replay 3 --profile auth --bug role-delete-keeps-membership",
+        &["run", &file("fuzz-v2-1.toml"), "--seed", "1"],
     );
-    assert_has(&page(), &["replay 3 --profile auth"]);
-    let plan = std::fs::read_to_string(file("toml")).unwrap();
-    std::fs::write(file("toml"), plan.replace("alice", "alicia")).unwrap();
-    assert_has(&page(), &[&format!("replay {} --seed 3", file("toml"))]);
+    assert_has(
+        &page(),
+        &[&format!("replay {} --seed 1", file("fuzz-v2-1.toml"))],
+    );
+    let summary = simulate(report.path(), &["report", &file("")]);
+    assert_eq!(summary.status.code(), Some(1), "{}", stdout(&summary));
 }

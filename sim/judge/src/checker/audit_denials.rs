@@ -14,7 +14,8 @@ use std::ops::RangeInclusive;
 pub(super) struct MissingPermissions {
     /// The denied calls, by the log index at which they were decided.
     denied: BTreeMap<u64, Vec<u64>>,
-    /// The value of `missing`, by call number. Calls that lack only the keys of a lease are left out.
+    /// The value of `missing`, by call number. Watches, calls on leases and locks, and calls that lack only the keys
+    /// of a lease are left out.
     pub(super) by_call: BTreeMap<u64, Value>,
 }
 

@@ -12,6 +12,7 @@ use crate::cli::progress::print_stderr;
 use crate::cli::results_file::{RESULTS_SUFFIX, StoredRunResult};
 use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_judge::assess;
+use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::VerdictSummary;
@@ -153,6 +154,11 @@ fn add_histories(
         .iter()
         .filter_map(|run| run.history.as_deref()?.file_name());
     let known = BTreeSet::from_iter(known.map(OsStr::to_owned));
+    let passed = campaign
+        .clean_runs()
+        .filter(|run| run.verdict == VerdictKind::Ok);
+    let passed = passed.filter_map(|run| run.history.as_deref()?.file_name());
+    let passed = BTreeSet::from_iter(passed.map(OsStr::to_owned));
     let mut files = files_with_suffix(directory, ".jsonl")?;
     let has_own_files = !files.is_empty();
     // Subdirectories of a report directory belong to other commands, such as the canaries of the nightly run.
@@ -163,12 +169,15 @@ fn add_histories(
         .extend(others.filter(|file| !has_own_files || file.extension() != Some("jsonl".as_ref())));
     for file in files {
         let name = file.file_name().unwrap_or_default();
-        let is_known = known.contains(name);
+        // The failing run of an edited plan may have replaced the history of a run that passed.
+        let has_failed = |history| assess(&history).verdict.kind != VerdictKind::Ok;
+        let is_replaced = passed.contains(name) && load_history(&file).is_ok_and(has_failed);
+        let is_known = known.contains(name) && !is_replaced;
         if name.to_string_lossy().ends_with(RESULTS_SUFFIX) || has_search && is_known {
             continue;
         }
         // This is a replay or a minimised plan of the search, or is left from an earlier search.
-        if has_search && name.to_string_lossy().starts_with("fuzz-") {
+        if has_search && !is_replaced && name.to_string_lossy().starts_with("fuzz-") {
             if has_search_passed {
                 let file = file.display();
                 print_stderr(&format!("skipping {file}: the fuzz results do not list it"));

@@ -146,7 +146,9 @@ impl<'h> CallScan<'_, 'h> {
                 jwt.user, jwt.revision
             ),
             Some((login, None)) => format!(", with the token from call {login}"),
-            None => String::new(),
+            None => call.certificate.map_or_else(String::new, |user| {
+                format!(", with the certificate of {user}")
+            }),
         };
         let text = format!(
             "{} sends call {number} to n{}: {op}{token}",
@@ -251,7 +253,11 @@ impl<'h> CallScan<'_, 'h> {
         );
         let divergence = divergence(first, entry);
         let is_shown = match divergence {
-            Some(_) => is_named || subjects.blamed.is_none() && !self.has_divergence,
+            Some(_) => {
+                is_named
+                    || subjects.indexes.contains(&index)
+                    || subjects.blamed.is_none() && !self.has_divergence
+            }
             None => is_named && (is_first || is_at_subject),
         };
         if !is_shown {
@@ -313,7 +319,8 @@ impl<'h> CallScan<'_, 'h> {
         let before = previous.auth_revision;
         let (looked_up, after) = (entry.header_auth_revision, entry.auth_revision);
         let has_token = call.is_some_and(|call| call.token.is_some()) && !is_login;
-        if has_token && entry.user.is_empty() && previous.auth_enabled {
+        let is_anonymous = entry.user.is_empty() && entry.decision != "user name is empty";
+        if has_token && is_anonymous && previous.auth_enabled && number == self.subjects.blamed {
             "; the entry names no user, as if auth were off, although the call had a token"
                 .to_owned()
         } else if !entry.user.is_empty() && self.subjects.has_user_of_earlier_call {

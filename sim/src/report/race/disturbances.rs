@@ -120,11 +120,18 @@ pub(super) fn next_replacement(
     all.into_iter().find(|step| step.at_us > after_us)
 }
 
-/// Returns the last `count` faults, of `member` or of all. Of those that differ only in their numbers, it returns the last.
-pub(super) fn last_faults(history: &History, member: Option<u64>, count: usize) -> Vec<RaceStep> {
+/// Returns the last `count` faults up to `until_us`, of `member` or of all. Of those that differ only in their numbers,
+/// it returns the last.
+pub(super) fn last_faults(
+    history: &History,
+    member: Option<u64>,
+    until_us: Option<u64>,
+    count: usize,
+) -> Vec<RaceStep> {
     let mut seen = BTreeSet::new();
     let all = member_events(history, member.as_slice()).into_iter().rev();
     let all = all.filter(|step| member.is_none() || step.from == member.map(Participant::Member));
+    let all = all.filter(|step| until_us.is_none_or(|until_us| step.at_us <= until_us));
     let distinct = all.filter(|step| seen.insert(step.text.replace(char::is_numeric, "")));
     let mut steps = Vec::from_iter(distinct.take(count));
     steps.reverse();
@@ -149,7 +156,7 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
                 Importance::Decision,
             ),
             HistoryEventKind::Started { member, index: 0 } if has_leader => (
-                "restart",
+                "start",
                 format!("n{member} starts for the first time, without data"),
                 Importance::Decision,
             ),
@@ -197,6 +204,10 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
             {
                 continue;
             }
+            // The recorder notes what a member itself has done in the same kind of event.
+            HistoryEventKind::Fault { what } if is_action_of_member(what) => {
+                ("event", what.clone(), Importance::Disturbance)
+            }
             HistoryEventKind::Fault { what } => ("fault", what.clone(), Importance::Disturbance),
             _ => continue,
         };
@@ -218,6 +229,14 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
     }
     steps.sort_by_key(|step| step.at_us);
     steps
+}
+
+fn is_action_of_member(text: &str) -> bool {
+    let subject = text
+        .split(' ')
+        .next()
+        .and_then(|word| word.strip_prefix('n'));
+    subject.is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
 /// Returns a member that `text` names, if possible one of `preferred`.

@@ -44,16 +44,17 @@ pub(super) fn steps(history: &History, verdict: &Verdict, count: usize) -> Vec<R
             .events
             .iter()
             .any(|event| matches!(event.what, HistoryEventKind::Applied(_)));
+        let until_us = subjects.failed_at_us;
         return match (has_entries, subjects.members.first()) {
             (true, None) => Vec::new(),
-            (true, member) => disturbances::last_faults(history, member.copied(), count),
-            (false, _) => disturbances::last_faults(history, None, count),
+            (true, member) => disturbances::last_faults(history, member.copied(), until_us, count),
+            (false, _) => disturbances::last_faults(history, None, until_us, count),
         };
     };
     steps.extend(disturbances::delays(history, &steps));
     steps.extend(inconsistency);
     steps.extend(disturbances::steps(history, &subjects, span));
-    let is_about_time = ["clock", "expire", " ms"]
+    let is_about_time = ["clock", "expire", "token", "JWT", " ms"]
         .iter()
         .any(|word| verdict.sentence.contains(word));
     steps.retain(|step| {

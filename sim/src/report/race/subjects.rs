@@ -16,6 +16,9 @@ pub(super) struct Call<'h> {
     pub(super) member: u64,
     pub(super) op: &'h Op,
     pub(super) token: Option<u64>,
+    /// The user in the client's certificate.
+    pub(super) certificate: Option<&'h str>,
+    returned_us: u64,
     is_refused: bool,
 }
 
@@ -23,6 +26,7 @@ pub(super) struct Call<'h> {
 pub(super) struct Subjects<'h> {
     /// All calls of the history.
     pub(super) calls: BTreeMap<u64, Call<'h>>,
+    has_jwts: bool,
     /// The JWTs that clients signed themselves, by the number that identifies them.
     pub(super) own_jwts: BTreeMap<u64, &'h IssuedJwt>,
     /// The first call that the verdict's sentence, or else its list of calls, names.
@@ -31,6 +35,8 @@ pub(super) struct Subjects<'h> {
     /// The members that the verdict names, and those that received the named calls. The first is the blamed one.
     pub(super) members: Vec<u64>,
     pub(super) indexes: BTreeSet<u64>,
+    /// The time that the verdict gives in milliseconds, if it does.
+    pub(super) failed_at_us: Option<u64>,
     /// The first difference between memory and store at one of `members`.
     pub(super) inconsistency: Option<&'h Annotation>,
     /// Whether the blamed call has no token, but ran as the user of an earlier call.
@@ -47,6 +53,9 @@ impl<'h> Subjects<'h> {
             // The index of a state only says how far a member was.
             indexes: &BTreeSet::from_iter(numbers_after("index ", sentence))
                 - &numbers_after("state at index ", sentence).collect(),
+            failed_at_us: numbers_after("at ", sentence)
+                .find(|ms| sentence.contains(&format!("at {ms} ms")))
+                .map(|ms| ms.saturating_add(1).saturating_mul(1_000)),
             ..Subjects::default()
         };
         // A member checks itself at arbitrary indexes.
@@ -54,10 +63,11 @@ impl<'h> Subjects<'h> {
             subjects.indexes.clear();
         }
         for event in &history.events {
-            if let HistoryEventKind::Signed(jwt) = &event.what
-                && !subjects.is_login(jwt.call)
-            {
-                subjects.own_jwts.insert(jwt.call, jwt);
+            if let HistoryEventKind::Signed(jwt) = &event.what {
+                subjects.has_jwts = true;
+                if !subjects.is_login(jwt.call) {
+                    subjects.own_jwts.insert(jwt.call, jwt);
+                }
             }
         }
         let mentioned = numbers_after("call ", sentence).chain(numbers_after("login ", sentence));
@@ -93,8 +103,8 @@ impl<'h> Subjects<'h> {
             subjects.has_user_of_earlier_call = true;
             subjects.name(number);
         }
-        // Otherwise the verdict is about what became of the call later.
-        if sentence.contains("call ") {
+        // Otherwise the verdict is about what became of the call later, or has found that its member lagged.
+        if sentence.contains("call ") && !sentence.contains("was issued at index") {
             for number in subjects.earlier_calls_on_same_object() {
                 subjects.name(number);
             }
@@ -134,7 +144,8 @@ impl<'h> Subjects<'h> {
     /// the same member proposed before.
     fn earlier_call_of_same_user(&self, history: &History) -> Option<u64> {
         let blamed = self.blamed?;
-        let call = Some(&self.calls[&blamed]).filter(|call| call.token.is_none())?;
+        let call = Some(&self.calls[&blamed])
+            .filter(|call| call.token.is_none() && call.certificate.is_none())?;
         let (mut proposals, mut users) = (Vec::new(), BTreeMap::new());
         for event in &history.events {
             match &event.what {
@@ -177,7 +188,15 @@ impl<'h> Subjects<'h> {
         let named = self.named_calls.iter().map(|number| self.calls[number].op);
         let shared = BTreeSet::from_iter(named.filter_map(object));
         let earlier = self.calls.range(first..blamed).rev().filter(|(_, call)| {
-            !call.is_refused && object(call.op).is_some_and(|object| shared.contains(&object))
+            // A login can only evict a simple token. A lock call matters from the time at which it was sent.
+            let can_matter = match (call.op, object(call.op)) {
+                (_, Some(("lock", _))) => true,
+                (Op::Login { .. }, _) if self.has_jwts || !self.calls[&blamed].is_refused => false,
+                _ => call.returned_us <= self.calls[&blamed].returned_us,
+            };
+            can_matter
+                && !call.is_refused
+                && object(call.op).is_some_and(|object| shared.contains(&object))
         });
         let numbers = earlier.map(|(number, _)| *number);
         numbers.take(EARLIER_CALLS_MAX).collect()
@@ -212,9 +231,12 @@ fn writer_of(history: &History, revision: u64) -> Option<u64> {
 }
 
 fn index_calls(history: &History) -> BTreeMap<u64, Call<'_>> {
-    let mut calls = BTreeMap::new();
+    let (mut calls, mut certificates) = (BTreeMap::new(), BTreeMap::new());
     for event in &history.events {
         match &event.what {
+            HistoryEventKind::Certified { client, user } => {
+                certificates.insert(client.as_str(), user.as_str());
+            }
             HistoryEventKind::Invoke {
                 call,
                 client,
@@ -230,12 +252,15 @@ fn index_calls(history: &History) -> BTreeMap<u64, Call<'_>> {
                         member,
                         op,
                         token: *token,
+                        certificate: certificates.get(client).copied(),
+                        returned_us: u64::MAX,
                         is_refused: false,
                     },
                 );
             }
             HistoryEventKind::Return { call, outcome } => {
                 if let Some(call) = calls.get_mut(call) {
+                    call.returned_us = event.at_us;
                     call.is_refused = matches!(outcome, Outcome::Refused { .. });
                 }
             }

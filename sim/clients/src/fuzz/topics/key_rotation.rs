@@ -152,6 +152,10 @@ fn invalid_token_user(verifiers: &[u64], rng: &mut Rng) -> ClientSpec {
             step = cluster_token(USER, rng.one_of(&[1, 1_000]));
         } else if let Some(issue) = &mut step.when.issue {
             issue.flaw = Some(rng.one_of(&ProviderTokenFlaw::ALL));
+            // The lifetime is the time by which such a token's `nbf` claim exceeds the tolerance.
+            if issue.flaw == Some(ProviderTokenFlaw::NotYetValid) {
+                issue.ttl_s = 2 + number;
+            }
         }
         let op = match rng.between(1, 3) {
             1 => plain_get(KEY),

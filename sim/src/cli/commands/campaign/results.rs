@@ -4,10 +4,10 @@ use crate::cli::commands::CommandError;
 use crate::cli::commands::batch_status::BatchStatus;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult, deduplicate};
 use gatehouse_judge::history_file::load_history;
-use gatehouse_judge::live;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::{assess, live};
 use gatehouse_sim::run::PROPERTY_SITUATIONS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -167,15 +167,29 @@ impl Campaign {
         &self,
         group: &FailureGroup<'_>,
     ) -> Result<Option<StoredFailure>, CommandError> {
-        let stored = group.runs.iter().find_map(|run| {
+        for run in &group.runs {
             // Use only the file name, because the results may have been moved.
-            let file = self.directory.join(run.history.as_deref()?.file_name()?);
-            file.is_file().then_some((run, file))
-        });
-        let Some((run, file)) = stored else {
-            return Ok(None);
-        };
-        let history = load_history(&file)?;
+            let name = run.history.as_deref().and_then(Path::file_name);
+            let file = name.map(|name| self.directory.join(name));
+            if let Some(file) = file.filter(|file| file.is_file()) {
+                let history = load_history(&file)?;
+                // The run of an edited plan may have replaced the history.
+                if !run.findings.is_empty() || assess(&history).verdict.kind == run.verdict {
+                    return Ok(Some(StoredFailure::new(file, history, run, group)));
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl StoredFailure {
+    fn new(
+        file: PathBuf,
+        history: History,
+        run: &StoredRunResult,
+        group: &FailureGroup<'_>,
+    ) -> StoredFailure {
         let findings = history
             .header
             .rules
@@ -185,11 +199,11 @@ impl Campaign {
             .flatten()
             .find(|finding| finding.signature == group.name);
         let verdict = finding.map_or_else(|| run.verdict(), |finding| finding.verdict);
-        Ok(Some(StoredFailure {
+        StoredFailure {
             file,
             history,
             verdict,
-        }))
+        }
     }
 }
 
