@@ -110,10 +110,13 @@ impl FuzzProfile {
             | Bug::ProviderTokenC
             | Bug::ProviderTokenD
             | Bug::ProviderTokenE
+            | Bug::ProviderTokenF
             | Bug::AuditSkipsStreamEnd => FuzzProfile::Jwt,
             // Every auth change wakes a waiting call, which hides this bug.
             Bug::LockMissesItsTurn => FuzzProfile::Default,
-            Bug::V2DecidedByReceiver | Bug::AuditSkipsV2WatchEnd => FuzzProfile::V2,
+            Bug::V2DecidedByReceiver | Bug::V2WatchSkipsHistory | Bug::AuditSkipsV2WatchEnd => {
+                FuzzProfile::V2
+            }
             Bug::MirrorFalseZero
             | Bug::MirrorRevertsMovedClients
             | Bug::MirrorCopiesLeaseExpiry => FuzzProfile::Mirror,
