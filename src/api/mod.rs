@@ -21,13 +21,11 @@ use std::sync::Arc;
 /// Options for the client-facing API. They select the optional endpoints, restrict the allowed CORS origins and host
 /// names, and configure monitoring.
 pub(crate) struct ApiOptions {
-    /// Whether the JSON gateway (`/v3/`) is enabled.
     pub(crate) gateway: bool,
     pub(crate) browsers: BrowserAccessRules,
     /// Whether membership changes are allowed even if they may cost the cluster its quorum
     /// (`--strict-reconfig-check=false`).
     pub(crate) skips_reconfig_check: bool,
-    /// Whether the metrics include histograms of call durations.
     pub(crate) record_call_durations: bool,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub(crate) not_serving_during_defrag: bool,
@@ -55,7 +53,6 @@ pub(crate) struct ApiRouters {
 }
 
 impl ApiRouters {
-    /// Builds the routers of one member.
     pub(crate) fn new(
         node: Node,
         credentials: CredentialVerifiers,

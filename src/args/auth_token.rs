@@ -132,7 +132,6 @@ impl JwtOptions {
     }
 }
 
-/// Reads key files from the file system.
 #[derive(Default)]
 struct DiskKeyFiles {
     /// Cached contents of the key files that are not regular files. The cache is needed because key files are polled

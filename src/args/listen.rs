@@ -49,7 +49,6 @@ pub(super) struct MemberEndpoints {
     /// Sources of the TLS certificates. The first item is for client connections, and the second is for peer
     /// connections. An item is `None` if no URL for that kind of connection uses `https://`.
     pub(super) tls: [Option<CertificateSource>; 2],
-    /// Whether this member connects to its peers over TLS.
     pub(super) peers_use_tls: bool,
     /// Client URLs that this member advertises to clients and peers.
     pub(super) advertised: Vec<String>,

@@ -78,12 +78,9 @@ enum EtcdLoggingLibrary {
     Capnslog,
 }
 
-/// A destination for log lines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LogOutput {
-    /// Standard error.
     Stderr,
-    /// Standard output.
     Stdout,
     /// A file, to which lines are appended.
     File(PathBuf),
@@ -99,7 +96,6 @@ struct LogLevelForPackage {
     level: LogLevel,
 }
 
-/// Validated logging settings: levels, outputs and format.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct LogSettings {
     /// Minimum severity of the messages that are logged.
@@ -131,7 +127,6 @@ const PACKAGES: [(&str, &str); 11] = [
 ];
 
 impl LogArgs {
-    /// Builds the logging settings from the flags.
     pub(super) fn log(&self) -> LogSettings {
         let mut outputs = self.log_outputs.clone();
         outputs.sort_unstable();

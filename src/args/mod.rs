@@ -262,7 +262,6 @@ enum WatchAuthMode {
 /// Validated settings of the server, built from the flags.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ServerSettings {
-    /// Configuration of the member.
     pub(crate) config: Config,
     pub(crate) extras: OptionalMemberConfig,
     /// Kind of auth token that a login returns: a simple token or a JWT.
@@ -278,7 +277,6 @@ pub(crate) struct ServerSettings {
     pub(crate) peers_use_tls: bool,
     /// TLS versions and cipher suites for both client and peer connections.
     pub(crate) tls_rules: TlsVersionsAndCipherSuites,
-    /// Path of the member's data directory.
     pub(crate) data_dir: PathBuf,
     /// Directory of etcd's write-ahead log, if it is not in the data directory.
     pub(crate) etcd_wal_dir: Option<PathBuf>,

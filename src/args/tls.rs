@@ -11,7 +11,6 @@ use std::path::PathBuf;
 /// Maximum `--self-signed-cert-validity`, in years.
 const SELF_SIGNED_YEARS_MAX: i64 = 100;
 
-/// Source of the certificate for client or peer connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CertificateSource {
     /// The certificate and key are read from files.

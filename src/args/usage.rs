@@ -5,7 +5,6 @@ use clap::CommandFactory as _;
 use clap::error::ErrorKind;
 use std::fmt;
 
-/// Builds a usage error for an invalid value.
 pub(crate) fn usage_error(text: impl fmt::Display) -> clap::Error {
     Args::command().error(ErrorKind::ValueValidation, text)
 }

@@ -12,7 +12,6 @@ use crate::platform::ClientAddress;
 use crate::state::{ApplyError, Caller, CallerIdentity, Credential, State, UserName, v2};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The protocol over which a call arrived.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum CallProtocol {
     #[default]
@@ -30,7 +29,6 @@ pub(crate) struct ClientAddressAndProtocol {
     pub(crate) protocol: CallProtocol,
 }
 
-/// The kind of credential with which a caller was identified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CredentialKind {
     /// The caller is anonymous, or auth is disabled.

@@ -92,7 +92,6 @@ impl AuditLog {
         Ok((AuditLog(Some(Arc::new(open))), task))
     }
 
-    /// Whether the member keeps an audit log.
     pub(crate) fn is_on(&self) -> bool {
         self.0.is_some()
     }

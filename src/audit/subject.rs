@@ -24,7 +24,6 @@ pub(crate) struct AuditedRequestResources {
     /// Leases that the request uses, as pairs of a permission type and a lease id. The request needs that permission on
     /// the keys attached to the lease. `None` means that it needs no permission on them.
     pub(super) leases: Vec<(Option<PermissionKind>, i64)>,
-    /// Whether the request lists all leases.
     pub(super) lists_leases: bool,
     pub(super) user: Option<UserName>,
     role: Option<RoleName>,
@@ -34,7 +33,6 @@ pub(crate) struct AuditedRequestResources {
     options: Vec<(&'static str, RequestOption)>,
     /// Whether a v2 API request is recursive, that is, also applies to all keys below its directory.
     is_recursive: bool,
-    /// Whether a v2 request sets a password.
     sets_password: bool,
     /// Roles or key patterns that a v2 request grants.
     granted: Vec<V2RoleOrKeyPermission>,

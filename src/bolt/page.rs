@@ -15,13 +15,11 @@ pub(super) enum BoltPageType {
     Meta = 0x04,
 }
 
-/// The header of a bbolt page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BoltPageHeader {
     /// Page number of the page that this header belongs to.
     pub(super) number: u64,
     pub(super) kind: BoltPageType,
-    /// Number of elements in the page.
     pub(super) count: u16,
     /// Number of overflow pages that follow this page.
     pub(super) overflow: u32,

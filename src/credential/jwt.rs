@@ -21,7 +21,6 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Default lifetime of a JWT.
 const DEFAULT_TTL: Duration = Duration::from_secs(300);
 
 /// Signs and verifies JWTs. It holds the member's keys, the signing method and the lifetime of new tokens. Its `Debug`
@@ -168,7 +167,6 @@ impl Jwt {
         }
     }
 
-    /// Whether this member has a key to sign JWTs.
     pub(crate) fn can_sign(&self) -> bool {
         self.keys().signing.is_some()
     }

@@ -46,7 +46,6 @@ const SEC1: &str = "EC PRIVATE KEY";
 /// Label of the PEM block that names the curve of a key.
 const CURVE_PARAMETERS: &str = "EC PARAMETERS";
 
-/// A key that signs JWTs with one signing method.
 #[derive(Clone)]
 pub(super) struct SigningKey {
     pub(super) method: String,

@@ -30,7 +30,6 @@ use tokio::time::Instant;
 /// changed while the login is verifying it. In normal use, logins therefore stay far below this limit.
 const LOGIN_ATTEMPTS_MAX: usize = 8;
 
-/// Result of a successful login.
 pub(crate) struct SuccessfulLogin {
     /// The auth token in the form that the client uses. The token is secret, so it must not be passed to anything
     /// except that client.
@@ -39,7 +38,6 @@ pub(crate) struct SuccessfulLogin {
     pub(crate) outcome: ProposalOutcome,
 }
 
-/// Reason why a login failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LoginError {
     /// The login was rejected, for example because of a wrong password.
@@ -73,9 +71,7 @@ pub(crate) struct PendingLogin<'a> {
     pub(crate) clock: &'a Clock,
     /// Audit record of the call, which gets the log entry or the state that decides the login.
     pub(crate) audit: &'a CallAuditRecorder,
-    /// Name of the user who logs in.
     pub(crate) user: &'a UserName,
-    /// Password that the client presented.
     pub(crate) password: PlainPassword,
     /// The request id that the client sent with the login call. It identifies the login in the events that are reported
     /// to the observer (the simulator's event hook).
@@ -87,9 +83,6 @@ pub(crate) struct PendingLogin<'a> {
 impl PendingLogin<'_> {
     /// Performs the login. If the user's credentials change while the password is being verified, for example through a
     /// password change, the login starts again from the beginning.
-    ///
-    /// # Errors
-    /// Returns a [`LoginError`] if the login is rejected or cannot be completed.
     pub(crate) async fn run(self) -> Result<SuccessfulLogin, LoginError> {
         for _ in 0..LOGIN_ATTEMPTS_MAX {
             if let Some(login) = self.try_once().await? {

@@ -34,7 +34,6 @@ impl PlainPassword {
         PlainPassword(text)
     }
 
-    /// Whether the password is the empty string.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -55,7 +54,6 @@ impl fmt::Debug for PlainPassword {
     }
 }
 
-/// Reason why hashing or verifying a password failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PasswordHashingError {
     /// The password is longer than bcrypt's limit of 72 bytes.

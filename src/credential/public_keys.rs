@@ -29,7 +29,6 @@ const P521: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.35");
 /// RSA key sizes that the `ring` crate accepts, in bits.
 const RSA_BITS: RangeInclusive<usize> = 2048..=8192;
 
-/// The type of a JWT key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum JwtKeyType {
     Hmac,
@@ -78,9 +77,6 @@ pub(super) struct VerificationKey {
 impl VerificationKey {
     /// Creates a verification key of type `kind`. Depending on `kind`, `bytes` is an HMAC secret, an RSA public key in
     /// PKCS#1 format, or an elliptic-curve point.
-    ///
-    /// # Errors
-    /// Returns a message that explains why the key cannot be used.
     pub(super) fn new(kind: JwtKeyType, bytes: &[u8]) -> Result<VerificationKey, String> {
         let mut bytes = bytes.to_vec();
         match (kind, bytes.len()) {
@@ -98,9 +94,6 @@ impl VerificationKey {
     }
 
     /// Creates an RSA key from its big-endian `modulus` and `exponent`.
-    ///
-    /// # Errors
-    /// Returns a message that explains why the key cannot be used.
     pub(super) fn rsa(modulus: &[u8], exponent: &[u8]) -> Result<VerificationKey, String> {
         let encode = || [UintRef::new(modulus)?, UintRef::new(exponent)?].to_der();
         VerificationKey::new(
@@ -110,9 +103,6 @@ impl VerificationKey {
     }
 
     /// Reads a PEM block that holds a public key or a certificate.
-    ///
-    /// # Errors
-    /// Returns a message that explains why the block holds no usable key.
     pub(super) fn from_pem(block: &Pem) -> Result<VerificationKey, String> {
         match block.tag() {
             "RSA PUBLIC KEY" => VerificationKey::new(JwtKeyType::Rsa, block.contents()),

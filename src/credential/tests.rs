@@ -24,7 +24,6 @@ const ISSUER: &str = "https://kubernetes.default.svc";
 const NOW: u64 = 2_000;
 const NO_KEY: &str = "no trusted key that matches the token's kid and alg verifies the signature";
 
-/// Key files in memory.
 #[derive(Clone, Default)]
 struct InMemoryKeyFiles(Arc<Mutex<BTreeMap<PathBuf, Vec<u8>>>>);
 

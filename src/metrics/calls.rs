@@ -32,7 +32,6 @@ const CANCELLED: usize = 1;
 const UNKNOWN: usize = 2;
 const DEADLINE_EXCEEDED: usize = 4;
 
-/// Streaming type of a gRPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GrpcStreamingType {
     /// A method that takes one request and returns one response.
@@ -216,7 +215,6 @@ impl RpcMetrics {
         }
     }
 
-    /// Counts one request message of `method`.
     pub(crate) fn count_received(&self, method: GrpcMethodId) {
         self.counts[method.0].received.add(1);
     }
@@ -265,7 +263,6 @@ pub(crate) struct RpcMetricsGuard {
 }
 
 impl RpcMetricsGuard {
-    /// Counts one response message of the call.
     pub(crate) fn count_sent(&self) {
         self.calls.counts[self.method.0].sent.add(1);
     }

@@ -61,7 +61,6 @@ impl Histogram {
         }
     }
 
-    /// Records one sample.
     pub(crate) fn observe(&self, time: Duration) {
         let bucket = self.bounds.iter().position(|bound| time <= *bound);
         self.counts[bucket.unwrap_or(self.bounds.len())].add(1);
@@ -79,12 +78,10 @@ impl Histogram {
         })
     }
 
-    /// Returns the number of samples.
     pub(crate) fn count(&self) -> u64 {
         self.counts.iter().map(Counter::get).sum()
     }
 
-    /// Returns the sum of all samples.
     pub(super) fn sum(&self) -> Duration {
         Duration::from_nanos(self.sum_nanos.get())
     }

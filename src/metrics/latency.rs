@@ -31,7 +31,6 @@ impl Default for LatencyStats {
 }
 
 impl LatencyStats {
-    /// Records one sample.
     pub(crate) fn observe(&self, time: Duration) {
         let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         self.count.add(1);
@@ -42,7 +41,6 @@ impl LatencyStats {
         self.max.raise_to(micros);
     }
 
-    /// Returns the number of samples.
     pub(crate) fn count(&self) -> u64 {
         self.count.get()
     }

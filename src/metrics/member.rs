@@ -79,7 +79,6 @@ impl ProposalMetrics {
         }
     }
 
-    /// Returns the number of pending proposals.
     pub(crate) fn pending(&self) -> u64 {
         self.pending.load(Ordering::Relaxed)
     }

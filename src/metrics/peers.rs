@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Metrics of the traffic with one peer.
 #[derive(Debug)]
 pub(crate) struct PeerMetrics {
     /// Total size in bytes of the raft messages and snapshots that were sent to the peer.

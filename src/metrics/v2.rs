@@ -15,7 +15,6 @@ pub(crate) struct V2OperationCounters {
     watches: AtomicU64,
 }
 
-/// Success and failure counts of one kind of v2 operation.
 #[derive(Debug, Default)]
 pub(crate) struct SuccessAndFailureCounts {
     succeeded: Counter,
@@ -67,12 +66,10 @@ impl V2OperationCounters {
         }
     }
 
-    /// Increments the number of open v2 watches.
     pub(crate) fn watch_opened(&self) {
         self.watches.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Decrements the number of open v2 watches.
     pub(crate) fn watch_ended(&self) {
         self.watches.fetch_sub(1, Ordering::Relaxed);
     }

@@ -41,7 +41,6 @@ impl KeyChange {
         2 * self.key().len() + value
     }
 
-    /// Converts the change to an operation of a transaction.
     pub(super) fn into_request_op(self) -> pb::RequestOp {
         let request = match self {
             KeyChange::Put(kv) => Request::RequestPut(pb::PutRequest {

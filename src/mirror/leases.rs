@@ -37,7 +37,6 @@ const AWAITED_TTL_MAX: i64 = 60;
 /// Time after a lease's deadline within which its end counts as an expiry on time.
 const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
-/// Number of concurrent LeaseTimeToLive calls.
 const CONCURRENT_CALLS: usize = 64;
 
 /// The leases that the mirror looks after in the destination, with the keys that are attached to them.
@@ -71,7 +70,6 @@ struct MirroredLease {
     is_placeholder: bool,
 }
 
-/// State of a mirrored lease in the destination.
 #[derive(Clone, Copy, Default, PartialEq)]
 enum DestinationLease {
     #[default]

@@ -7,7 +7,6 @@ use crate::pb::{etcdserverpb as pb, mvccpb};
 use crate::tuning;
 use std::collections::VecDeque;
 
-/// Maximum number of keys in a page.
 const PAGE_KEYS_MAX: i64 = 8192;
 
 /// Reads the keys of a range in order, one page at a time.

@@ -22,7 +22,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Timeout of a single call.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Timeout for connecting to a member. It is generous because the cluster may be in a distant data centre.
@@ -50,9 +49,6 @@ pub(super) struct ClusterClient {
 impl ClusterClient {
     /// Creates a client, but does not connect yet. Set `has_stream` if the client will keep a watch stream open. The
     /// client then sends keep-alive pings.
-    ///
-    /// # Errors
-    /// Returns an error if the TLS files cannot be loaded.
     pub(super) fn new(
         connection: &MirrorConnectionSettings,
         has_stream: bool,
@@ -289,7 +285,6 @@ pub(super) struct OpenWatch<'a> {
 }
 
 impl OpenWatch<'_> {
-    /// Asks for a progress notification.
     pub(super) fn request_progress(&self) {
         // If the channel is full, the previous request is still pending and is sufficient.
         let _ = self.requests.try_send(pb::WatchRequest {

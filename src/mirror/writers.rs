@@ -10,7 +10,6 @@ use std::collections::BTreeSet;
 /// revisions become [`Writer::Unrecorded`].
 pub(super) const INTERVALS_MAX: usize = 512;
 
-/// The writer of a destination revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Writer {
     /// The mirror wrote the revision, or it precedes the first comparison.

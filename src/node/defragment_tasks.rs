@@ -95,9 +95,6 @@ impl DatabaseCopyTask {
 
     /// Waits until the task has copied the whole database except for the most recently changed rows, and returns the
     /// copy. This method is cancel safe.
-    ///
-    /// # Errors
-    /// Returns the error that stopped the task.
     pub(super) async fn caught_up(&mut self) -> Result<StoreCopy, DefragmentError> {
         let result = (&mut self.task).await;
         result.unwrap_or(Err(DefragmentError::Interrupted))

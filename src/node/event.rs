@@ -12,7 +12,6 @@ use tokio::sync::oneshot;
 pub(super) enum EventLoopInput {
     /// One tick of raft's logical clock.
     Tick,
-    /// The member must shut down.
     Stop,
     /// Raft messages from another member.
     Messages(Vec<Message>),
@@ -23,9 +22,7 @@ pub(super) enum EventLoopInput {
     /// A peer has announced its URL to this member. The announcement can arrive before this member has learned that the
     /// peer belongs to the cluster.
     PeerDiscovered {
-        /// The peer's raft id.
         id: u64,
-        /// The peer's URL.
         url: String,
     },
     /// A peer reports that this member has been removed from the cluster.
@@ -43,7 +40,6 @@ pub(super) enum EventLoopInput {
     /// This member forwarded a proposal to the leader of `term`, and that leader definitely did not append the proposal
     /// to its log.
     NotAppended {
-        /// Request id of the proposal.
         request_id: u64,
         /// Raft term in which the proposal was forwarded to the leader.
         term: u64,
@@ -67,7 +63,6 @@ pub(super) enum EventLoopInput {
     SnapshotSent {
         /// Raft id of the member to which the snapshot was sent.
         to: u64,
-        /// Id of the snapshot.
         id: u64,
         /// Whether the snapshot transfer ended successfully: the receiving member has the whole snapshot, or no longer
         /// needs it. If this is false, the transfer must be retried.
@@ -99,13 +94,11 @@ pub(super) enum EventLoopInput {
     CompareStateWithStore,
 }
 
-/// A proposal that another member has forwarded.
 pub(super) struct ForwardedProposal {
     /// Raft term for which the proposal was made. The proposal may only be appended by the leader of exactly this term.
     pub(super) term: u64,
     /// The proposed command in encoded form. The receiver has already checked that the bytes can be decoded.
     pub(super) entry: Bytes,
-    /// Whether the entry is a raft configuration change.
     pub(super) is_conf_change: bool,
     /// Minimum version that the cluster must have before the proposed entry may be appended.
     pub(super) required_version: Version,

@@ -149,7 +149,6 @@ impl Node {
         *self.inner.status.borrow()
     }
 
-    /// Returns the member's metrics.
     pub(crate) fn metrics(&self) -> &MemberMetrics {
         &self.inner.common.metrics
     }

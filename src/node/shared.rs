@@ -24,7 +24,6 @@ pub(super) struct SharedNodeState {
     pub(super) metrics: Arc<MemberMetrics>,
     /// Gatehouse version of this member.
     pub(super) version: Version,
-    /// Whether the store is being defragmented.
     pub(super) is_defragmenting: WatchChannelReceiver<bool>,
     /// Read index for a cluster that has only one member. Linearizable reads use it instead of making a ReadIndex
     /// request.

@@ -8,7 +8,6 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
-/// Interval between two background syncs.
 const SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs `work`, which writes files into `directory`, while a background thread syncs those files periodically.

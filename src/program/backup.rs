@@ -6,7 +6,6 @@ use super::status::format_status;
 use super::{restore, save};
 use crate::args::commands::backup::SnapshotCommand;
 
-/// Runs a `snapshot` subcommand.
 pub(super) fn run(command: SnapshotCommand) -> Result<(), ProgramError> {
     match command {
         SnapshotCommand::Status { file, write_out } => {

@@ -21,7 +21,6 @@ const STAGING_DIR: &str = "restoring";
 /// etcd's default of `--bcrypt-cost`.
 const BCRYPT_COST: u32 = 10;
 
-/// Runs `gatehouse restore`.
 pub(super) fn run(args: RestoreArgs) -> Result<(), ProgramError> {
     let restore = args
         .settings()

@@ -7,17 +7,11 @@ use tokio::sync::watch;
 /// Installs a handler for SIGXFSZ, so that a write beyond the file size limit (`ulimit -f`) returns an error instead of
 /// killing the process. The member can then log why it stops. Must be called inside a runtime, and affects the whole
 /// process.
-///
-/// # Errors
-/// Returns an error if the signal handler cannot be installed.
 pub(super) fn ignore_file_size_signal() -> io::Result<()> {
     signal(SignalKind::from_raw(libc::SIGXFSZ)).map(drop)
 }
 
 /// Spawns a task that sets `stop` to true on the first SIGINT or SIGTERM.
-///
-/// # Errors
-/// Returns an error if a signal handler cannot be installed.
 pub(super) fn listen(stop: watch::Sender<bool>) -> io::Result<()> {
     let interrupt = signal(SignalKind::interrupt())?;
     let terminate = signal(SignalKind::terminate())?;

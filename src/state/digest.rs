@@ -62,7 +62,6 @@ pub(super) fn of_auth<'a>(
 }
 
 impl StateHasher {
-    /// Adds one version of a key to the hash.
     pub(super) fn kv(&mut self, at: KvRevision, record: &KvRecord) {
         let KvRecord {
             key,

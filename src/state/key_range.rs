@@ -68,7 +68,6 @@ impl KeyRange {
         }
     }
 
-    /// Whether the interval contains no key.
     pub(super) fn is_empty(&self) -> bool {
         !self.end.is_above(&self.start)
     }

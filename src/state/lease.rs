@@ -36,7 +36,6 @@ impl LeaseTable {
             .collect()
     }
 
-    /// Returns the lease with this id, if it exists.
     pub(super) fn get(&self, id: i64) -> Option<LeaseRecord> {
         self.records.get(&id).copied()
     }

@@ -15,7 +15,6 @@ pub(super) type RowKeysByTable = BTreeMap<String, BTreeSet<Vec<u8>>>;
 pub(super) struct RowsChangedDuringCopy(Mutex<RowKeysByTable>);
 
 impl RowsChangedDuringCopy {
-    /// Returns the number of changed rows.
     pub(super) fn count(&self) -> usize {
         self.keys().values().map(BTreeSet::len).sum()
     }

@@ -39,7 +39,6 @@ struct DatabaseCommitCounterRecord {
 /// The result of reading the commit counter file, which records the number of the store's latest durable transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum DatabaseCommitCounterReadResult {
-    /// The counter file does not exist.
     Missing,
     Intact(DatabaseCommitCounterRecord),
     /// The commit counter file is damaged: it holds two records, and neither of them is intact.

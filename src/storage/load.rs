@@ -32,7 +32,6 @@ pub(crate) struct StoreOpenOrCreateOptions<'a> {
     /// Id of the cluster that the store is expected to belong to. It is 0 if the member joined an existing cluster.
     /// Such a member reads the cluster id from its store.
     pub(crate) cluster_id: u64,
-    /// Member id.
     pub(crate) member_id: u64,
     /// The cluster's initial members, by id. They are written to a new store. An existing store uses its stored
     /// membership instead.
@@ -163,7 +162,6 @@ pub(super) fn read_position(
     })
 }
 
-/// Returns the index of the last log entry.
 pub(super) fn last_index(database: &Database) -> Result<u64, StorageError> {
     let store = database.begin_read()?;
     match store.open_table(LOG)?.last()? {

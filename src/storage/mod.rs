@@ -174,7 +174,6 @@ impl Storage {
         self.shared.last_commit.load(Ordering::Relaxed)
     }
 
-    /// Returns the current database file.
     fn store_file(&self) -> Arc<StoreFile> {
         let store_file = self
             .store_file
@@ -263,9 +262,6 @@ impl Storage {
 
     /// Reads the replicated state from the database file. Changes that are still in the in-memory write buffer are not
     /// included.
-    ///
-    /// # Errors
-    /// Returns a [`StorageError`] if the store cannot be read.
     pub(crate) fn image(&self) -> Result<PersistedStateRecords, StorageError> {
         let read = || {
             let store = self.store_file().database.begin_read()?;

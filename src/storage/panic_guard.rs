@@ -59,7 +59,6 @@ impl StoreHealth {
         self.0.poisoned.store(true, Ordering::Release);
     }
 
-    /// Returns whether the store is poisoned, for example after a panic in redb.
     pub(super) fn is_poisoned(&self) -> bool {
         self.0.poisoned.load(Ordering::Acquire)
     }

@@ -10,9 +10,6 @@ use redb::ReadableDatabase as _;
 
 impl Storage {
     /// Returns whether the member was started with `--force-new-cluster` the previous time that it ran.
-    ///
-    /// # Errors
-    /// Returns a [`StorageError`] if the store cannot be read.
     pub(crate) fn is_forced(&self) -> Result<bool, StorageError> {
         self.health.guard(|| {
             let store = self.store_file().database.begin_read()?;

@@ -64,7 +64,6 @@ impl From<MalformedRequest> for EntryDecodeError {
     }
 }
 
-/// Encodes a command as a log entry.
 pub(crate) fn encode(command: &Command) -> Bytes {
     let request = pb::InternalRaftRequest {
         header: Some(header_to_pb(command.request_id, &command.caller)),

@@ -24,7 +24,6 @@ pub(crate) enum MalformedRequest {
     CompareTarget(i32),
 }
 
-/// Converts a put request from protobuf.
 pub(crate) fn put_from_pb(put: pb::PutRequest) -> Put {
     Put {
         // The key index outlives the request. A slice would keep the whole message, and so the value, in memory.
@@ -49,7 +48,6 @@ pub(crate) fn put_to_pb(put: &Put) -> pb::PutRequest {
     }
 }
 
-/// Converts a delete request from protobuf.
 pub(crate) fn delete_range_from_pb(delete: pb::DeleteRangeRequest) -> DeleteRange {
     DeleteRange {
         range: KeyAndRangeEnd {

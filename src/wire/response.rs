@@ -5,7 +5,6 @@ use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
 use crate::state::{DeleteResult, KeyValue, RangeResult, TxnOpResponse, TxnResponse};
 
-/// Builds the protobuf response to a range read.
 pub(crate) fn range_response(header: pb::ResponseHeader, found: RangeResult) -> pb::RangeResponse {
     let RangeResult { kvs, more, count } = found;
     pb::RangeResponse {
@@ -16,7 +15,6 @@ pub(crate) fn range_response(header: pb::ResponseHeader, found: RangeResult) -> 
     }
 }
 
-/// Builds the protobuf response to a put.
 pub(crate) fn put_response(
     header: pb::ResponseHeader,
     prev_kv: Option<KeyValue>,
@@ -27,7 +25,6 @@ pub(crate) fn put_response(
     }
 }
 
-/// Builds the protobuf response to a deletion.
 pub(crate) fn delete_range_response(
     header: pb::ResponseHeader,
     deleted: DeleteResult,
@@ -112,7 +109,6 @@ fn changed_keys(response: &TxnOpResponse) -> bool {
     }
 }
 
-/// Converts a key-value pair to protobuf.
 pub(crate) fn key_value(kv: KeyValue) -> mvccpb::KeyValue {
     let KeyValue {
         key,

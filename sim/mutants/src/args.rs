@@ -7,7 +7,6 @@ use std::ffi::OsString;
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
 
-/// Default path of the results file.
 const RESULTS_FILE: &str = "reports/latest/mutants.json";
 
 const EXIT_CODES: &str = "Exit codes: 0 done; 1 a score is below its minimum, or a plan fails without a mutant; 2 wrong usage or a failed build";

@@ -15,7 +15,6 @@ const DIRECTORY: &str = "target/mutants";
 
 /// A simulator that contains mutants.
 pub(crate) struct MutatedSimulator {
-    /// Path of the program.
     pub(crate) program: PathBuf,
     /// Names of the mutants that do not compile, and that the program therefore lacks.
     pub(crate) invalid: BTreeSet<String>,

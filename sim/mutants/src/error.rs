@@ -17,13 +17,11 @@ pub(crate) enum MutantsError {
 }
 
 impl MutantsError {
-    /// Returns an error about the file `path`.
     pub(crate) fn file(path: &Path, problem: impl ToString) -> Self {
         let (path, problem) = (path.to_owned(), problem.to_string());
         MutantsError::File { path, problem }
     }
 
-    /// Returns an error about a child process.
     pub(crate) fn program(program: &str, problem: impl ToString) -> Self {
         let (program, problem) = (program.to_owned(), problem.to_string());
         MutantsError::Program { program, problem }

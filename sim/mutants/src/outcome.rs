@@ -7,7 +7,6 @@ use std::fmt;
 /// The profiles of `gatehouse-sim fuzz` that test the server, in the order in which the plans use them.
 pub(crate) const PROFILES: &[&str] = &["default", "auth", "disk", "jwt", "v2"];
 
-/// Profile and seed of a generated plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GeneratedPlan {
     pub(crate) profile: &'static str,
@@ -31,7 +30,6 @@ impl PlanSequence {
         }
     }
 
-    /// Returns the plan at `index`.
     pub(crate) fn nth(self, index: usize) -> GeneratedPlan {
         let seed = self
             .first_seed
@@ -64,7 +62,6 @@ pub(crate) enum RunVerdict {
     OutOfTime,
 }
 
-/// Outcome of one run.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct RunOutcome {
     pub(crate) verdict: RunVerdict,
@@ -78,7 +75,6 @@ pub(crate) struct RunOutcome {
 }
 
 impl RunOutcome {
-    /// Returns an outcome that has only a verdict.
     pub(crate) fn without_details(verdict: RunVerdict) -> Self {
         RunOutcome {
             verdict,

@@ -14,7 +14,6 @@ use std::path::Path;
 pub(crate) struct SearchReport {
     /// Seed of the first plans.
     pub(crate) first_seed: u64,
-    /// Number of plans that were run.
     pub(crate) plans: usize,
     /// Descriptions of the plans that failed without any mutant.
     pub(crate) failures_without_mutants: Vec<String>,
@@ -48,7 +47,6 @@ impl MutantStatus {
 }
 
 impl SearchReport {
-    /// Reads a report from its file.
     pub(crate) fn read(path: &Path) -> Result<Self, MutantsError> {
         let text = fs::read_to_string(path).map_err(|error| MutantsError::file(path, error))?;
         serde_json::from_str(text.trim_start_matches('\u{feff}'))

@@ -26,7 +26,6 @@ pub(crate) trait PlanRunner: Send {
 /// State of a search. Its results do not depend on the number of runners.
 pub(crate) struct MutantSearch {
     pub(crate) results: Vec<MutantResult>,
-    /// Number of plans that have been run.
     pub(crate) plans: usize,
     /// Descriptions of the plans that failed without any mutant.
     pub(crate) failures_without_mutants: Vec<String>,

@@ -13,7 +13,6 @@ use syn::{
     Pat, Signature, Stmt, UnOp,
 };
 
-/// Change that a mutant makes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Mutation {
     /// The condition of an `if` or of a match arm is never true.
@@ -34,7 +33,6 @@ pub(crate) enum Mutation {
 #[derive(Clone, Debug)]
 pub(crate) struct MutationSite {
     pub(crate) mutation: Mutation,
-    /// Name of the enclosing function.
     pub(crate) function: String,
     /// Line on which the code begins, counted from 1.
     pub(crate) line: usize,

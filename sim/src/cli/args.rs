@@ -326,7 +326,6 @@ pub(crate) struct SeedShard {
 pub(crate) struct SeedSequence {
     first: u64,
     step: u64,
-    /// Number of seeds in the sequence.
     pub(crate) count: usize,
 }
 

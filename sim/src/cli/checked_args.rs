@@ -30,9 +30,7 @@ pub(crate) struct ValidatedArgs {
     /// Whether to check only the general correctness properties, which apply to every run. If true, the expected
     /// outcomes that a scenario states for its own steps are not checked.
     pub(crate) general: bool,
-    /// Number of runs to execute in parallel.
     pub(crate) jobs: usize,
-    /// Output format of the results.
     pub(crate) format: OutputFormat,
     /// Directory in which the histories of runs are stored.
     pub(crate) report: PathBuf,

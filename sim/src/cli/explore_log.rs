@@ -66,9 +66,6 @@ impl ExploreProgressFile {
 
     /// Appends a line to the progress file, to record that a run has passed. `schedule` lists the delays that were
     /// injected into the run. `delay_points` is the number of opportunities for a delay that the run had.
-    ///
-    /// # Errors
-    /// Returns an error if the file cannot be written.
     pub(crate) fn add(&mut self, schedule: &Schedule, delay_points: u64) -> io::Result<()> {
         // The line break comes first, so that a line that was cut off does not damage the next one.
         let line = format!("\n{}", serde_json::json!([schedule, delay_points]));

@@ -13,9 +13,6 @@ pub(crate) struct InterruptFlag(Arc<AtomicBool>);
 
 impl InterruptFlag {
     /// Installs the SIGINT handlers and returns the flag that they set.
-    ///
-    /// # Errors
-    /// Returns an error if a signal handler cannot be registered.
     pub(crate) fn install() -> io::Result<InterruptFlag> {
         let interrupted = Arc::new(AtomicBool::new(false));
         // The order matters. This handler runs first, so on the first signal it sees the flag unset and does not

@@ -33,7 +33,6 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
-/// Runs the command given on the command line and returns the exit code.
 pub(crate) fn main() -> ExitCode {
     gatehouse_sim::run::log_lines::report_panics();
     #[cfg(feature = "manual")]

@@ -44,7 +44,6 @@ struct RunJsonLine<'r> {
     /// Signatures of all failures of a run on etcd.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     findings: Vec<&'r str>,
-    /// Triage of each of `findings`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     triage: BTreeMap<&'r str, Triage>,
 }
@@ -54,7 +53,6 @@ pub(crate) fn format_hash(hash: u64) -> String {
     format!("{hash:016x}")
 }
 
-/// Prints `object` as one line of JSON.
 pub(crate) fn json_line(out: &mut impl Write, object: &impl Serialize) -> io::Result<()> {
     serde_json::to_writer(&mut *out, object)?;
     out.write_all(b"\n")
@@ -132,7 +130,6 @@ pub(crate) struct RunSummary<'r> {
 }
 
 impl<'r> RunSummary<'r> {
-    /// Returns the summary of `run`.
     pub(crate) fn of(run: &'r FinishedRun) -> RunSummary<'r> {
         RunSummary {
             scenario: &run.scenario,

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 /// not to flood a log file.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Progress display for a batch of runs.
 pub(crate) struct ProgressDisplay {
     bar: ProgressBar,
     start: Instant,
@@ -128,7 +127,6 @@ impl ProgressDisplay {
         self.bar.suspend(print)
     }
 
-    /// Removes the progress bar from the terminal.
     pub(crate) fn clear(&self) {
         self.bar.finish_and_clear();
     }

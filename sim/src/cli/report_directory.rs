@@ -22,9 +22,6 @@ pub(crate) struct ReportDirectory {
 impl ReportDirectory {
     /// Opens the report directory `directory`, creating it if necessary. Also tests that the directory is writable, so
     /// that the command fails before it spends time on runs whose histories it cannot store.
-    ///
-    /// # Errors
-    /// Returns an error if the directory cannot be created or written to.
     pub(crate) fn new(directory: PathBuf) -> Result<ReportDirectory, HistoryError> {
         let probe = directory.join(format!(".trial-{}", std::process::id()));
         std::fs::create_dir_all(&directory)
@@ -43,9 +40,6 @@ impl ReportDirectory {
 
     /// Writes the run's history to a file if the run failed, or if it is the first run of its scenario. Returns the
     /// path of the file, or `None` if no file was written.
-    ///
-    /// # Errors
-    /// Returns an error if a file cannot be written.
     pub(crate) fn store_if_needed(
         &mut self,
         run: &FinishedRun,
@@ -107,9 +101,6 @@ impl ReportDirectory {
     }
 
     /// Stores the history of a failing run with its plan next to it, and returns the path of the plan.
-    ///
-    /// # Errors
-    /// Returns an error if a file cannot be written.
     pub(crate) fn store_with_plan(
         &mut self,
         run: &FinishedRun,
@@ -188,9 +179,6 @@ pub(crate) fn is_same_plan(one: Plan, other: &Plan) -> bool {
 /// Writes `plan` to a file next to the history file `history`, and returns the path of the new file. With this file,
 /// the plan can be minimised later without being generated again from its seed. A different file of that name, which the
 /// user may have edited, is kept as `<name>.<n>.toml`.
-///
-/// # Errors
-/// Returns an error if the file cannot be written.
 pub(crate) fn write_plan(history: &Path, plan: &Plan) -> Result<PathBuf, HistoryError> {
     let file = history.with_extension("toml");
     let text = text(plan);

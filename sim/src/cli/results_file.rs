@@ -13,7 +13,6 @@ use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// File name suffix of results files.
 pub(crate) const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
 /// The open file in which a `fuzz` command stores the result of each run. The file stays locked until the command ends,
@@ -96,7 +95,6 @@ impl StoredRunResult {
         }
     }
 
-    /// Returns the run's full verdict.
     pub(crate) fn verdict(&self) -> Verdict {
         Verdict {
             kind: self.verdict,
@@ -107,12 +105,10 @@ impl StoredRunResult {
         }
     }
 
-    /// Returns the commit of the build that executed the run.
     pub(crate) fn commit(&self) -> Option<&str> {
         self.commit.as_deref()
     }
 
-    /// Returns the run's summary for the results table.
     pub(crate) fn summary(&self) -> RunSummary<'_> {
         RunSummary {
             scenario: &self.scenario,
@@ -165,9 +161,6 @@ impl FuzzResultsFile {
 
     /// Appends the result of a run to the file, as one line. The line is written with a single write call, so that a
     /// partly written line is unlikely.
-    ///
-    /// # Errors
-    /// Returns an error if the write fails.
     pub(crate) fn add(&mut self, run: &FinishedRun, history: Option<&Path>) -> io::Result<()> {
         let mut line = Vec::new();
         json_run(&mut line, run, history)?;

@@ -142,7 +142,6 @@ impl Etcd {
         command(&self.binary)
     }
 
-    /// Creates the directory for the files of one run.
     pub(crate) fn run_directory(&self) -> io::Result<RunDirectory> {
         let run = self.runs.fetch_add(1, Ordering::Relaxed);
         let path = self.directory.join(run.to_string());

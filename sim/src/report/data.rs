@@ -41,7 +41,6 @@ pub(super) struct HtmlReportData {
     end: u64,
 }
 
-/// One client call, as shown in the report.
 #[derive(Serialize)]
 pub(super) struct HtmlReportCall {
     pub(super) number: u64,

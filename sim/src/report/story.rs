@@ -4,7 +4,6 @@ use super::data::{HtmlReportCall, HtmlReportData};
 use gatehouse_judge::words;
 use serde::Serialize;
 
-/// Maximum number of events in a run's summary.
 const SUMMARY_EVENTS_MAX: usize = 12;
 
 /// Maximum number of events of each kind (faults, auth changes, writes) in the summary of a long run.

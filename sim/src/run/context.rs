@@ -24,7 +24,6 @@ pub(crate) struct RunContext {
     pub(crate) seed: u64,
     /// Simulated members and the network that connects them to each other and to the clients.
     pub(crate) cluster: SimulatedCluster,
-    /// Recorder of the run's history.
     pub(crate) recorder: HistoryRecorder,
     /// Tracks which labelled steps have started and finished. A step in a plan can have a `label`, so that other steps
     /// and faults can wait for it.

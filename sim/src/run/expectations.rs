@@ -8,7 +8,6 @@ use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Number of client calls in a run, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CallOutcomeCounts {
     /// Number of logins that returned a token.
@@ -109,7 +108,6 @@ impl CallOutcomeCounts {
 /// success or `PermissionDenied`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClientRetryPeriod {
-    /// Name of the client.
     pub(crate) client: String,
     /// Number of the call with which the client's wait began.
     pub(crate) call: u64,

@@ -66,7 +66,6 @@ pub(super) struct LivenessCheckTimeouts {
     pub(super) service: Duration,
     /// Maximum time that the liveness check waits for all members to report the same applied index.
     pub(super) same_index: Duration,
-    /// Timeout of a single call.
     pub(super) call: Duration,
 }
 

@@ -9,13 +9,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tonic::{Request, Response, Status, Streaming};
 
-/// Boxed stream of the responses of a server-streaming RPC.
 pub(super) type ResponseStream<R> = Pin<Box<dyn Stream<Item = Result<R, Status>> + Send>>;
 
 /// Metadata key under which etcd's Go client sends its API version, such as `3.6`.
 const CLIENT_VERSION_KEY: &str = "client-api-version";
 
-/// Records the start of a call in the metrics.
 pub(super) fn record_start<M>(
     api: &Api,
     method: GrpcMethodId,

@@ -208,7 +208,6 @@ unary_service!(KvService, pb::kv_server::Kv {
     }
 });
 
-/// gRPC implementation of etcd's service `Watch`.
 #[derive(Clone)]
 struct WatchService(Arc<Api>);
 

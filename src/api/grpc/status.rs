@@ -31,7 +31,6 @@ pub(super) fn unknown_service() -> Status {
     Status::new(Code::NotFound, "unknown service")
 }
 
-/// Returns the HTTP status code that corresponds to a gRPC status.
 pub(in crate::api) fn http_status(status: &Status) -> StatusCode {
     match status.code() {
         Code::Ok => StatusCode::OK,

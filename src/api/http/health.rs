@@ -22,7 +22,6 @@ pub(super) fn routes() -> Router<Arc<Api>> {
         .route("/readyz/{check}", any(ready_check))
 }
 
-/// Raw query string of a request URL.
 struct QueryString(String);
 
 impl QueryString {

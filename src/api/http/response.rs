@@ -17,12 +17,10 @@ pub(super) fn metrics(text: String) -> Response {
     )
 }
 
-/// Builds a 404 response.
 pub(super) fn not_found_response() -> Response {
     plain(StatusCode::NOT_FOUND, "404 page not found\n")
 }
 
-/// Builds a JSON response.
 pub(super) fn json(status: StatusCode, value: &serde_json::Value) -> Response {
     build_response(status, "application/json", value.to_string())
 }

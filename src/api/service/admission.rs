@@ -99,7 +99,6 @@ impl Api {
         }
     }
 
-    /// Whether this member is a learner.
     pub(super) fn is_learner(&self) -> bool {
         let view = self.node.view();
         let own = view.state.member(self.node.member_id());
@@ -120,7 +119,6 @@ impl Api {
         }
     }
 
-    /// Whether this member knows the current leader.
     pub(in crate::api) fn has_leader(&self) -> bool {
         self.node.status().leader != 0
     }

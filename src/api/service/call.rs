@@ -22,7 +22,6 @@ const REQUEST_ID_BYTES_MAX: usize = 64;
 pub(in crate::api) struct CallMetadata {
     /// The client's `x-request-id`.
     pub(in crate::api) id: Option<String>,
-    /// The client's auth token.
     pub(in crate::api) token: Option<String>,
     /// The CN of the client's verified certificate.
     pub(in crate::api) certificate: Option<CommonName>,
@@ -44,7 +43,6 @@ pub(in crate::api) struct CallContext {
     rpc: &'static str,
     /// The client's `x-request-id`, or an empty string if it is missing or too long.
     id: String,
-    /// The client's auth token.
     token: Option<String>,
     /// The CN of the client's verified certificate.
     certificate: Option<CommonName>,
@@ -107,7 +105,6 @@ impl CallContext {
         self.token_validity.get().cloned()
     }
 
-    /// Returns the time at which the call fails with a timeout.
     pub(in crate::api) fn deadline(&self) -> Instant {
         self.deadline
     }
@@ -126,7 +123,6 @@ impl CallContext {
         Owner::new(self.user.get().cloned(), self.connection)
     }
 
-    /// Returns the call's record for the audit log.
     pub(in crate::api) fn audit(&self) -> &CallAuditRecorder {
         &self.audit
     }

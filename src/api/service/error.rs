@@ -11,7 +11,6 @@ use crate::wire::request::MalformedRequest;
 /// a request from any caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RequestError {
-    /// The key is empty.
     #[error("key is not provided")]
     EmptyKey,
     /// A put sets `ignore_value` and also has a value.
@@ -65,7 +64,6 @@ pub(crate) enum RequestError {
     NoLeaderKey,
 }
 
-/// Error of a call to etcd's Lock service or Election service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LockOrElectionError {
     /// The client has lost its position in the queue for a lock or an election, because its key in that queue was
@@ -81,10 +79,8 @@ pub(crate) enum LockOrElectionError {
     NoLeader,
 }
 
-/// Error of an API call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ApiError {
-    /// The request is invalid.
     #[error(transparent)]
     Request(#[from] RequestError),
     /// The state machine rejected the request.

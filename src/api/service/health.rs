@@ -70,7 +70,6 @@ impl HealthCheck {
 }
 
 impl Api {
-    /// Records the result of a `/health` request in the metrics.
     pub(in crate::api) fn record_health_result(&self, is_healthy: bool) {
         self.health_checks.all.add(is_healthy);
     }
@@ -101,9 +100,6 @@ impl Api {
     }
 
     /// Runs one health check for the endpoint `probe` (`/livez` or `/readyz`) and records the result in the metrics.
-    ///
-    /// # Errors
-    /// Returns the reason why the check failed.
     pub(in crate::api) async fn run_and_record_check(
         &self,
         probe: HealthProbe,
@@ -135,9 +131,6 @@ impl Api {
 
     /// Runs one health check of `/livez` or `/readyz`. Unlike `run_and_record_check`, this method does not record the
     /// result in the metrics.
-    ///
-    /// # Errors
-    /// Returns the reason why the check failed.
     pub(in crate::api) async fn check(&self, check: HealthCheck) -> Result<(), String> {
         match check {
             HealthCheck::DataCorruption if self.is_alarm_active(Alarm::Corrupt) => {

@@ -21,7 +21,6 @@ use std::sync::Arc;
 /// A caller whose credential has been verified, together with the state against which it was verified. That state is an
 /// immutable view of the member at one applied index.
 pub(in crate::api) struct ResolvedCaller {
-    /// The identity of the caller.
     pub(in crate::api) caller: Caller,
     /// The member's state, as of one applied index, against which the caller's credential was verified. It is the state
     /// that was passed to `resolve`, or a newer one if the member had to catch up.

@@ -54,7 +54,6 @@ pub(crate) struct CredentialVerifiers {
 /// Settings and shared handles that the API needs to export metrics, to report its health, to audit calls, and to
 /// notice a shutdown.
 pub(super) struct MonitoringOptions {
-    /// Whether the metrics include histograms of call durations.
     pub(super) record_call_durations: bool,
     /// Byte counters for the connections of gRPC clients.
     pub(super) traffic: Arc<TrafficCounters>,
@@ -79,7 +78,6 @@ pub(super) struct Api {
     started: i64,
     /// Whether auth was enabled when the member started. Used only by a planted bug.
     planted_auth_enabled_at_start: bool,
-    /// Metrics of all gRPC calls.
     calls: Arc<RpcMetrics>,
     health_checks: HealthCheckMetrics,
     /// Whether membership changes are allowed even if they may cost the cluster its quorum
@@ -146,7 +144,6 @@ impl Api {
         self.node.config().max_request_bytes
     }
 
-    /// Returns the metrics of gRPC calls.
     pub(super) fn calls(&self) -> &Arc<RpcMetrics> {
         &self.calls
     }

@@ -30,9 +30,7 @@ const PLANTED_PRECHECKED_CALLER: Caller = Caller::INTERNAL;
 /// request in order to check its permission too early.
 #[derive(Clone, Copy)]
 pub(in crate::api) enum RangeOrReadOnlyTxn<'m> {
-    /// A range request.
     Range(&'m Range),
-    /// A read-only transaction.
     Txn(&'m Txn),
 }
 

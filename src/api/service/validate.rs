@@ -8,7 +8,6 @@ use bytes::Bytes;
 use pb::request_op::Request;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Validates a `Range` request.
 pub(in crate::api) fn range(request: &pb::RangeRequest) -> Result<(), RequestError> {
     non_empty(&request.key)?;
     let order = pb::range_request::SortOrder::try_from(request.sort_order);
@@ -47,7 +46,6 @@ pub(in crate::api) fn range_stream(request: &pb::RangeRequest) -> Result<(), Req
     Ok(())
 }
 
-/// Validates a `Put` request.
 pub(in crate::api) fn put(request: &pb::PutRequest) -> Result<(), RequestError> {
     non_empty(&request.key)?;
     if request.ignore_value && !request.value.is_empty() {
@@ -59,7 +57,6 @@ pub(in crate::api) fn put(request: &pb::PutRequest) -> Result<(), RequestError> 
     Ok(())
 }
 
-/// Validates a `DeleteRange` request.
 pub(in crate::api) fn delete_range(request: &pb::DeleteRangeRequest) -> Result<(), RequestError> {
     if planted(Bug::EmptyKeyDeleted) {
         return Ok(());

@@ -15,7 +15,6 @@ use tokio_stream::wrappers::ReceiverStream;
 
 const DENIED: &str = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
 
-/// Client side of one watch stream.
 struct WatchStreamClient {
     messages: mpsc::Sender<pb::WatchRequest>,
     responses: tonic::Streaming<pb::WatchResponse>,

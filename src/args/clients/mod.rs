@@ -25,7 +25,6 @@ pub(super) struct ClientConnectionArgs {
 }
 
 impl ClientConnectionArgs {
-    /// Builds the settings for client connections from the flags.
     pub(super) fn rules(&self) -> ClientConnectionConfig {
         let (interval, timeout) = (self.grpc_keepalive_interval, self.grpc_keepalive_timeout);
         let has_pings = !interval.is_zero() && !timeout.is_zero();

@@ -8,7 +8,6 @@ use std::fmt;
 /// A value that the user gave for a flag, together with the place that the value came from, such as the command line.
 #[derive(Clone, Debug)]
 pub(crate) struct UserSuppliedFlagValue {
-    /// Definition of the flag for which this value was given.
     pub(crate) flag: &'static FlagDefinition,
     /// The flag name that the user wrote. It may be an older alias of the flag's current name.
     pub(crate) name: String,
@@ -19,7 +18,6 @@ pub(crate) struct UserSuppliedFlagValue {
 /// Source of a flag value: the command line, an environment variable or the configuration file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FlagValueSource {
-    /// The value was given on the command line.
     CommandLine,
     /// The value came from the environment variable with this name.
     Variable(String),

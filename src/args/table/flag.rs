@@ -10,7 +10,6 @@ pub(crate) struct FlagDefinition {
     /// Name of the flag, without dashes.
     pub(crate) name: &'static str,
     pub(super) releases: EtcdReleaseRange,
-    /// Type of value that the flag accepts.
     pub(crate) value: FlagValueType,
     pub(crate) support: FlagSupportLevel,
 }
@@ -32,7 +31,6 @@ pub(super) const BEFORE_4: EtcdReleaseRange = EtcdReleaseRange(0, 3);
 /// Special value that marks a flag as specific to Gatehouse. No etcd release has such a flag.
 pub(super) const GATEHOUSE_ONLY: EtcdReleaseRange = EtcdReleaseRange(0, 0);
 
-/// Level of support that Gatehouse has for one of etcd's flags.
 #[derive(Debug)]
 pub(crate) enum FlagSupportLevel {
     /// The flag works as it does in etcd.

@@ -37,7 +37,6 @@ pub(crate) fn find(name: &str) -> Option<&'static FlagDefinition> {
     resolve_alias(flag)
 }
 
-/// Returns the names of all flags.
 pub(crate) fn flag_names() -> impl Iterator<Item = &'static str> {
     flags().map(|flag| flag.name)
 }

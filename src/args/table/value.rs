@@ -2,7 +2,6 @@
 
 use crate::args::duration::duration;
 
-/// Type of value that a flag accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FlagValueType {
     /// The flag takes a boolean. Giving the flag without a value means true.

@@ -198,7 +198,6 @@ impl CorruptionChecker {
     }
 }
 
-/// Result of a corruption check for one member.
 #[derive(Debug, PartialEq, Eq)]
 enum CorruptionCheckResult {
     /// The checked member has the same state as a quorum of the voters.

@@ -58,7 +58,6 @@ pub(super) struct EventLoop {
     pub(super) view: WatchChannelSender<Arc<ReadView>>,
     pub(super) status: watch::Sender<NodeStatus>,
     pub(super) metrics: Arc<MemberMetrics>,
-    /// Whether the store is being defragmented.
     pub(super) is_defragmenting: WatchChannelSender<bool>,
     /// This member's applied index if it is the leader and the sole member of its cluster, and 0 otherwise. If the
     /// value is not 0, linearizable reads use it instead of sending a ReadIndex request.
@@ -100,9 +99,6 @@ pub(super) struct DeferredEventLoopWork {
 impl EventLoop {
     /// Runs the event loop until the member shuts down. Any caller that is still waiting for a response at that point
     /// gets an error saying that the member has stopped.
-    ///
-    /// # Errors
-    /// Returns the fatal error that stopped the member.
     pub(super) async fn run(mut self) -> Result<(), MemberError> {
         let ended = self.run_until_stopped().await;
         // The store is synced when it is closed, even after an error. The audit log must be synced before the store.

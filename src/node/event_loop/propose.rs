@@ -142,7 +142,6 @@ impl EventLoop {
     }
 }
 
-/// Proposals that are passed to raft in one message.
 #[derive(Default)]
 struct ProposalBatch {
     entries: Vec<Entry>,

@@ -5,7 +5,6 @@ use crate::state::LeaseRecord;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Deadlines of all leases.
 #[derive(Debug, Default)]
 pub(in crate::node) struct LeaseDeadlines {
     leases: BTreeMap<i64, TrackedLease>,
@@ -19,7 +18,6 @@ struct TrackedLease {
     deadline: Duration,
 }
 
-/// A lease whose deadline has passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::node) struct ExpiredLease {
     pub(in crate::node) id: i64,

@@ -122,12 +122,10 @@ impl RaftLogStore {
         self.hard_state = hard_state;
     }
 
-    /// Returns the ids of all voters.
     pub(super) fn voters(&self) -> &[u64] {
         &self.conf_state.voters
     }
 
-    /// Returns the index of the last log entry in the store.
     pub(super) fn stored_last_index(&self) -> u64 {
         self.last_index
     }
@@ -307,9 +305,6 @@ impl RaftLogStore {
     }
 
     /// Checks that the log in memory agrees with `stored`, which has just been loaded from the store.
-    ///
-    /// # Errors
-    /// Returns a description of the first difference.
     pub(super) fn compare_with(&self, stored: &LoadedStore) -> Result<(), String> {
         let compare = |what: &str, memory: &[(u64, u64)], store: &[(u64, u64)]| {
             if memory == store {

@@ -20,7 +20,6 @@ use tokio::task::JoinHandle;
 /// replaced eventually.
 const ELECTION_TIMEOUTS_MAX: u32 = 60;
 
-/// The send queue of a connection to a peer.
 pub(super) type SendQueue = mpsc::Sender<(Message, TrackedRaftMessageId)>;
 
 /// The task that sends the heartbeats. Dropping this value stops it.

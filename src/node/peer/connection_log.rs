@@ -45,7 +45,6 @@ impl PeerConnectionLogger {
         }
     }
 
-    /// Logs that the peer cannot be reached.
     pub(super) fn unreachable(&mut self, peer: &str, reason: String) {
         self.is_rejected = false;
         self.warn_once(peer, reason, "peer cannot be reached, trying again");

@@ -58,13 +58,11 @@ pub(in crate::node) struct PeerTransport {
     tls: Option<ClientTls>,
     timeouts: PeerTimeouts,
     heartbeat_interval: Duration,
-    /// This member's peer URL.
     own_url: String,
     links: BTreeMap<u64, PeerConnectionState>,
     events: mpsc::Sender<EventLoopInput>,
     clock: Clock,
     metrics: Arc<MemberMetrics>,
-    /// This member's version.
     version: Version,
     /// The cluster version (the newest version that all members support), encoded as a number.
     cluster_version: Arc<AtomicU32>,
@@ -100,7 +98,6 @@ struct PeerOutbox {
 }
 
 impl PeerTransport {
-    /// Creates a transport without any peers.
     pub(in crate::node) fn new(
         config: &Config,
         tls: Option<ClientTls>,

@@ -70,7 +70,6 @@ pub(in crate::node) type ProposalReply = Result<ProposalOutcome, ProposalRejecti
 pub(in crate::node) struct Proposal {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
-    /// Whether the entry is a raft configuration change.
     pub(in crate::node) is_conf_change: bool,
     /// Lowest cluster version at which this log entry may be appended to the log.
     pub(in crate::node) required_version: Version,

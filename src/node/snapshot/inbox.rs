@@ -17,7 +17,6 @@ const IDLE_TICKS_MAX: u32 = 100;
 /// State of the receiving member at the time a snapshot part arrives.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::node) struct SnapshotReceiverState {
-    /// Current raft term.
     pub(in crate::node) term: u64,
     /// Index of the last log entry that the receiving member has applied.
     pub(in crate::node) applied: u64,
@@ -27,7 +26,6 @@ pub(in crate::node) struct SnapshotReceiverState {
     pub(in crate::node) now: Duration,
 }
 
-/// Result of receiving one snapshot part.
 #[derive(Debug, PartialEq)]
 pub(in crate::node) struct SnapshotPartReceiveResult {
     /// The response to send back to the member that sent the snapshot part.
@@ -230,9 +228,6 @@ impl SnapshotInbox {
     }
 
     /// Discards the partly or fully received snapshot, if there is one.
-    ///
-    /// # Errors
-    /// Returns a [`StorageError`] if the staging area cannot be cleared.
     pub(in crate::node) fn discard(&mut self, storage: &Storage) -> Result<(), StorageError> {
         match self.staged.take() {
             Some(_) => change(storage, |tables| tables.clear_staging()),
@@ -255,9 +250,6 @@ impl SnapshotInbox {
 
     /// Adds one tick to the time for which the incoming snapshot has been idle. Discards that snapshot if it has been
     /// idle for too long, or if this member has already applied the log up to the snapshot's index.
-    ///
-    /// # Errors
-    /// Returns a [`StorageError`] if the staging area cannot be cleared.
     pub(in crate::node) fn tick(
         &mut self,
         receiver: SnapshotReceiverState,

@@ -137,9 +137,6 @@ impl OutgoingSnapshots {
     /// Chooses the snapshot that raft should send to member `to`, and returns only its metadata, without the data. A
     /// snapshot that the leader already holds is reused if the log still contains all entries after that snapshot.
     /// Otherwise a new snapshot is taken.
-    ///
-    /// # Errors
-    /// Returns a [`StorageError`] if a new snapshot cannot be taken.
     pub(in crate::node) fn announce(
         &mut self,
         to: u64,

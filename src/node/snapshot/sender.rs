@@ -16,7 +16,6 @@ use std::sync::Arc;
 /// example the same part again. If the receiver does so more often, the transfer fails.
 const OUT_OF_ORDER_REQUESTS_MAX: u32 = 8;
 
-/// Failure of a snapshot transfer.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::node) enum SnapshotTransferError {
     #[error("{}", .0.message())]
@@ -33,7 +32,6 @@ pub(in crate::node) enum SnapshotTransferError {
     NoProgress,
 }
 
-/// One transfer of a snapshot to a peer.
 pub(in crate::node) struct SnapshotTransfer {
     pub(in crate::node) cluster_id: u64,
     pub(in crate::node) member_id: u64,

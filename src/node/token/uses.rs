@@ -11,7 +11,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 pub(in crate::node) struct RecentlyUsedTokens(Mutex<BTreeSet<SimpleTokenId>>);
 
 impl RecentlyUsedTokens {
-    /// Records that a request has used the token identified by `key`.
     pub(in crate::node) fn record(&self, key: SimpleTokenId) {
         self.used().insert(key);
     }

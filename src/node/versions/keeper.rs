@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 /// Proposes a higher cluster version once all members support it.
 pub(in crate::node) struct ClusterVersionUpgrader {
-    /// This member's version.
     own: Version,
     proposer: InternalProposer,
     leader_term: Option<u64>,

@@ -118,7 +118,6 @@ impl WatchQueue {
         self.bytes
     }
 
-    /// Returns the number of queued changes.
     pub(super) fn len(&self) -> usize {
         self.changes.len()
     }

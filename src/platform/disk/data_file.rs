@@ -20,7 +20,6 @@ pub(crate) enum DataFile {
 }
 
 impl DataFile {
-    /// Returns the file's name in a data directory.
     pub(crate) fn name(self) -> PathBuf {
         match self {
             DataFile::Store => STORE_FILE.into(),

@@ -17,9 +17,6 @@ impl ReplacedFileSpace {
     /// Frees the end of the file, which the member must no longer read. Returns whether another step is needed.
     ///
     /// A file that still has a name, such as an operator's hard link, is left unchanged.
-    ///
-    /// # Errors
-    /// Returns the I/O error of the truncation.
     pub(crate) fn free_step(&self) -> io::Result<bool> {
         let metadata = self.0.metadata()?;
         if metadata.nlink() > 0 {

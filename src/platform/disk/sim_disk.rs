@@ -345,7 +345,6 @@ impl SimDisk {
         }
     }
 
-    /// Generates an id for a new store.
     pub(super) fn generate_store_id(&self) -> u64 {
         self.state().register.generate_store_id()
     }

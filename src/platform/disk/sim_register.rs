@@ -72,7 +72,6 @@ impl SimDatabaseCommitCounterFile {
         }
     }
 
-    /// Returns whether a sync is in progress.
     pub(super) fn is_pending(&self) -> bool {
         self.pending.is_some()
     }

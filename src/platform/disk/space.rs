@@ -12,7 +12,6 @@ pub(super) const BLOCK: usize = 4096;
 /// Linux error number for a full file system.
 const ENOSPC: i32 = 28;
 
-/// The allocated blocks of a simulated file.
 #[derive(Debug, Default)]
 pub(super) struct AllocatedDiskBlocks {
     used: Vec<bool>,
@@ -20,7 +19,6 @@ pub(super) struct AllocatedDiskBlocks {
 }
 
 impl AllocatedDiskBlocks {
-    /// Returns the number of allocated blocks.
     pub(super) fn count(&self) -> usize {
         self.count
     }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The remote address of a connection, as text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClientAddress(pub(crate) Arc<str>);
 

@@ -20,7 +20,6 @@ const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
 /// tell TLS from plaintext. Larger reads bypass the buffer.
 pub(super) type AcceptedStream = BufReader<CountedSocket<Socket>>;
 
-/// The result of an accept: the connection and the client's address.
 type AcceptResult = io::Result<(AcceptedStream, SocketAddr)>;
 
 /// A listener that is bound to a TCP address or a Unix socket. Pass it to `super::serve` to accept connections. Its

@@ -38,7 +38,6 @@ pub(super) fn record(cause: &str) {
     });
 }
 
-/// The log of the protocol errors of one connection.
 pub(super) struct ProtocolErrorLog {
     pub(super) peer: SocketAddr,
     /// The rate limit, which all connections of a listener share.

@@ -8,7 +8,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Listen address of the test server.
 pub(super) const ADDRESS: &str = "10.0.0.1:2379";
 
 /// Keepalive settings for the tests that use pings.
@@ -154,7 +153,6 @@ async fn run_server(
     }
 }
 
-/// Creates a channel to the test server.
 pub(super) fn channel(keepalive: Option<Keepalive>) -> Channel {
     let options = ChannelOptions {
         keepalive,

@@ -24,7 +24,6 @@ struct RpcHandlerCounts {
 }
 
 impl CallCountingTestService {
-    /// Returns the number of handlers that have started.
     pub(super) fn started(&self) -> u64 {
         self.0.started.load(Relaxed)
     }

@@ -31,7 +31,6 @@ struct ExpectedRowsAfterCrash {
     next_row: u64,
 }
 
-/// Statistics of one run of the crash test.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct CrashTestOutcome {
     acknowledged: usize,

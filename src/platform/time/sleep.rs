@@ -16,7 +16,6 @@ pub(crate) struct SingleTimerSleep {
 }
 
 impl SingleTimerSleep {
-    /// Creates a sleep that completes after `duration`.
     pub(crate) fn new(duration: Duration) -> SingleTimerSleep {
         let inner = Box::pin(tokio::time::sleep(duration));
         SingleTimerSleep {
@@ -25,7 +24,6 @@ impl SingleTimerSleep {
         }
     }
 
-    /// Moves the completion time to `deadline`.
     pub(crate) fn reset(&mut self, deadline: Instant) {
         self.waiting = None;
         self.inner.as_mut().reset(deadline);

@@ -41,7 +41,6 @@ pub(super) struct YamlEntry {
     pub(super) has_anchor: bool,
 }
 
-/// The value of a YAML key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum YamlValue {
     Null,

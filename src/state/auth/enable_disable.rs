@@ -7,12 +7,10 @@ use super::AuthStore;
 use crate::planted::{Bug, planted};
 
 impl AuthStore {
-    /// Whether auth is enabled.
     pub(in crate::state) fn enabled(&self) -> bool {
         self.enabled
     }
 
-    /// Returns the current auth revision.
     pub(in crate::state) fn revision(&self) -> u64 {
         self.revision
     }

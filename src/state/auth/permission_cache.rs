@@ -38,7 +38,6 @@ impl PermissionCache {
         self.by_user.get(user)
     }
 
-    /// Whether `user` holds `role`.
     pub(super) fn holds(&self, user: &UserName, role: &RoleName) -> bool {
         self.holders
             .get(role)

@@ -92,7 +92,6 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Deletes a token if it exists.
     fn drop_token(&mut self, key: &SimpleTokenId, effects: &mut ApplyEffects) {
         if self.tokens.remove(key).is_some() {
             effects.writes.push(StoreWrite::Token(*key, None));

@@ -24,7 +24,6 @@ pub(super) struct TokenTable {
 }
 
 impl TokenTable {
-    /// Builds the table from stored tokens.
     pub(super) fn restore(tokens: BTreeMap<SimpleTokenId, TokenRecord>) -> TokenTable {
         let mut table = TokenTable::default();
         for (key, record) in tokens {
@@ -54,7 +53,6 @@ impl TokenTable {
         self.by_key.get(key)
     }
 
-    /// Returns the number of live tokens.
     pub(super) fn live_count(&self) -> u64 {
         self.by_key.len() as u64
     }

@@ -118,7 +118,6 @@ impl KvIndex {
         index
     }
 
-    /// Returns the number of live keys.
     pub(in crate::state) fn key_count(&self) -> usize {
         self.newest.live_count()
     }

@@ -26,7 +26,6 @@ pub(super) struct KeyVersion {
 }
 
 impl KeyVersion {
-    /// The version that marks a key as deleted.
     pub(super) const TOMBSTONE: KeyVersion = KeyVersion {
         create_revision: 0,
         version: 0,
@@ -72,7 +71,6 @@ impl KeyVersion {
     }
 }
 
-/// The latest version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LatestKeyVersion {
     /// Numeric id of the key. It is unique within this member's key index, which uses the id to look up the key's older

@@ -45,7 +45,6 @@ enum GeneratedLogEntry {
     /// - The second number is subtracted from the token's refresh count. A non-zero value simulates an expiry that was
     ///   proposed before the token's latest refresh.
     Expire(GeneratedCaller, Vec<(usize, u64)>),
-    /// An empty raft entry.
     Empty,
 }
 

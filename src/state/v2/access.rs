@@ -16,10 +16,8 @@ pub(super) enum V2KeyAccess<'a> {
     Limited(Vec<&'a Role>),
 }
 
-/// The level of access that a caller has to a v2 path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum V2AccessLevel {
-    /// No access.
     Nothing,
     /// The caller may access the path only if it is a directory or does not exist yet. For example, the pattern `/a/*`
     /// gives this level to a request for `/a/`. That pattern covers the contents of a directory `/a`, but not a key

@@ -7,7 +7,6 @@ use super::record::{
 use crate::state::digest::StateHasher;
 
 impl StateHasher {
-    /// Adds one stored row of the v2 state to the hash.
     pub(in crate::state) fn v2_row(&mut self, row: &V2Row) {
         match row {
             V2Row::Meta(V2StateMeta {

@@ -80,7 +80,6 @@ impl Path {
         segments(rest).any(|name| name.starts_with(b"_"))
     }
 
-    /// Returns the path of the child `name`.
     pub(super) fn child(&self, name: &str) -> Path {
         let mut path = self.child_prefix();
         path.extend(name.as_bytes());

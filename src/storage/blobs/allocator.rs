@@ -122,9 +122,6 @@ impl BlobAllocator {
     }
 
     /// Checks that the allocator counts exactly the references in `used`.
-    ///
-    /// # Errors
-    /// Returns a description of the first difference.
     pub(super) fn recount(&self, used: &[BlobRef]) -> Result<(), String> {
         let mut actual = BlobAllocator::default();
         used.iter().for_each(|blob| actual.add_reference(*blob));

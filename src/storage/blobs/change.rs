@@ -14,7 +14,6 @@ pub(in crate::storage) struct BlobChangeSet {
     acquired: Vec<BlobRef>,
     /// Blob references from the rows that this transaction removes.
     freed: Vec<BlobRef>,
-    /// The last blob that the transaction wrote.
     last: Option<BlobRef>,
     /// The new witness blob, or `None` if this transaction does not change the witness blob. The witness blob is the
     /// last blob written before a sync of the store. If startup cannot read that blob, the blob file is an outdated
@@ -40,9 +39,6 @@ impl BlobChangeSet {
     }
 
     /// Allocates a blob and writes `bytes` to it. The write may be buffered.
-    ///
-    /// # Errors
-    /// Returns an I/O error if the write fails.
     pub(in crate::storage) fn write(&mut self, bytes: &[u8]) -> io::Result<BlobRef> {
         let offset = self.blobs.state().space.allocate(bytes.len() as u64);
         let blob = BlobRef::new(offset, bytes);
@@ -65,9 +61,6 @@ impl BlobChangeSet {
 
     /// Writes `bytes`, the data of the log entry at `index`, to the blob file, and returns a reference to them. If the
     /// blob file already has that data, nothing is written.
-    ///
-    /// # Errors
-    /// Returns an I/O error if the write fails.
     pub(in crate::storage) fn put_entry(
         &mut self,
         index: u64,
@@ -81,9 +74,6 @@ impl BlobChangeSet {
     /// Returns a reference to the bytes of `value` in the blob file, and writes them there only if necessary. If
     /// `value` is a slice of a log entry that is already in the blob file, the reference points into that entry's blob.
     /// Otherwise `value` is written as a new blob.
-    ///
-    /// # Errors
-    /// Returns an I/O error if the write fails.
     pub(in crate::storage) fn share_or_write(&mut self, value: &Bytes) -> io::Result<BlobRef> {
         let state = self.blobs.state();
         let known = state.entry_locations.find(value);
@@ -130,9 +120,6 @@ impl BlobChangeSet {
     ///
     /// After a sync, the caller must await `Disk::barrier` before it treats the blobs as durable. On the simulated
     /// disk, a sync completes only during that call.
-    ///
-    /// # Errors
-    /// Returns an I/O error if the write or the sync fails.
     pub(in crate::storage) fn write_out(&mut self, durably: bool) -> io::Result<()> {
         self.flush()?;
         if durably && !planted(Bug::BlobsUnsynced) {

@@ -25,7 +25,6 @@ struct LogEntryInBlobFile {
     bytes: Bytes,
     /// Offset of the entry's data in the blob file.
     offset: u64,
-    /// Log index of the entry.
     index: u64,
 }
 

@@ -163,9 +163,6 @@ impl BlobFile {
     }
 
     /// Compares the allocator with a recount. `used` holds the references of all rows.
-    ///
-    /// # Errors
-    /// Returns a description of the first difference.
     pub(super) fn recount(&self, mut used: Vec<BlobRef>) -> Result<(), String> {
         let state = self.state();
         // The blobs of removed rows keep their space until a sync, and until older readers are gone.
@@ -259,9 +256,6 @@ impl BlobFile {
     }
 
     /// Cuts up to `tuning::blob_truncation_bytes` of free space off the end of the file. Returns whether more is left.
-    ///
-    /// # Errors
-    /// Returns an I/O error if the file cannot be truncated.
     pub(super) fn truncate(&self) -> io::Result<bool> {
         let mut state = self.state();
         state.reclaim();

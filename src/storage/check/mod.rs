@@ -18,9 +18,6 @@ const WHOLE_FILE: Range<u64> = 0..u64::MAX;
 impl Storage {
     /// Reads all rows and large values, and compares them with the counts that are kept in memory. The write buffer
     /// must be empty. Returns what a restart would load.
-    ///
-    /// # Errors
-    /// Returns a description of the first problem.
     pub(crate) fn recount(&self) -> Result<LoadedStore, String> {
         let describe = |error| match error {
             StorageError::Corrupt { what } => what,

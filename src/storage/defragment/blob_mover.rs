@@ -21,7 +21,6 @@ pub(crate) struct BlobMover {
     unsynced_bytes: u64,
 }
 
-/// Result of one step of a [`BlobMover`].
 pub(crate) struct BlobMoverStepResult {
     /// Number of rows that the step examined.
     pub(crate) rows: usize,

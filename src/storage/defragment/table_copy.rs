@@ -49,7 +49,6 @@ impl StoreCopyBatch {
 /// The methods return [`StorageError::Corrupt`] if a row does not match its checksum, and [`StorageError::Failed`] on a
 /// disk error.
 pub(super) trait CopyableTable {
-    /// Returns the name of the table.
     fn table_name(&self) -> &str;
 
     /// Copies the rows after the key `cursor` to the new database file, until `step` reaches its limit of rows or

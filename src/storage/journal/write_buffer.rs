@@ -43,7 +43,6 @@ pub(in crate::storage) struct WriteBuffer {
 }
 
 impl WriteBuffer {
-    /// Returns whether `entries` fit in the buffer.
     pub(in crate::storage) fn has_room_for(&self, entries: &[Entry]) -> bool {
         let bytes = entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         self.entries.len() + entries.len() <= tuning::write_buffer_entries()

@@ -58,7 +58,6 @@ impl SnapshotRowTable {
 /// the store keeps that value in the blob file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EncodedSnapshotRow {
-    /// The table that the row belongs to.
     pub(crate) table: SnapshotRowTable,
     /// The row's key, encoded as bytes. Depending on the table, it holds text, raw bytes or big-endian numbers.
     pub(crate) key: Bytes,
@@ -174,9 +173,6 @@ pub(crate) struct StoreSnapshot {
 impl Storage {
     /// Takes a snapshot of the current replicated state. While the snapshot exists, the store cannot reuse the space of
     /// rows that are changed or removed.
-    ///
-    /// # Errors
-    /// Returns a [`StorageError`] if the write buffer cannot be flushed or the store cannot be read.
     pub(crate) fn snapshot(&self) -> Result<StoreSnapshot, StorageError> {
         self.flush_write_buffer()?;
         self.health.guard(|| {

@@ -28,9 +28,6 @@ impl Storage {
     ///
     /// The caller must await `Disk::barrier` before it starts a member from the store. On the simulated disk, the
     /// restored state becomes durable only during that call.
-    ///
-    /// # Errors
-    /// Returns a [`RestoreError`] if the backup cannot be read or the store cannot be written.
     pub(crate) fn restore(
         &self,
         mut backup: BackupFile<impl Read + Seek + Send>,

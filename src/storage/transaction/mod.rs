@@ -57,7 +57,6 @@ pub(crate) struct StoreTransaction {
     record: RefCell<pb::JournalRecord>,
     /// Total size in bytes of all key versions, including the changes of this transaction.
     kv_bytes: Cell<u64>,
-    /// The changes that this transaction makes to the blob file.
     blobs: RefCell<BlobChangeSet>,
     /// The applied index that this transaction stores, if any.
     applied: Cell<Option<u64>>,
@@ -66,7 +65,6 @@ pub(crate) struct StoreTransaction {
     health: StoreHealth,
 }
 
-/// State shared by all write transactions of a store.
 #[derive(Clone)]
 pub(super) struct SharedTransactionState {
     /// Sequence number of the latest store transaction. It is not raft's commit index.

@@ -65,7 +65,6 @@ pub struct CallParams<'c> {
     pub timeout: Duration,
 }
 
-/// The protocol over which a call is sent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CallTransport {
     Grpc,

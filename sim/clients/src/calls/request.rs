@@ -10,7 +10,6 @@ use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
 
 impl CallContext<'_> {
-    /// Sends `op` and waits for the response.
     pub(super) async fn send(self, op: &Op) -> SendResult {
         match op {
             Op::Login { user, password: id } => self.login(user, self.password_text(id)).await,

@@ -3,7 +3,6 @@
 
 use gatehouse_judge::record::{Op, Outcome};
 
-/// Returns a copy of the watch `op` that starts at `revision`.
 pub(super) fn starting_at(op: &Op, revision: i64) -> Op {
     let mut op = op.clone();
     if let Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. } = &mut op {

@@ -6,7 +6,6 @@
 
 use gatehouse_judge::record::{Op, Outcome};
 
-/// The action that a retrying client takes after a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RetryDecision {
     /// Accept the outcome and do not retry.
@@ -17,7 +16,6 @@ pub(crate) enum RetryDecision {
     LoginFirst,
 }
 
-/// Decides whether to retry `op` after `outcome`.
 pub(crate) fn retry_decision(op: &Op, outcome: &Outcome) -> RetryDecision {
     match outcome {
         Outcome::Ok(_) => RetryDecision::Accept,

@@ -26,7 +26,6 @@ pub(super) fn plain_put(key: &str, value: &str) -> Op {
     }
 }
 
-/// Returns a serializable read of one key.
 pub(super) fn serializable_get(key: &str) -> Op {
     Op::Get {
         key: key.into(),

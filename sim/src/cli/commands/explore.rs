@@ -26,7 +26,6 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// The line that `explore --format json` prints.
 #[derive(Serialize)]
 struct ExploreCommandJsonOutput<'e> {
     scenario: &'e str,
@@ -83,9 +82,6 @@ impl DelaySearchCallbacks for ExploreCommandMonitor<'_> {
 
 /// Runs the `explore` command. It repeats the selected run with every combination of up to `--delays` injected delays,
 /// until one fails.
-///
-/// # Errors
-/// Returns an error if the arguments are invalid or the output cannot be written.
 pub(crate) fn execute(
     command: &ExploreArgs,
     args: &ValidatedArgs,

@@ -19,7 +19,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 impl FuzzArgs {
-    /// Returns the seeds that this `fuzz` invocation runs.
     fn seed_sequence(&self) -> Result<SeedSequence, CommandError> {
         let seeds = match (self.seeds.given(), self.minutes) {
             (Some(seeds), _) => seeds,
@@ -33,7 +32,6 @@ impl FuzzArgs {
         Ok(SeedSequence::of(&seeds, self.shard))
     }
 
-    /// Returns the path of the results file for this `fuzz` invocation.
     fn results_path(&self, args: &ValidatedArgs) -> PathBuf {
         let shard = self.shard.map(|shard| format!("-{shard}"));
         let shard = shard.unwrap_or_default();
@@ -112,9 +110,6 @@ impl FuzzArgs {
 
 /// Runs the `fuzz` command: generates a plan from each seed and runs it. With `--shard`, only a share of the seeds is
 /// run.
-///
-/// # Errors
-/// Returns an error if the arguments are invalid, or if stdout or the report directory cannot be written.
 pub(crate) fn execute(
     session: &FuzzArgs,
     args: &ValidatedArgs,

@@ -45,7 +45,6 @@ pub(crate) enum ExitStatus {
 }
 
 impl ExitStatus {
-    /// Returns the exit status for a verdict.
     pub(crate) fn of(kind: VerdictKind) -> ExitStatus {
         match kind {
             VerdictKind::Ok => ExitStatus::Success,

@@ -17,9 +17,6 @@ use std::time::Duration;
 const VERBOSE_LOG_FILTER: &str = "warn,gatehouse=debug,gatehouse_sim=debug";
 
 /// Repeats the selected run and prints its details. With `until`, also prints each member's state at that time.
-///
-/// # Errors
-/// Returns an error if the arguments are invalid or the output cannot be written.
 pub(crate) fn execute(
     plan_args: &PlanSelectionArgs,
     verbose: bool,

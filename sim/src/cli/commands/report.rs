@@ -24,7 +24,6 @@ use std::ffi::OsStr;
 use std::io::Write;
 use std::path::Path;
 
-/// JSON output line for one HTML page.
 #[derive(Serialize)]
 struct ReportCommandJsonOutput<'p> {
     scenario: &'p str,

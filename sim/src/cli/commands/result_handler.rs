@@ -54,9 +54,6 @@ impl<'s> FuzzResultHandler<'s> {
 
     /// Prints and stores the result of `run`. If the run failed, also minimises its plan, unless enough plans that
     /// violate the same property have been minimised already.
-    ///
-    /// # Errors
-    /// Returns an error if stdout or the report directory cannot be written.
     pub(super) fn handle<W: Write>(
         &mut self,
         report: &mut RunReporter<'_, W>,

@@ -81,9 +81,6 @@ fn run_specs(
 }
 
 /// Loads and runs the scenarios in `files`, or all scenarios if `files` is empty.
-///
-/// # Errors
-/// Returns an error if a scenario cannot be loaded or the output cannot be written.
 pub(crate) fn execute(
     files: &[PathBuf],
     seed_args: &SeedArgs,
@@ -168,9 +165,6 @@ pub(crate) struct RunReporter<'r, W: Write> {
 
 impl<'r, W: Write> RunReporter<'r, W> {
     /// Creates a reporter for at most `runs` runs, with the optional time limit `time_limit`.
-    ///
-    /// # Errors
-    /// Returns an error if the report directory cannot be written.
     pub(crate) fn new(
         args: &'r ValidatedArgs,
         runs: usize,
@@ -202,9 +196,6 @@ impl<'r, W: Write> RunReporter<'r, W> {
     /// Adds a finished run to the results, and prints it if the output settings require that. `replay_args` holds the
     /// arguments that a user can pass to the `replay` command to repeat the run. Returns the path of the run's history
     /// file, if one was written.
-    ///
-    /// # Errors
-    /// Returns an error if stdout or the report directory cannot be written.
     pub(crate) fn add_run(
         &mut self,
         run: &FinishedRun,
@@ -286,9 +277,6 @@ impl<'r, W: Write> RunReporter<'r, W> {
     }
 
     /// Prints a note about the last run to stdout. Does nothing in JSON format.
-    ///
-    /// # Errors
-    /// Returns an error if stdout cannot be written.
     pub(crate) fn print_text(&mut self, text: &str) -> io::Result<()> {
         if self.args.format == OutputFormat::Text {
             self.progress.suspend(|| {
@@ -307,9 +295,6 @@ impl<'r, W: Write> RunReporter<'r, W> {
     }
 
     /// Prints the summary and returns the command's exit status.
-    ///
-    /// # Errors
-    /// Returns an error if stdout cannot be written.
     pub(crate) fn finish(self) -> Result<ExitStatus, CommandError> {
         self.progress.clear();
         if self.args.format == OutputFormat::Text {

@@ -11,7 +11,6 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-/// JSON output line for one scenario.
 #[derive(Serialize)]
 struct ScenarioJsonLine<'s> {
     scenario: &'s str,
@@ -21,9 +20,6 @@ struct ScenarioJsonLine<'s> {
 }
 
 /// Lists the scenarios, or writes them into the directory `export`.
-///
-/// # Errors
-/// Returns an error if a scenario cannot be read or the output cannot be written.
 pub(crate) fn execute(
     export: Option<&Path>,
     args: &ValidatedArgs,

@@ -13,7 +13,6 @@ use gatehouse_sim::run::{FinishedRun, RunSpec};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The plan and seed that the command-line arguments select.
 pub(crate) struct SelectedPlanAndSeed {
     /// The plan to run. If the seed argument has a suffix that modifies the run, as in `1+7` or `7/120:3`, the plan's
     /// `variation` field holds that suffix.
@@ -22,7 +21,6 @@ pub(crate) struct SelectedPlanAndSeed {
     pub(crate) source: PlanSource,
 }
 
-/// Origin of a selected plan.
 pub(crate) enum PlanSource {
     /// The plan was read from the file at this path, or it is the built-in copy of the scenario file at this path.
     File(PathBuf),

@@ -34,7 +34,6 @@ pub(crate) struct MinimisationSummary {
     steps: u64,
     /// Number of calls that the clients make in the minimised plan, not counting retries.
     pub(crate) shrunk_ops: u64,
-    /// Number of faults in the minimised plan.
     shrunk_faults: usize,
     runs: u64,
     wall_ms: u128,
@@ -44,7 +43,6 @@ pub(crate) struct MinimisationSummary {
     history: Option<PathBuf>,
 }
 
-/// Outcome of an attempt to minimise a failing plan.
 pub(crate) enum MinimisationOutcome {
     /// The plan was minimised and saved.
     Stored(MinimisationSummary),
@@ -96,9 +94,6 @@ pub(crate) fn execute(
 ///
 /// The result is saved in `scenarios/found`. If a planted bug was enabled, the server is etcd or the source tree is not
 /// writable, it is saved in the report directory instead.
-///
-/// # Errors
-/// Returns an error if the plan or its history cannot be written.
 pub(crate) fn shrink_and_save(
     plan: &Plan,
     failed: &FinishedRun,
@@ -183,7 +178,6 @@ pub(crate) fn not_reproduced_message(failed: &FinishedRun, plan_file: &Path) -> 
 }
 
 impl MinimisationSummary {
-    /// Formats the result for text output.
     pub(crate) fn text(&self, args: &ValidatedArgs) -> String {
         format!(
             "{}: {} steps reduced to {} steps and {} fault(s), in {} runs and {:.1} s\n    {}\n    again: {} replay {}{}",

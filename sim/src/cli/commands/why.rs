@@ -27,7 +27,6 @@ const RUNS_ESTIMATE: usize = 500;
 /// Share of the branches that must fail after an event for the failure to be called inevitable.
 const INEVITABLE_PERCENT: usize = 90;
 
-/// The line that `why --format json` prints.
 #[derive(Serialize)]
 struct WhyCommandJsonOutput<'w> {
     scenario: &'w str,

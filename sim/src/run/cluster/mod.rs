@@ -234,7 +234,6 @@ impl SimulatedCluster {
         }
     }
 
-    /// Resumes a paused member.
     pub(crate) fn resume(&self, member: u64) {
         if self.machine(member).resume() {
             self.recorder.fault(format!("resume n{member}"));
@@ -251,7 +250,6 @@ impl SimulatedCluster {
         self.net.clog_node(self.machine(member).node());
     }
 
-    /// Reconnects a member that was isolated.
     pub(crate) fn rejoin(&self, member: u64) {
         self.recorder.fault(format!("rejoin n{member}"));
         self.recorder

@@ -45,7 +45,6 @@ const P521_ALGORITHM: &[u8] =
 /// Size of a P-521 secret or coordinate, in bytes.
 const P521_BYTES: usize = 66;
 
-/// Type of a JWT key pair.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum KeyType {
     Rsa,

@@ -17,7 +17,6 @@ const METRICS: [&str; 3] = [
 /// State of a member's key files, relative to the keys that it uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 enum KeyFileState {
-    /// The member has loaded the current files.
     #[default]
     Loaded,
     /// The files are valid, and the member has not loaded them yet.

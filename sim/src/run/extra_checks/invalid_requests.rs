@@ -5,7 +5,6 @@ use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
 use pb::request_op::Request as TxnOp;
 
-/// Number of requests in one run.
 const REQUESTS: usize = 8;
 
 /// The default of `--max-txn-ops`.

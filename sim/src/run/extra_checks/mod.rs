@@ -19,9 +19,6 @@ const METRICS_AND_LOG: &str = "P27";
 const INVALID_REQUESTS: &str = "P28";
 
 /// Makes the checks that need a running cluster, and then the check that stops a member.
-///
-/// # Errors
-/// Returns the first violation.
 pub(super) async fn run(context: &Arc<RunContext>) -> Result<(), Verdict> {
     let mut voters = context.cluster.voters();
     let (mut session, checks) = (RootSession::new(context), &context.plan.checks);

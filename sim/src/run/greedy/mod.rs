@@ -54,9 +54,6 @@ struct GreedyRun {
 }
 
 /// Runs the greedy clients of `plan`, which are `spec`, beside an ordinary user.
-///
-/// # Errors
-/// Returns the first violation.
 pub(super) async fn run(
     plan: &Plan,
     spec: &GreedySpec,

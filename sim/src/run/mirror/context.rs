@@ -12,7 +12,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Timeout of the simulator's calls.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Pause before the simulator repeats a call or checks a condition again.

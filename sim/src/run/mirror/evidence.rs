@@ -19,7 +19,6 @@ pub(super) struct KeyEvent {
     pub(super) state: KeyState,
 }
 
-/// History of one cluster.
 #[derive(Default)]
 pub(super) struct ClusterHistory {
     pub(super) events: Vec<KeyEvent>,
@@ -33,7 +32,6 @@ impl ClusterHistory {
     }
 }
 
-/// A request of a client.
 #[derive(Clone, PartialEq)]
 pub(super) enum ClientRequest {
     /// One transaction that puts and deletes keys.
@@ -43,7 +41,6 @@ pub(super) enum ClientRequest {
     Revoke(i64),
 }
 
-/// A call of a client.
 pub(super) struct ClientCall {
     pub(super) in_destination: bool,
     pub(super) request: ClientRequest,

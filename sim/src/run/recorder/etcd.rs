@@ -36,7 +36,6 @@ impl HistoryRecorder {
         self.record().members.started(id, machine);
     }
 
-    /// Whether a machine has been removed from the cluster.
     pub(crate) fn is_removed(&self, machine: u64) -> bool {
         self.raft_id(machine).is_some() && !self.is_voter(machine) && !self.is_learner(machine)
     }

@@ -6,7 +6,6 @@ use gatehouse_clients::plan::MEMBERS_MAX;
 use gatehouse_madsim::PEER_PORT;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the peer URL of a machine.
 pub(crate) fn peer_url(machine: u64) -> String {
     format!("http://10.0.0.{machine}:{PEER_PORT}")
 }
@@ -46,7 +45,6 @@ impl MembershipTracker {
             .min_by_key(|id| self.removed.contains(id))
     }
 
-    /// Whether a machine is a voting member.
     pub(super) fn is_voter(&self, machine: u64) -> bool {
         let is_non_voter = |id| self.learners.contains(&id) || self.removed.contains(&id);
         self.id_of(machine).is_some_and(|id| !is_non_voter(id))
@@ -71,7 +69,6 @@ impl MembershipTracker {
         self.learners.clear();
     }
 
-    /// Records that `machine` started as the member with raft id `id`.
     pub(super) fn started(&mut self, id: u64, machine: u64) {
         self.machines.insert(id, machine);
     }

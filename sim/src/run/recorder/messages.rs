@@ -36,7 +36,6 @@ pub(crate) enum LinkOrMemberOutage {
     LinkCut(u64, u64),
     /// All traffic to and from the member is blocked.
     Isolated(u64),
-    /// The member is down or paused.
     DownOrPaused(u64),
 }
 

@@ -106,7 +106,6 @@ pub(crate) struct RecordedRun {
     /// token stored here.
     lock_calls: BTreeMap<u64, (Text, Option<u64>)>,
     deletions: DeletionTimer,
-    /// Current cluster membership.
     members: MembershipTracker,
     /// Raft messages between members, or `None` if they are not recorded.
     messages: Option<RaftMessageLog>,
@@ -210,7 +209,6 @@ impl HistoryRecorder {
         self.record().unmet_expectations.push((call, sentence));
     }
 
-    /// Records that a member stopped unexpectedly.
     pub(crate) fn unexpected_stop(&self, member: u64, stop: MemberStopReason, cause: String) {
         self.fault(format!("n{member} stopped by itself: {cause}"));
         self.record().unexpected_stops.push((member, stop, cause));
@@ -231,7 +229,6 @@ impl HistoryRecorder {
         self.record().members.machine(id).unwrap_or(id)
     }
 
-    /// Whether a machine is a voting member of the cluster.
     pub(crate) fn is_voter(&self, machine: u64) -> bool {
         self.record().members.is_voter(machine)
     }
@@ -250,7 +247,6 @@ impl HistoryRecorder {
         }
     }
 
-    /// Returns an observer that records the events reported by `member`.
     pub(crate) fn observer(&self, member: u64) -> Arc<dyn Observer> {
         Arc::new(MemberEventRecorder {
             member,
@@ -348,7 +344,6 @@ fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).expect("the virtual time of a run fits in u64 microseconds")
 }
 
-/// Observer that records the events reported by one member.
 struct MemberEventRecorder {
     member: u64,
     recorder: HistoryRecorder,

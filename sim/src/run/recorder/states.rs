@@ -7,7 +7,6 @@ use gatehouse::state::{
 };
 use std::collections::BTreeMap;
 
-/// The published states of one run.
 #[derive(Default)]
 pub(crate) struct PublishedStates {
     /// Whether states and values are kept. Only plans with extra checks need them.

@@ -18,7 +18,6 @@ pub(crate) enum MemberStopReason {
 }
 
 impl MemberStopReason {
-    /// Classifies a server error.
     pub(crate) fn of(error: &ServerError) -> MemberStopReason {
         match error {
             ServerError::Member(MemberError::Disk(_)) => MemberStopReason::Disk,

@@ -43,7 +43,6 @@ impl TraceHasher {
             .expect("events serialise to JSON, and writing to a hasher cannot fail");
     }
 
-    /// Adds a number to the hash.
     pub(crate) fn add_number(&mut self, number: u64) {
         self.hash.update(&number.to_le_bytes());
         if let Some(lines) = &mut self.lines {

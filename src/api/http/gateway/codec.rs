@@ -62,7 +62,6 @@ fn remove_unknown_fields(json: &mut Value, descriptor: &MessageDescriptor) {
     }
 }
 
-/// Appends the JSON encoding of `message` to `text`.
 pub(super) fn to_json(message: &DynamicMessage, text: &mut Vec<u8>) -> Result<(), Status> {
     let names = SerializeOptions::new().use_proto_field_name(true);
     let mut json = serde_json::Serializer::new(text);

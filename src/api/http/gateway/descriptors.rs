@@ -10,7 +10,6 @@ static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
         .expect("`gatehouse-proto-gen` writes a valid descriptor set")
 });
 
-/// Returns the descriptor of the RPC `name` of `service`.
 pub(super) fn method(service: &str, name: &str) -> Option<MethodDescriptor> {
     let service = POOL.get_service_by_name(service)?;
     service.methods().find(|method| method.name() == name)

@@ -7,7 +7,6 @@ use axum::response::Response;
 use serde_json::{Value, json};
 use tonic::Status;
 
-/// Builds the error response for a failed unary call.
 pub(in crate::api::http) fn error_response(status: &Status) -> Response {
     let body = json!({
         "error": status.message(),

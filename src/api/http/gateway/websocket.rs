@@ -36,7 +36,6 @@ const BEARER: &str = "Bearer";
 /// Maximum number of received requests that are buffered until the call reads them.
 const REQUESTS_WAITING_MAX: usize = 1;
 
-/// Whether the request headers ask for an upgrade to a WebSocket.
 pub(super) fn is_upgrade_request(headers: &HeaderMap) -> bool {
     let header_contains = |name: HeaderName, word: &str| {
         let values = headers.get_all(name).into_iter();

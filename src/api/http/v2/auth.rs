@@ -34,7 +34,6 @@ pub(super) async fn handle(State(v2): State<V2HandlerState>, request: Request) -
     }
 }
 
-/// Builds a success response with an empty body.
 pub(super) fn empty_response() -> Response {
     [(header::CONTENT_TYPE, "application/json")].into_response()
 }

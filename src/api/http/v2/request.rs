@@ -16,7 +16,6 @@ use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode, header};
 use std::sync::Arc;
 
-/// State shared by all handlers of the v2 API.
 #[derive(Clone)]
 pub(super) struct V2HandlerState {
     pub(super) api: Arc<Api>,

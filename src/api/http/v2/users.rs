@@ -20,11 +20,9 @@ use serde_json::{Value, json as object};
 const USERS: &str = "/v2/auth/users";
 const ROLES: &str = "/v2/auth/roles";
 
-/// Error of a request about v2 users or roles.
 enum V2UserOrRoleRequestError {
     /// The URL path is not a valid user or role name.
     InvalidPath,
-    /// The request body is invalid, for the given reason.
     InvalidBody(&'static str),
     /// The v2 API's service layer rejected the request or failed to execute it.
     Service(V2Error),

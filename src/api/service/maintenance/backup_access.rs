@@ -30,7 +30,6 @@ const ADMIN_IDLE_MIN: Duration = Duration::from_secs(10);
 /// Result of reading from a backup stream: the next chunk, `None` at the end of the backup, or an error.
 type NextChunk = Result<Option<pb::SnapshotResponse>, ApiError>;
 
-/// The responses of one Snapshot RPC.
 pub(in crate::api) struct SnapshotRpcResponseStream(mpsc::Receiver<NextChunk>);
 
 impl SnapshotRpcResponseStream {

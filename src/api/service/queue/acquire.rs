@@ -26,9 +26,7 @@ const IMPLICIT_LEASE_TTL: i64 = 60;
 /// The renewals stop when the request stops waiting.
 const IMPLICIT_LEASE_RENEW_INTERVAL: Duration = Duration::from_secs(20);
 
-/// A request to acquire a lock or to campaign in an election.
 pub(super) struct LockOrCampaignRequest {
-    /// Name of the lock or election.
     pub(super) name: Bytes,
     /// Value to store under the key that represents the client in the queue of the lock or election.
     pub(super) value: Bytes,

@@ -19,7 +19,6 @@ pub(super) struct LockQueueEntry {
     /// Range of keys that holds all entries of the queue that this entry belongs to.
     pub(super) queue_range: KeyAndRangeEnd,
     pub(super) key: Bytes,
-    /// Revision at which the key of this queue entry was created.
     pub(super) create_revision: i64,
     /// Revision at which the current Lock or Campaign call wrote this entry's key.
     ///
@@ -67,9 +66,6 @@ pub(super) fn created_at(key: &Bytes, revision: i64) -> Compare {
 impl LockQueueEntry {
     /// Returns the position of this entry in the queue of its lock or election. The method checks no permission,
     /// because a client that is allowed to wait in a queue is also allowed to read the queue.
-    ///
-    /// # Errors
-    /// Returns an error if reading from the store fails.
     pub(super) fn position(&self, view: &ReadView) -> Result<LockQueuePosition, ApiError> {
         let read = |range| view.state.range(&Caller::INTERNAL, &range, &view.values);
         let own = Range {
@@ -103,9 +99,6 @@ impl Api {
     /// If the key already exists, the entry is reused, but the key is still written again. An earlier call with the
     /// same lease may be about to delete the key as cleanup. That deletion requires an unchanged mod revision, so the
     /// new write prevents it.
-    ///
-    /// # Errors
-    /// Returns any error of the transaction that writes the key.
     pub(super) async fn join_queue(
         &self,
         call: &CallContext,

@@ -176,7 +176,6 @@ impl Api {
         self.v2_read_auth_state(context, check).await
     }
 
-    /// Returns the cluster id.
     pub(in crate::api) fn v2_cluster_id(&self) -> u64 {
         self.node.config().cluster_id
     }
@@ -192,7 +191,6 @@ impl Api {
         self.node.metrics().entries.v2.named_values()
     }
 
-    /// Returns all members with their ids.
     pub(in crate::api) fn v2_members(&self) -> Vec<(u64, MemberRecord)> {
         let view = self.node.view();
         let members = view.state.members();
@@ -205,7 +203,6 @@ impl Api {
         (self.node.status().leader, self.node.member_id())
     }
 
-    /// Whether v2 auth is enabled.
     pub(in crate::api) async fn v2_auth_enabled(
         &self,
         context: &V2RequestContext,

@@ -13,7 +13,6 @@ use tokio::time::Instant;
 /// Credentials that a client sends with a v2 request. The type does not implement `Debug`, because it can hold a
 /// password.
 pub(in crate::api) enum V2Credentials {
-    /// The client sent no credentials.
     Anonymous,
     /// The client presented a TLS certificate. The field is the common name (CN) of that certificate.
     Certificate(String),
@@ -28,18 +27,15 @@ pub(in crate::api) struct V2RequestContext {
     /// Selects when the permissions of the request are checked. They are checked either when the request's log entry is
     /// applied, or earlier, by the member that receives the request.
     pub(in crate::api) auth: V2PermissionCheckMode,
-    /// The credentials that the client sent.
     pub(in crate::api) credentials: V2Credentials,
     /// Value of the request's `x-request-id` header, or an empty string if the client sent none.
     pub(in crate::api) id: String,
     pub(in crate::api) connection: ConnectionId,
     /// Time at which the request fails with a timeout.
     pub(in crate::api) deadline: Instant,
-    /// The request's record for the audit log.
     pub(in crate::api) audit: CallAuditRecorder,
 }
 
-/// Error of a v2 request.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::api) enum V2Error {
     /// The v2 state machine rejected the request.

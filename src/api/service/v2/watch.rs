@@ -11,7 +11,6 @@ use crate::state::v2::V2PermissionCheckMode;
 use crate::state::v2::{Caller, V2KeyEvent, V2KeyOrSubtree, V2Rejection};
 use crate::state::{ApplyError, PermissionKind, State};
 
-/// An open watch of the v2 API.
 pub(in crate::api) struct V2Watch {
     node: Node,
     /// Identity against which the watch's permission is checked while it runs. Normally this is the client that opened

@@ -115,9 +115,6 @@ pub(super) fn progress(header: pb::ResponseHeader, id: i64) -> WatchResponseWith
 
 /// Builds the watch responses that report `changes`. It uses as few responses as the size limit of a response allows.
 /// All events of one revision are put into the same response, unless the client has allowed fragmented responses.
-///
-/// # Errors
-/// Returns an error if reading a previous value from the store fails.
 pub(super) fn event_responses(
     header: &pb::ResponseHeader,
     id: i64,

@@ -24,7 +24,6 @@ const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 /// The loopback address is used because the client runs on this machine.
 const UNIX_CLIENT: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
 
-/// A connected socket.
 pub(in crate::platform::net) type Socket = Either<TcpStream, UnixStream>;
 
 /// A socket that accepts connections. The file of a Unix socket is removed on drop.

@@ -6,10 +6,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 use tokio::net::{TcpListener, TcpStream};
 
-/// A connected socket.
 pub(in crate::platform::net) type Socket = crate::platform::cost::Socket;
 
-/// A socket that accepts connections.
 pub(in crate::platform::net) struct ListeningSocket(TcpListener);
 
 impl ListeningSocket {

@@ -17,7 +17,6 @@ const NAMES_MAX: usize = 8;
 #[error("{0}")]
 struct CertificateRejection(String);
 
-/// Returns an error that rejects a certificate for `reason`.
 pub(super) fn rejection(reason: String) -> Error {
     CertificateError::Other(OtherError(Arc::new(CertificateRejection(reason)))).into()
 }

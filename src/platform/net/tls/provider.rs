@@ -173,7 +173,6 @@ fn verify_p521(key: &[u8], hash: &[u8], signature: &[u8]) -> signature::Result<(
     p521::ecdsa::VerifyingKey::from_sec1_bytes(key)?.verify_prehash(&padded, &signature)
 }
 
-/// A private key on the curve P-521.
 #[derive(Clone)]
 struct P521Key(p521::ecdsa::SigningKey);
 

@@ -225,7 +225,6 @@ pub(super) enum ServerVerifier {
     /// The server's certificate must be accepted by the given `CertificateVerifier`, and must be valid for the host
     /// name to which the client connects.
     Trusted(Box<CertificateVerifier>),
-    /// Any certificate is accepted.
     AcceptAny,
 }
 

@@ -27,7 +27,6 @@ impl ConcatenatedKeys {
         }
     }
 
-    /// Returns the number of keys.
     pub(super) fn len(&self) -> usize {
         self.ends.len()
     }
@@ -37,7 +36,6 @@ impl ConcatenatedKeys {
         self.bytes.len()
     }
 
-    /// Returns the key at an index.
     pub(super) fn get(&self, index: usize) -> &[u8] {
         &self.bytes[self.start(index)..self.start(index + 1)]
     }

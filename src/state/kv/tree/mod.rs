@@ -98,15 +98,11 @@ impl SubtreeStats {
 }
 
 impl KeyTree {
-    /// Returns the number of live keys.
     pub(super) fn live_count(&self) -> usize {
         self.root.stats.live
     }
 
     /// Checks the statistics of every node against a recount.
-    ///
-    /// # Errors
-    /// Returns a description of the first difference.
     pub(super) fn recount(&self) -> Result<(), String> {
         let mut subtrees = vec![&self.root];
         while let Some(Subtree { node, stats }) = subtrees.pop() {
@@ -145,7 +141,6 @@ impl KeyTree {
         previous
     }
 
-    /// Removes a key from the tree.
     pub(super) fn remove(&mut self, key: &[u8]) {
         self.root.remove(key);
         while let KeyTreeNode::Branch { children, .. } = &*self.root.node

@@ -34,7 +34,6 @@ pub(in crate::fuzz) enum AdminAction {
     RoleList,
 }
 
-/// Relative weight of each admin action.
 const ACTION_WEIGHTS: [(u64, AdminAction); 19] = [
     (6, AdminAction::ChangePassword),
     (5, AdminAction::GrantRole),

@@ -6,7 +6,6 @@ use crate::fuzz::ops::{add_user, grant_role, login_as, password, revoke_role};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 
-/// Generates a read-only auth call.
 pub(in crate::fuzz) fn auth_query(rng: &mut Rng) -> Op {
     match rng.between(1, 7) {
         1 => Op::AuthStatus {},

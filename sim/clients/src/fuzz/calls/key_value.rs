@@ -5,7 +5,6 @@ use crate::fuzz::initial_state::{KEYS, RANGES};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Compare, CompareTargetValue, Op};
 
-/// The kind of a generated key-value call.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::fuzz) enum KeyValueCallKind {
     Put,
@@ -17,7 +16,6 @@ pub(in crate::fuzz) enum KeyValueCallKind {
     Txn,
 }
 
-/// Relative weight of each kind of call.
 const KIND_WEIGHTS: [(u64, KeyValueCallKind); 7] = [
     (6, KeyValueCallKind::Put),
     (5, KeyValueCallKind::Get),
@@ -46,7 +44,6 @@ impl KeyValueCallGenerator {
         }
     }
 
-    /// Generates one random call.
     pub(in crate::fuzz) fn generate(&mut self, rng: &mut Rng) -> Op {
         match self.kinds.choose(rng) {
             KeyValueCallKind::Put => self.put(rng),

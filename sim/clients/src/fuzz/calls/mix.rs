@@ -19,7 +19,6 @@ use WorkloadCallKind::{
 /// checker reports the effect as overdue if it is still missing after this long without any fault.
 pub(in crate::fuzz) const OVERDUE_MS: u64 = 2_300;
 
-/// A kind of call that a generated workload can contain.
 #[derive(Clone, Copy)]
 pub(in crate::fuzz) enum WorkloadCallKind {
     Put,

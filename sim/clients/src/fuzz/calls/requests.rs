@@ -231,7 +231,6 @@ fn target(rng: &mut Rng) -> (Text, Text) {
     (key.into(), range_end.into())
 }
 
-/// Generates a random lease call.
 pub(in crate::fuzz) fn lease_call(rng: &mut Rng) -> Op {
     let lease = rng.one_of(&LEASES);
     match rng.between(1, 12) {

@@ -40,7 +40,6 @@ enum V3ApiCallKind {
     Membership,
 }
 
-/// Relative weight of each kind of call.
 const KIND_WEIGHTS: [(u64, V3ApiCallKind); 11] = [
     (4, V3ApiCallKind::KeyValue),
     (4, V3ApiCallKind::Put),

@@ -19,7 +19,6 @@ const SEED_SHARE: f64 = 0.3;
 /// put attaches its key to a lease.
 const STEP_SHARE: f64 = 0.4;
 
-/// The kind of a generated lease call.
 #[derive(Clone, Copy, Debug)]
 enum LeaseCallKind {
     Grant,
@@ -29,7 +28,6 @@ enum LeaseCallKind {
     List,
 }
 
-/// Relative weight of each kind of call.
 const KIND_WEIGHTS: [(u64, LeaseCallKind); 5] = [
     (5, LeaseCallKind::Grant),
     (1, LeaseCallKind::Revoke),

@@ -10,7 +10,6 @@ const DRIFT_PPM_MAX: u64 = 100_000;
 const JUMP_MS_MAX: u64 = 86_400_000;
 
 impl Plan {
-    /// Checks `cluster.drift_ppm`.
     pub(super) fn check_drift(&self) -> CheckResult {
         let drifts = &self.cluster.drift_ppm;
         let field = "cluster.drift_ppm";

@@ -46,7 +46,6 @@ pub(super) const TOKEN_TTL_HEARTBEATS_MIN: u64 = 10;
 /// Maximum number of steps in a plan. A repeated step counts once for each repetition. This limit keeps histories small
 /// enough for the checker.
 pub(super) const STEPS_MAX: u64 = 10_000;
-/// Maximum number of faults in a plan.
 pub(super) const FAULTS_MAX: usize = 1_000;
 impl Plan {
     /// Validates everything about the plan that its types do not enforce.

@@ -17,9 +17,6 @@ use std::io::Write;
 
 /// Executes the `bugs` command: tries to detect each planted bug named on the command line, or all of them if none is
 /// named.
-///
-/// # Errors
-/// Returns an error if the arguments are invalid or stdout cannot be written.
 pub(crate) fn execute(
     bugs_args: &BugsCommandArgs,
     args: &ValidatedArgs,

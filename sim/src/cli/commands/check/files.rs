@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 /// Number of leading bytes that are read to detect a history's format.
 pub(super) const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 
-/// File extensions of histories.
 const EXTENSIONS: [&str; 4] = ["jsonl", "edn", "log", "txt"];
 
 /// Names of the files in which a run of Jepsen stores its history, in order of preference.

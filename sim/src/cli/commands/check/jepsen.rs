@@ -13,7 +13,6 @@ use serde::Serialize;
 use std::io::Write;
 use std::path::Path;
 
-/// JSON output line for one checked Jepsen history.
 #[derive(Serialize)]
 struct JepsenVerdictJsonLine<'l> {
     history: &'l str,

@@ -16,7 +16,6 @@ use serde::Serialize;
 use std::io::Write;
 use std::path::Path;
 
-/// JSON output line for one checked Gatehouse history.
 #[derive(Serialize)]
 struct HistoryVerdictJsonLine<'c> {
     scenario: &'c str,

@@ -45,7 +45,6 @@ impl EtcdRelease {
     }
 }
 
-/// The buckets of an etcd database.
 pub(in crate::storage::snapshot::backup) struct EtcdBuckets {
     pub(in crate::storage::snapshot::backup) meta: InMemoryBoltBucket,
     pub(in crate::storage::snapshot::backup) auth: InMemoryBoltBucket,
@@ -128,7 +127,6 @@ impl EtcdBuckets {
             .map_or(0, i64::unsigned_abs))
     }
 
-    /// Returns whether authentication is on.
     pub(in crate::storage::snapshot::backup) fn auth_enabled(&self) -> bool {
         self.auth
             .get("authEnabled")

@@ -36,7 +36,6 @@ impl InMemoryBoltBucket {
         Ok(InMemoryBoltBucket(rows))
     }
 
-    /// Returns the value stored under `name`.
     pub(in crate::storage::snapshot::backup) fn get(&self, name: &str) -> Option<&Bytes> {
         self.0.get(name.as_bytes())
     }

@@ -52,7 +52,6 @@ pub struct EtcdMemberData<F> {
     pub warnings: Vec<String>,
 }
 
-/// An open database file of etcd.
 struct EtcdDatabaseFile<F> {
     path: PathBuf,
     file: EtcdSnapshotFile<F>,

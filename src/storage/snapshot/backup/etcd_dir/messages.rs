@@ -36,7 +36,6 @@ pub(super) struct WalOwnerIds {
     pub(super) cluster_id: u64,
 }
 
-/// A raft log entry.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Entry {
     #[prost(int32, tag = "1")]
@@ -85,7 +84,6 @@ pub(super) struct ConfState {
     pub(super) learners: Vec<u64>,
 }
 
-/// A membership change.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct ConfChange {
     #[prost(int32, tag = "2")]
@@ -114,7 +112,6 @@ pub(super) struct ChecksummedSnapFile {
     pub(super) data: Bytes,
 }
 
-/// A raft snapshot.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct RaftSnapshot {
     /// The contents of etcd's v2 store (the data of the v2 API), encoded as JSON.
@@ -124,7 +121,6 @@ pub(super) struct RaftSnapshot {
     pub(super) metadata: Option<RaftSnapshotMetadata>,
 }
 
-/// Metadata of a raft snapshot.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct RaftSnapshotMetadata {
     #[prost(message, optional, tag = "1")]
@@ -155,7 +151,6 @@ impl PartlyDecodedRequest {
     }
 }
 
-/// Request to set the cluster version.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SetClusterVersionRequest {
     #[prost(bytes = "bytes", tag = "1")]

@@ -30,7 +30,6 @@ pub(super) enum WalSegmentItem {
     Record(WalRecord),
     /// A torn record: a crash interrupted its write. It was never synced, and no record follows it.
     Torn,
-    /// The segment file has no more records.
     End,
 }
 

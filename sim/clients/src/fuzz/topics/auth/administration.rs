@@ -15,7 +15,6 @@ const AUDIT_SHARE: f64 = 0.5;
 /// Probability that the cluster uses TLS and has a client with a certificate. It is low because handshakes are slow.
 const CERTIFICATE_SHARE: f64 = 0.2;
 
-/// Adds the workload to a focused plan.
 pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     accounts::add(builder, rng);
     if rng.chance(0.6) {

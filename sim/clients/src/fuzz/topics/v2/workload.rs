@@ -119,7 +119,6 @@ fn client(name: &str, mut steps: Vec<PlanStep>, rng: &mut Rng) -> ClientSpec {
     new_client(name, MemberSelector::Named(rng.one_of(&members)), steps)
 }
 
-/// Generates a random request of an admin.
 fn admin_request(rng: &mut Rng, value_counter: &mut u64) -> V2Ask {
     let user = rng.one_of(&USERS);
     let role: Text = rng.one_of(&ROLES).into();

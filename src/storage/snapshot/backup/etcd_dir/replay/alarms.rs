@@ -5,7 +5,6 @@ use crate::pb::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType, alarm_reques
 use bytes::Bytes;
 use prost::Message as _;
 
-/// The alarms of an etcd cluster.
 pub(super) struct Alarms {
     active: Vec<AlarmMember>,
     /// The kinds of alarm for which etcd rejects requests.

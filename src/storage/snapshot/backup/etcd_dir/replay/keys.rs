@@ -65,7 +65,6 @@ impl KeysNeededForWalReplay {
     }
 }
 
-/// The current version of a key.
 #[derive(Clone, Default)]
 struct CurrentKeyVersion {
     create_revision: i64,
@@ -146,7 +145,6 @@ impl KeySpace {
         }
     }
 
-    /// Executes a deletion.
     pub(super) fn delete_range(&mut self, delete: &pb::DeleteRangeRequest) {
         self.write_deletions(delete);
         self.end_request();
