@@ -1,7 +1,7 @@
 //! Restores backups of a running and of a stopped member, and compares the result with the cluster's state (P26).
 //!
-//! `docs/recovery.md` says what a restore changes: "All tokens are invalid afterwards. Passwords and permissions are
-//! those of the backup", and "A backup has no data of the v2 API."
+//! `docs/recovery.md` says what a restore changes: "All tokens are invalid afterwards, except those of an identity
+//! provider. Passwords and permissions are those of the backup", and "A backup has no data of the v2 API."
 
 use super::session::{RawRequest, RootSession};
 use crate::run::context::RunContext;
