@@ -147,19 +147,12 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
     let (mut started, mut keys, mut has_leader) = (BTreeSet::new(), BTreeMap::new(), false);
     for (number, event) in history.events.iter().enumerate() {
         let (label, text, importance) = match &event.what {
-            HistoryEventKind::Started { member, index } if !started.insert(*member) => (
-                "restart",
-                match index {
-                    0 => format!("n{member} restarts without any applied entry"),
-                    _ => format!("n{member} restarts from its disk, at index {index}"),
-                },
-                Importance::Decision,
-            ),
-            HistoryEventKind::Started { member, index: 0 } if has_leader => (
-                "start",
-                format!("n{member} starts for the first time, without data"),
-                Importance::Decision,
-            ),
+            HistoryEventKind::Started { member, index } => {
+                match describe_start(*member, *index, started.insert(*member), has_leader) {
+                    Some((label, text)) => (label, text, Importance::Decision),
+                    None => continue,
+                }
+            }
             HistoryEventKind::Installed(snapshot) => (
                 "snapshot",
                 format!(
@@ -229,6 +222,30 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
     }
     steps.sort_by_key(|step| step.at_us);
     steps
+}
+
+/// Returns the label and the text of a start, unless it belongs to the start of the cluster.
+fn describe_start(
+    member: u64,
+    index: u64,
+    is_first: bool,
+    has_leader: bool,
+) -> Option<(&'static str, String)> {
+    Some(match (is_first, index) {
+        (true, 0) if has_leader => (
+            "start",
+            format!("n{member} starts for the first time, without data"),
+        ),
+        (true, _) => return None,
+        (false, 0) => (
+            "restart",
+            format!("n{member} restarts without any applied entry"),
+        ),
+        (false, _) => (
+            "restart",
+            format!("n{member} restarts from its disk, at index {index}"),
+        ),
+    })
 }
 
 fn is_action_of_member(text: &str) -> bool {
