@@ -47,7 +47,7 @@ pub mod message_hooks;
 mod metrics;
 #[doc(hidden)]
 pub mod mirror;
-#[cfg(simulated)]
+#[cfg(any(simulated, feature = "real"))]
 #[doc(hidden)]
 pub mod mutant;
 #[doc(hidden)]

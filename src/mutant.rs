@@ -13,10 +13,26 @@ static ACTIVE: [AtomicBool; MUTANTS_MAX] = [const { AtomicBool::new(false) }; MU
 static REACHED: [AtomicBool; MUTANTS_MAX] = [const { AtomicBool::new(false) }; MUTANTS_MAX];
 
 /// Whether the mutant `number` is switched on. Also records that the mutant was reached.
+#[cfg(simulated)]
 #[inline(never)]
 pub fn is_active(number: usize) -> bool {
     REACHED[number].store(true, Ordering::Relaxed);
     ACTIVE[number].load(Ordering::Relaxed)
+}
+
+/// Whether the folder `GATEHOUSE_MUTANT_SWITCHES` has the file `NUMBER.active`. Also creates `NUMBER.reached` there.
+/// Files are needed because a test of the real server starts several processes.
+#[cfg(not(simulated))]
+pub fn is_active(number: usize) -> bool {
+    use std::sync::OnceLock;
+    static SWITCHES: [OnceLock<bool>; MUTANTS_MAX] = [const { OnceLock::new() }; MUTANTS_MAX];
+    *SWITCHES[number].get_or_init(|| {
+        std::env::var_os("GATEHOUSE_MUTANT_SWITCHES").is_some_and(|folder| {
+            let file = std::path::Path::new(&folder).join(number.to_string());
+            let recorded = std::fs::write(file.with_extension("reached"), "");
+            recorded.is_ok() && file.with_extension("active").exists()
+        })
+    })
 }
 
 /// The left operand of a comparison, with the number of the mutant that inverts the result for equal operands.
@@ -69,7 +85,7 @@ pub fn take_reached() -> Vec<usize> {
     (0..MUTANTS_MAX).filter(was_reached).collect()
 }
 
-#[cfg(test)]
+#[cfg(all(test, simulated))]
 mod tests {
     use super::*;
 

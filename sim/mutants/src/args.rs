@@ -51,7 +51,7 @@ pub(crate) enum MutantsCommand {
 #[derive(Debug, Args)]
 pub(crate) struct SearchArgs {
     /// Tests only these mutants, even equivalent ones: ids, or paths of files or folders
-    #[arg(long, value_name = "MUTANT", num_args = 1.., conflicts_with_all = ["auth", "other", "sample_seed"])]
+    #[arg(long, value_name = "MUTANT", num_args = 1.., conflicts_with_all = ["auth", "other", "unsimulated", "sample_seed"])]
     pub(crate) only: Vec<String>,
     /// Size of the sample of the auth code [default: all]
     #[arg(long, value_name = "N")]
@@ -59,6 +59,12 @@ pub(crate) struct SearchArgs {
     /// Size of the sample of the other code
     #[arg(long, value_name = "N", default_value_t = 200)]
     pub(crate) other: usize,
+    /// Size of the sample of the code that reads etcd's data directories; needs etcd in PATH
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    pub(crate) unsimulated: usize,
+    /// Number of generated data directories of etcd, for the unsimulated code
+    #[arg(long, value_name = "N", default_value = "20")]
+    pub(crate) directories: NonZeroUsize,
     /// Selects the samples
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) sample_seed: u64,
@@ -68,13 +74,13 @@ pub(crate) struct SearchArgs {
     /// Generates plans of this profile only
     #[arg(long, value_name = "P", value_parser = PossibleValuesParser::new(PROFILES))]
     pub(crate) profile: Option<String>,
-    /// Seed of the first plan of each profile
+    /// Seed of the first plan of each profile, and of the first directory
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) seed: u64,
     /// Most surviving mutants that share a run; 1 is exact but slow
     #[arg(long, value_name = "N", default_value = "32")]
     pub(crate) group: NonZeroUsize,
-    /// Limit of real time for one run, in seconds
+    /// Limit of real time for one simulated run, in seconds
     #[arg(long, value_name = "S", default_value = "20")]
     pub(crate) timeout: NonZeroU64,
     /// Number of runs at a time [default: the number of cores]

@@ -1,4 +1,4 @@
-//! Copies the repository, inserts the switches of all mutants into the copy, and builds the simulator there.
+//! Copies the repository, inserts the switches of all mutants into the copy, and builds a program there.
 
 use crate::catalogue::{Mutant, repository_files};
 use crate::error::MutantsError;
@@ -9,20 +9,44 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Directory of the copy and its build, relative to the repository. It is inside the repository so that the
-/// repository's Cargo configuration applies to it.
-const DIRECTORY: &str = "target/mutants";
+/// How to build a program with mutants.
+pub(crate) struct BuildRecipe {
+    /// Directory of the copy and its build, relative to the repository. It is inside the repository so that the
+    /// repository's Cargo configuration applies to it.
+    directory: &'static str,
+    /// Arguments of `cargo build`, separated by spaces.
+    arguments: &'static str,
+    /// Name of the Cargo target to run.
+    target: &'static str,
+}
 
-/// A simulator that contains mutants.
-pub(crate) struct MutatedSimulator {
+pub(crate) const SIMULATOR: BuildRecipe = BuildRecipe {
+    directory: "target/mutants",
+    arguments: "--profile mutants --bin gatehouse-sim",
+    target: "gatehouse-sim",
+};
+
+/// The tests that start the real server. They mostly wait, so the server is not optimised.
+pub(crate) const REAL_TESTS: BuildRecipe = BuildRecipe {
+    directory: "target/mutants/real",
+    arguments: "-p gatehouse --features real --test it --config profile.dev.package.gatehouse.opt-level=0",
+    target: "it",
+};
+
+/// A program that contains mutants, or that starts a server which contains them.
+pub(crate) struct MutatedProgram {
     pub(crate) program: PathBuf,
     /// Names of the mutants that do not compile, and that the program therefore lacks.
     pub(crate) invalid: BTreeSet<String>,
 }
 
-/// Builds the simulator with every mutant that compiles. Only what changed since the last build is compiled again.
-pub(crate) fn build(root: &Path, mutants: &[Mutant]) -> Result<MutatedSimulator, MutantsError> {
-    let directory = root.join(DIRECTORY);
+/// Builds a program with each of `mutants` that compiles. Only what changed since the last build is compiled again.
+pub(crate) fn build(
+    root: &Path,
+    recipe: &BuildRecipe,
+    mutants: &[Mutant],
+) -> Result<MutatedProgram, MutantsError> {
+    let directory = root.join(recipe.directory);
     let (copy, invalid_file) = (directory.join("source"), directory.join("invalid.txt"));
     let known_invalid = fs::read_to_string(&invalid_file).unwrap_or_default();
     let mut invalid: BTreeSet<String> = known_invalid.lines().map(str::to_owned).collect();
@@ -32,9 +56,9 @@ pub(crate) fn build(root: &Path, mutants: &[Mutant]) -> Result<MutatedSimulator,
             .filter(|each| !invalid.contains(&each.name))
             .collect();
         write_copy(root, &copy, &valid)?;
-        let Some(errors) = compile(&copy, &directory)? else {
-            let program = directory.join("mutants/gatehouse-sim");
-            return Ok(MutatedSimulator { program, invalid });
+        let errors = match compile(recipe, &copy, &directory)? {
+            Ok(program) => return Ok(MutatedProgram { program, invalid }),
+            Err(errors) => errors,
         };
         let culprits: Vec<_> = errors
             .iter()
@@ -117,18 +141,15 @@ fn create_with_folder(
         .map_err(|error| MutantsError::file(path, error))
 }
 
-/// Builds the simulator in `copy`. Returns the compiler's errors if that fails.
-fn compile(copy: &Path, target: &Path) -> Result<Option<Vec<Value>>, MutantsError> {
+/// Runs Cargo in `copy`. Returns the path of the program, or the compiler's errors.
+fn compile(
+    recipe: &BuildRecipe,
+    copy: &Path,
+    target: &Path,
+) -> Result<Result<PathBuf, Vec<Value>>, MutantsError> {
     let output = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
-        .args([
-            "build",
-            "--profile",
-            "mutants",
-            "--bin",
-            "gatehouse-sim",
-            "--message-format",
-            "json",
-        ])
+        .args(["build", "--message-format", "json"])
+        .args(recipe.arguments.split(' '))
         .arg("--target-dir")
         .arg(target)
         .current_dir(copy)
@@ -136,13 +157,19 @@ fn compile(copy: &Path, target: &Path) -> Result<Option<Vec<Value>>, MutantsErro
         .output()
         .map_err(|error| MutantsError::program("cargo", error))?;
     let lines = String::from_utf8_lossy(&output.stdout);
-    let records = lines
+    let records: Vec<Value> = lines
         .lines()
-        .filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .collect();
+    let program = records
+        .iter()
+        .filter(|record| output.status.success() && record["target"]["name"] == recipe.target)
+        .find_map(|record| record["executable"].as_str().map(PathBuf::from));
     let errors = records
+        .into_iter()
         .map(|mut record| record["message"].take())
         .filter(|message| message["level"] == "error");
-    Ok((!output.status.success()).then(|| errors.collect()))
+    Ok(program.ok_or_else(|| errors.collect()))
 }
 
 /// Returns the mutants that cause a compiler error. Usually these are on the lines that the error or its notes point to.
@@ -222,7 +249,7 @@ mod tests {
         let (root, mutants) = repository(
             "pub fn sum() -> u8 {\nlet zero;\nzero = 0;\nlet mut n = zero;\nn += 1;\nif n == 1 { n + 2 } else { 9 } }",
         );
-        let built = build(root.path(), &mutants).unwrap();
+        let built = build(root.path(), &SIMULATOR, &mutants).unwrap();
         assert_eq!(
             Vec::from_iter(&built.invalid),
             ["src/sum.rs: sum: skip zero = 0;"]
@@ -242,7 +269,7 @@ mod tests {
         let (root, mutants) = repository(
             "pub fn sum() -> u8 {\nlet mut list = vec![1, 2];\nlet all = list.drain(..);\nall.count();\nlist.push(3);\nlist[0] }",
         );
-        let built = build(root.path(), &mutants).unwrap();
+        let built = build(root.path(), &SIMULATOR, &mutants).unwrap();
         assert_eq!(
             Vec::from_iter(&built.invalid),
             ["src/sum.rs: sum: skip all.count();"]
@@ -252,7 +279,10 @@ mod tests {
     #[test]
     fn compiler_error_that_no_mutant_causes_is_reported() {
         let (root, mutants) = repository("pub fn sum() -> u8 { missing() }");
-        let error = build(root.path(), &mutants).err().unwrap().to_string();
+        let error = build(root.path(), &SIMULATOR, &mutants)
+            .err()
+            .unwrap()
+            .to_string();
         assert!(error.contains("cannot find function `missing`"), "{error}");
     }
 }

@@ -26,6 +26,9 @@ const AUTH_PATHS: [&str; 13] = [
     "src/state/v2/auth.rs",
 ];
 
+/// Path prefix of the code that reads etcd's data directories, which no simulation runs.
+const UNSIMULATED_PATH: &str = "src/storage/snapshot/backup/etcd_dir/";
+
 /// Path prefixes of the other code that is mutated.
 const OTHER_PATHS: [&str; 4] = [
     "src/api/service/",
@@ -53,6 +56,7 @@ const NAME_CODE_MAX: usize = 80;
 pub(crate) enum CodeArea {
     Auth,
     Other,
+    Unsimulated,
 }
 
 /// One mechanical change to the server.
@@ -136,6 +140,8 @@ fn area_of(file: &str) -> Option<CodeArea> {
         None
     } else if is_under(&AUTH_PATHS) {
         Some(CodeArea::Auth)
+    } else if file.starts_with(UNSIMULATED_PATH) {
+        Some(CodeArea::Unsimulated)
     } else {
         is_under(&OTHER_PATHS).then_some(CodeArea::Other)
     }
@@ -212,7 +218,8 @@ mod tests {
     #[test]
     fn every_listed_path_exists() {
         let files = repository_files(&repository_root()).unwrap();
-        for path in AUTH_PATHS.iter().chain(&OTHER_PATHS).chain(&EXCLUDED_PATHS) {
+        let mutated = AUTH_PATHS.iter().chain(&OTHER_PATHS);
+        for path in mutated.chain(&EXCLUDED_PATHS).chain(&[UNSIMULATED_PATH]) {
             assert!(files.iter().any(|file| file.contains(path)), "{path}");
         }
     }

@@ -4,6 +4,7 @@
 mod args;
 mod build;
 mod catalogue;
+mod directory_test;
 mod equivalents;
 mod error;
 mod outcome;
@@ -16,10 +17,11 @@ mod worker;
 use args::{MutantsArgs, MutantsCommand, SearchArgs};
 use catalogue::{CodeArea, Mutant, id_of};
 use clap::Parser as _;
+use directory_test::DirectoryTest;
 use error::MutantsError;
-use outcome::{MutantResult, PlanSequence};
+use outcome::{ETCD_DIRECTORY, MutantResult, PlanSequence};
 use report::SearchReport;
-use search::MutantSearch;
+use search::{MutantSearch, PlanRunner};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -82,7 +84,12 @@ fn run_simulator(
             "`{id}` matches several mutants; give the id of one"
         )));
     };
-    let simulator = build::build(root, mutants)?;
+    if mutant.area == CodeArea::Unsimulated {
+        return Err(MutantsError::Usage(format!(
+            "no simulation runs the mutant `{id}`; test it with `cargo mutate --only {id} --seed SEED --directories 1`"
+        )));
+    }
+    let simulator = build::build(root, &build::SIMULATOR, mutants)?;
     if simulator.invalid.contains(&mutant.name) {
         return Err(MutantsError::Usage(format!(
             "the mutant `{id}` does not compile"
@@ -104,31 +111,62 @@ fn measure(
     out: &mut impl Write,
 ) -> Result<ExitCode, MutantsError> {
     let equivalents = equivalents::load(root, mutants)?;
-    let mut chosen = selection::matching(mutants, &args.only)?;
-    let simulator = build::build(root, mutants)?;
-    let is_valid = |mutant: &&Mutant| !simulator.invalid.contains(&mutant.name);
-    chosen.retain(is_valid);
-    let mut untested = BTreeSet::new();
-    if args.only.is_empty() {
-        let valid: Vec<_> = mutants.iter().filter(is_valid).collect();
-        chosen = selection::sample(
-            &valid,
-            CodeArea::Auth,
-            args.auth.unwrap_or(usize::MAX),
-            args.sample_seed,
+    let named = selection::matching(mutants, &args.only)?;
+    let is_wanted = |area| {
+        let is_sampled = args.only.is_empty() && sample_size(area, args) > 0;
+        is_sampled || named.iter().any(|mutant| mutant.area == area)
+    };
+    let choose = |areas: &[CodeArea], invalid: &BTreeSet<String>| {
+        let pool = if args.only.is_empty() {
+            mutants.iter().collect()
+        } else {
+            named.clone()
+        };
+        let valid = Vec::from_iter(
+            pool.into_iter()
+                .filter(|mutant| !invalid.contains(&mutant.name)),
         );
-        chosen.extend(selection::sample(
-            &valid,
-            CodeArea::Other,
-            args.other,
-            args.sample_seed,
-        ));
-        untested.clone_from(&equivalents);
+        let sample = |area: &CodeArea| {
+            selection::sample(&valid, *area, sample_size(*area, args), args.sample_seed)
+        };
+        let results = areas.iter().flat_map(sample).map(MutantResult::new);
+        results.partition::<Vec<_>, _>(|result| {
+            args.only.is_empty() && equivalents.contains(&result.name)
+        })
+    };
+    let cores = || std::thread::available_parallelism().map_or(1, usize::from);
+    let jobs = 0..args.jobs.map_or_else(cores, usize::from);
+    let mut report = SearchReport {
+        first_seed: args.seed,
+        ..SearchReport::default()
+    };
+    if is_wanted(CodeArea::Unsimulated) {
+        directory_test::require_etcd()?;
     }
-    let results = chosen.into_iter().map(MutantResult::new);
-    let (untested, tested): (Vec<_>, _) =
-        results.partition(|result| untested.contains(&result.name));
-    let report = run_search(&simulator.program, tested, &untested, args)?;
+    if is_wanted(CodeArea::Auth) || is_wanted(CodeArea::Other) {
+        let built = build::build(root, &build::SIMULATOR, mutants)?;
+        let (untested, tested) = choose(&[CodeArea::Auth, CodeArea::Other], &built.invalid);
+        report.mutants.extend(untested);
+        let timeout = Duration::from_secs(args.timeout.get());
+        let workers = jobs
+            .clone()
+            .map(|_| SimulatorWorker::new(built.program.clone(), timeout));
+        let sequence = PlanSequence::new(args.seed, args.profile.as_deref());
+        report = run_search(&report, tested, sequence, workers.collect(), args)?;
+    }
+    if is_wanted(CodeArea::Unsimulated) {
+        let mut unsimulated = mutants.to_vec();
+        unsimulated.retain(|mutant| mutant.area == CodeArea::Unsimulated);
+        let built = build::build(root, &build::REAL_TESTS, &unsimulated)?;
+        let (untested, tested) = choose(&[CodeArea::Unsimulated], &built.invalid);
+        report.mutants.extend(untested);
+        let tests = jobs.map(|_| DirectoryTest::new(built.program.clone()));
+        let sequence = PlanSequence {
+            first_seed: args.seed,
+            profiles: &[ETCD_DIRECTORY],
+        };
+        report = run_search(&report, tested, sequence, tests.collect(), args)?;
+    }
     report.print(&equivalents, out)?;
     let mut has_passed = report.failures_without_mutants.is_empty();
     for (area, minimum) in [
@@ -153,49 +191,51 @@ fn measure(
     })
 }
 
-/// Searches for the mutants in `tested`, and stores the results after each batch of plans. The report also lists the
-/// mutants in `untested`.
+/// Returns the number of mutants of `area` to test. Mutants that are named on the command line are all tested.
+fn sample_size(area: CodeArea, args: &SearchArgs) -> usize {
+    match area {
+        _ if !args.only.is_empty() => usize::MAX,
+        CodeArea::Auth => args.auth.unwrap_or(usize::MAX),
+        CodeArea::Other => args.other,
+        CodeArea::Unsimulated => args.unsimulated,
+    }
+}
+
+/// Searches for the mutants in `tested`, and returns `earlier` with their results. Stores it after each batch of plans.
 fn run_search(
-    program: &Path,
+    earlier: &SearchReport,
     tested: Vec<MutantResult>,
-    untested: &[MutantResult],
+    sequence: PlanSequence,
+    mut runners: Vec<impl PlanRunner>,
     args: &SearchArgs,
 ) -> Result<SearchReport, MutantsError> {
-    let cores = || std::thread::available_parallelism().map_or(1, usize::from);
-    let new_worker =
-        |_| SimulatorWorker::new(program.to_owned(), Duration::from_secs(args.timeout.get()));
-    let mut workers: Vec<_> = (0..args.jobs.map_or_else(cores, usize::from))
-        .map(new_worker)
-        .collect();
-    let mut search = MutantSearch::new(
-        tested,
-        PlanSequence::new(args.seed, args.profile.as_deref()),
-        args.group.get(),
-    );
+    let mut search = MutantSearch::new(tested, sequence, args.group.get());
     let mut last_progress = Instant::now();
     loop {
-        let mut mutants = [search.results.as_slice(), untested].concat();
-        mutants.sort_by_key(|result| result.number);
-        let failures_without_mutants = search.failures_without_mutants.clone();
-        let report = SearchReport {
-            first_seed: args.seed,
-            plans: search.plans,
-            failures_without_mutants,
-            mutants,
+        let mut report = earlier.clone();
+        let (done, limit, unit) = match sequence.profiles {
+            [ETCD_DIRECTORY] => (
+                &mut report.directories,
+                args.directories.get(),
+                "directories",
+            ),
+            _ => (&mut report.plans, args.plans.get(), "plans"),
         };
+        *done = search.plans;
+        report.mutants.extend_from_slice(&search.results);
+        report.mutants.sort_by_key(|result| result.number);
+        report
+            .failures_without_mutants
+            .extend_from_slice(&search.failures_without_mutants);
         report.write(&args.results)?;
-        if search.plans == args.plans.get() || search.open_count() == 0 {
+        let (done, left) = (search.plans, search.open_count());
+        if done == limit || left == 0 {
             return Ok(report);
         }
         if last_progress.elapsed() >= PROGRESS_INTERVAL {
-            eprintln!(
-                "{} of {} plans, {} mutants left",
-                search.plans,
-                args.plans,
-                search.open_count()
-            );
+            eprintln!("{done} of {limit} {unit}, {left} mutants left");
             last_progress = Instant::now();
         }
-        search.run_batch(&mut workers, args.plans.get())?;
+        search.run_batch(&mut runners, limit)?;
     }
 }

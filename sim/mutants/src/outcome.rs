@@ -7,6 +7,9 @@ use std::fmt;
 /// The profiles of `gatehouse-sim fuzz` that test the server, in the order in which the plans use them.
 pub(crate) const PROFILES: &[&str] = &["default", "auth", "disk", "jwt", "v2"];
 
+/// Stands for the profile in a generated data directory of etcd, which tests the unsimulated code.
+pub(crate) const ETCD_DIRECTORY: &str = "etcd directory";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GeneratedPlan {
     pub(crate) profile: &'static str,
@@ -42,9 +45,12 @@ impl PlanSequence {
 }
 
 impl fmt::Display for GeneratedPlan {
-    /// Writes the arguments that select the plan in `gatehouse-sim replay`.
+    /// Writes the arguments that select the plan in `gatehouse-sim replay`, or the seed of the directory.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} --profile {}", self.seed, self.profile)
+        match self.profile {
+            ETCD_DIRECTORY => write!(f, "{ETCD_DIRECTORY} {}", self.seed),
+            profile => write!(f, "{} --profile {profile}", self.seed),
+        }
     }
 }
 

@@ -10,11 +10,14 @@ use std::io::{self, Write};
 use std::path::Path;
 
 /// Results of a search, as stored in its JSON file.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct SearchReport {
     /// Seed of the first plans.
     pub(crate) first_seed: u64,
     pub(crate) plans: usize,
+    /// Number of generated data directories of etcd.
+    #[serde(default)]
+    pub(crate) directories: usize,
     /// Descriptions of the plans that failed without any mutant.
     pub(crate) failures_without_mutants: Vec<String>,
     pub(crate) mutants: Vec<MutantResult>,
@@ -99,12 +102,20 @@ impl SearchReport {
         for failure in &self.failures_without_mutants {
             writeln!(out, "\nfails without a mutant: replay {failure}")?;
         }
-        writeln!(out, "\n{} plans from seed {}", self.plans, self.first_seed)?;
+        write!(out, "\n{} plans", self.plans)?;
+        if self.directories > 0 {
+            write!(out, " and {} directories", self.directories)?;
+        }
+        writeln!(out, " from seed {}", self.first_seed)?;
         writeln!(
             out,
-            "code   mutants  equivalent  found  survived  never executed  out of time   score"
+            "code         mutants  equivalent  found  survived  never executed  out of time   score"
         )?;
-        for (area, label) in [(CodeArea::Auth, "auth"), (CodeArea::Other, "other")] {
+        for (area, label) in [
+            (CodeArea::Auth, "auth"),
+            (CodeArea::Other, "other"),
+            (CodeArea::Unsimulated, "unsimulated"),
+        ] {
             let counts = self.counts(area, equivalents);
             let [equivalent, found, survived, unexecuted, late] = counts;
             let total: u32 = counts.iter().sum();
@@ -114,7 +125,7 @@ impl SearchReport {
             if total > 0 {
                 writeln!(
                     out,
-                    "{label:5}{total:9}{equivalent:12}{found:7}{survived:10}{unexecuted:16}{late:13}{score:>8}"
+                    "{label:11}{total:9}{equivalent:12}{found:7}{survived:10}{unexecuted:16}{late:13}{score:>8}"
                 )?;
             }
         }
@@ -179,8 +190,8 @@ mod tests {
         SearchReport {
             first_seed: 1,
             plans: 20,
-            failures_without_mutants: Vec::new(),
             mutants,
+            ..SearchReport::default()
         }
         .write(&path)
         .unwrap();

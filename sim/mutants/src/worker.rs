@@ -111,31 +111,30 @@ impl Drop for WorkerProcess {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
-    use std::os::unix::fs::PermissionsExt;
+
+    /// Returns an executable file with `script`, and the temporary directory that holds it.
+    pub(crate) fn write_script(script: &str) -> (tempfile::TempDir, PathBuf) {
+        let directory = tempfile::tempdir().unwrap();
+        let program = directory.path().join("script");
+        // Another process writes the script: a file that this process has open for writing while another test forks
+        // cannot be executed.
+        let mut writer = Command::new("sh");
+        writer.args(["-c", r#"printf %s "$0" >"$1" && chmod +x "$1""#, script]);
+        assert!(writer.arg(&program).status().unwrap().success());
+        (directory, program)
+    }
 
     #[test]
     fn worker_continues_after_a_hang_and_after_a_crash() {
-        let directory = tempfile::tempdir().unwrap();
-        let program = directory.path().join("simulator");
         let script = r#"#!/bin/sh
             while read -r request; do case $request in
                 *'[1]'*) read -r never ;;
                 *'[2]'*) exit 1 ;;
                 *) echo '{"verdict": "ok", "reached": [7]}' ;;
             esac; done"#;
-        // Another process writes the script: a file that this process has open for writing while another test forks
-        // cannot be executed.
-        assert!(
-            Command::new("sh")
-                .args(["-c", r#"printf %s "$0" >"$1""#, script])
-                .arg(&program)
-                .status()
-                .unwrap()
-                .success()
-        );
-        std::fs::set_permissions(&program, PermissionsExt::from_mode(0o700)).unwrap();
+        let (_directory, program) = write_script(script);
         let mut worker = SimulatorWorker::new(program, Duration::from_secs(2));
         let verdicts = [1, 0, 2, 0].map(|mutant| {
             worker
