@@ -108,7 +108,7 @@ bugs! {
     /// A client is taken for the user in its certificate although the member runs without `--client-cert-auth`.
     CertificateNameWithoutFlag = "certificate-name-without-flag" [P1 P2 P4 P8 P12 P16],
     /// A token that an identity provider issued for another audience is accepted.
-    ProviderTokenA = "provider-token/a" [P6],
+    ProviderTokenA = "provider-token/a" [P6 P34],
     /// A member accepts a token from an external identity provider even if the token names the user `root`. Such a
     /// token must be rejected.
     ProviderTokenB = "provider-token/b" [P6],
@@ -259,7 +259,7 @@ bugs! {
     /// does.
     V2DecidedByReceiver = "v2-decided-by-receiver" [P20],
     /// A v2 watch ignores its `waitIndex`, and waits for the next change.
-    V2WatchSkipsHistory = "v2-watch-skips-history" [P20],
+    V2WatchSkipsHistory = "v2-watch-skips-history" [P20 P34],
     /// A member with an empty data directory starts as a new member, without asking its peers whether it has run
     /// before. If it has lost its data, it then votes without the log entries that it once acknowledged.
     BlankVotesAtOnce = "blank-votes-at-once" [P11],
@@ -359,7 +359,7 @@ bugs! {
     /// A v2 watch that loses its permission gets no second audit record.
     AuditSkipsV2WatchEnd = "audit-log/i" [P24],
     /// Audit records omit the options of a request, such as the revision of a compaction.
-    AuditOmitsRequestOptions = "audit-log/j" [P24],
+    AuditOmitsRequestOptions = "audit-log/j" [P24 P34],
     /// The audit record of a denied call names its first key as missing, even if the user lacks only a later one.
     AuditNamesWrongPermission = "audit-log/k" [P24],
     /// `--force-new-cluster` discards the log entries after the stored commit index. That index can be out of date
@@ -437,6 +437,17 @@ bugs! {
     WastedWorkA = "wasted-work/a" [P33],
     /// A member syncs its journal for every batch of raft's work, even for a heartbeat.
     WastedWorkB = "wasted-work/b" [P33],
+    /// A lease checkpoint overwrites a renewal that precedes it in the log. After a restart, the lease expires early.
+    LeaseCheckpointA = "lease-checkpoint/a" [P34],
+    /// A restarted member ignores the lease checkpoints that it replays from its log, and so extends the leases.
+    LeaseCheckpointB = "lease-checkpoint/b" [P34],
+    /// The leader waits for ever for a snapshot transfer that it has aborted because the receiver's URLs changed.
+    SnapshotTransferForgotten = "snapshot-transfer-forgotten" [P34],
+    /// A progress request that waits for a watch's start revision is answered only when the stream has something else
+    /// to do.
+    ProgressRequestForgotten = "progress-request-forgotten" [P34],
+    /// A member keeps running after a read has found a damaged value.
+    DamagedValueIgnored = "damaged-value-ignored" [P34],
 }
 
 impl Bug {

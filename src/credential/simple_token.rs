@@ -62,7 +62,7 @@ impl fmt::Debug for SimpleTokenSecret {
 pub(crate) fn parse(text: &str) -> Option<SimpleTokenId> {
     let (prefix, index) = text.split_once('.')?;
     // `str::parse` alone would accept a sign. This check also rejects a second dot.
-    let decimal = !index.is_empty() && index.bytes().all(|byte| byte.is_ascii_digit());
+    let decimal = index.bytes().all(|byte| byte.is_ascii_digit());
     let index = if decimal {
         index.parse().ok()?
     } else {

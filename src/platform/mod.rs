@@ -47,6 +47,7 @@ pub use time::SimClock;
 #[doc(hidden)]
 pub use self::{
     cost::{limit_bandwidth, scale_limits, set_connect_time, set_read_cost, set_row_costs},
+    disk::SimDataFile,
     net::TlsPemData,
     seeded_rng::rekey_generators,
 };

@@ -19,7 +19,7 @@ use crate::planted::{Bug, planted};
 /// Computes the digest after one more log entry. The digest is a running hash over all applied log entries. `applied`
 /// is the outcome of the new entry. `meta` must be the metadata after that entry, except that `meta.digest` must still
 /// hold the previous digest.
-pub fn of_entry(meta: &StateMeta, applied: &AppliedEntry) -> u64 {
+pub(super) fn of_entry(meta: &StateMeta, applied: &AppliedEntry) -> u64 {
     let mut fingerprint = StateHasher::default();
     fingerprint.number(meta.digest);
     fingerprint.number(applied.index);

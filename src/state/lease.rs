@@ -51,9 +51,6 @@ impl LeaseTable {
     /// Detaches `key` from the lease with id `before` and attaches it to the lease with id `now`. An id of 0 means no
     /// lease.
     pub(super) fn attach(&mut self, key: &Bytes, before: i64, now: i64) {
-        if before == now {
-            return;
-        }
         if before != 0 {
             self.attached.remove(&(before, key.clone()));
         }

@@ -43,7 +43,6 @@ mod tests;
 pub(crate) use auth::{merge_role_rows, role_row};
 pub use auth_requirement::{CALLS, CallerPrivilegeLevel, RpcAuthorisationRequirement};
 pub use command::*;
-pub use digest::of_entry as digest_of_entry;
 pub(crate) use key_range::{KeyRange, KeyUpperBound};
 pub(crate) use kv::CompactionSweep;
 pub use maintenance_role::{MaintenanceRole, MaintenanceRoleSet};

@@ -45,6 +45,8 @@ pub enum RngPurpose {
     KeyFormats,
     /// Random numbers that decide the members and requests of the checks at the end of a run.
     ExtraChecks,
+    /// Random numbers that decide the flags and steps of a sequence.
+    Sequence,
 }
 
 impl RngPurpose {
@@ -58,6 +60,7 @@ impl RngPurpose {
             RngPurpose::KeyRotation => 0x6b65_7973,
             RngPurpose::KeyFormats => 0x666f_726d,
             RngPurpose::ExtraChecks => 0x6368_6563_6b73,
+            RngPurpose::Sequence => 0x7365_7175,
             RngPurpose::Links => 0x006c_696e_6b73,
             RngPurpose::Messages => 0x006d_6573_7361_6765,
             RngPurpose::Disk(member) => mix(0x6469_736b ^ mix(member)),

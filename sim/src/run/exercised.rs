@@ -9,7 +9,7 @@ use gatehouse_judge::record::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each property, and the situation in which a run counts as having exercised it.
-pub const PROPERTY_SITUATIONS: [(&str, &str); 33] = [
+pub const PROPERTY_SITUATIONS: [(&str, &str); 34] = [
     ("P1", "a log entry of a user was denied"),
     (
         "P2",
@@ -70,6 +70,7 @@ pub const PROPERTY_SITUATIONS: [(&str, &str); 33] = [
     ("P31", "the plan runs the mirror"),
     ("P32", "the plan has greedy clients"),
     ("P33", "the plan has ordinary clients"),
+    ("P34", "the plan has a sequence"),
 ];
 
 /// Returns the properties of [`PROPERTY_SITUATIONS`] whose situation occurred.
@@ -101,6 +102,7 @@ pub(super) fn exercised(
     scan.note("P31", plan.mirror.is_some());
     scan.note("P32", plan.greedy.is_some());
     scan.note("P33", !plan.clients.is_empty());
+    scan.note("P34", plan.checks.iter().any(|check| check.is_sequence()));
     let all = PROPERTY_SITUATIONS.into_iter().map(|(id, _)| id);
     all.filter(|id| scan.exercised.contains(id)).collect()
 }

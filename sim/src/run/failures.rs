@@ -174,7 +174,7 @@ pub(super) fn unmet_step_expectation(general: bool, record: &RecordedRun) -> Opt
 ///
 /// - "stuck" if madsim aborted the run because of its time limit or a deadlock, or if a task loops without yielding;
 /// - "violation" if the server or the simulator's own code panicked.
-fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
+pub(super) fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let text = text
         .or_else(|| payload.downcast_ref::<&str>().copied())

@@ -23,8 +23,11 @@ mod liveness;
 pub mod log_lines;
 mod mirror;
 mod plain_cluster;
+mod plain_session;
 mod recorder;
+mod reference_hashes;
 mod resources;
+mod sequences;
 mod watchdog;
 
 pub use batch::{RunSpec, run_all, run_each};
@@ -185,7 +188,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         recorder.keep_messages();
     }
     recorder.prepare_notes(&plan.variation, options.inspect_at);
-    if !plan.checks.is_empty() {
+    if plan.has_checks_of_its_cluster() {
         recorder.keep_states();
     }
     let log = CapturedLog::default();
@@ -198,6 +201,9 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     let member_failure = members
         .and_then(|members| members.finish())
         .map(etcd_verdict::of_member);
+    let has_passed = phase_results.as_ref().is_ok_and(|it| it.setup.is_ok());
+    let sequence_failure = (has_passed && options.etcd.is_none())
+        .then(|| sequences::run(plan, (seed, bug), options, &recorder));
     let mut record = recorder.take();
     let trace = record.trace.take_lines();
     let mut notes = std::mem::take(&mut record.collector.notes);
@@ -206,7 +212,8 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     let run_failure = member_failure
         .clone()
         .or_else(|| simulator_failure(plan, options.etcd.is_some(), &phase_results, &record))
-        .or_else(|| extra_check_failure(plan, phase_results.ok()?, &record, &log));
+        .or_else(|| extra_check_failure(plan, phase_results.ok()?, &record, &log))
+        .or(sequence_failure.flatten());
     let step_failure = unmet_step_expectation(options.general, &record);
     let mut history = record.into_history(header);
     history.events.push(history.ending(run_failure.as_ref()));
@@ -275,8 +282,29 @@ fn header(
     header
 }
 
-/// Runs the simulation on a fresh thread. On a reused thread, the thread-local RNGs and hash tables left by an earlier
+/// Runs `simulation` on a fresh thread. On a reused thread, the thread-local RNGs and hash tables left by an earlier
 /// run would affect this run.
+fn run_on_new_thread<T: Send + 'static>(
+    seed: u64,
+    options: &RunOptions,
+    recorder: &HistoryRecorder,
+    simulation: impl FnOnce() -> T + Send + 'static,
+) -> thread::Result<T> {
+    let thread = thread::Builder::new()
+        .name(format!("seed-{seed}"))
+        .stack_size(SIMULATION_STACK);
+    let limit = options.loop_limit.unwrap_or(watchdog::DEFAULT_LOOP_LIMIT);
+    watchdog::run_watched(thread, recorder, limit, simulation)
+}
+
+/// Sets the planted bug and the tuning values for the members on this thread.
+fn apply_server_settings(plan: &Plan, bug: Option<Bug>) {
+    plant(bug);
+    for (name, value) in &plan.tuning {
+        gatehouse::tuning::set(name, *value);
+    }
+}
+
 fn simulate(
     plan: &Arc<Plan>,
     seed: u64,
@@ -292,10 +320,7 @@ fn simulate(
         log = Some(captured.subscriber(log));
     }
     let simulation = move || {
-        plant(bug);
-        for (name, value) in &plan.tuning {
-            gatehouse::tuning::set(name, *value);
-        }
+        apply_server_settings(&plan, bug);
         let tracker = InjectedDelayTracker::install(&plan, seed, recorder.clone());
         // The send cannot fail, because the receiver outlives the thread.
         let _ = tracker_sender.send(tracker.clone());
@@ -314,11 +339,7 @@ fn simulate(
             None => simulate(),
         }
     };
-    let thread = thread::Builder::new()
-        .name(format!("seed-{seed}"))
-        .stack_size(SIMULATION_STACK);
-    let limit = options.loop_limit.unwrap_or(watchdog::DEFAULT_LOOP_LIMIT);
-    let phase_results = watchdog::run_watched(thread, watched, limit, simulation);
+    let phase_results = run_on_new_thread(seed, options, watched, simulation);
     let marks = marks
         .try_recv()
         .map(|tracker| tracker.hit_counts())
@@ -376,7 +397,7 @@ async fn run_phases(
     if setup.is_ok() && liveness.is_ok() {
         let voters = context.cluster.voters();
         context.cluster.record_audit_logs(&context.plan).await;
-        if !context.plan.checks.is_empty() {
+        if context.plan.has_checks_of_its_cluster() {
             let context = Arc::clone(&context);
             let checks = clients.spawn(async move { extra_checks::run(&context).await });
             // The task is never aborted, and its panic would end the whole simulation.

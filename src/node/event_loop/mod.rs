@@ -263,6 +263,7 @@ impl EventLoop {
             self.metrics.slow_reads.add(1);
             self.raft.read_index(context);
         }
+        self.lease_keeper.append_checkpoint(&mut self.raft);
         let tokens = self.token_keeper.tick(&self.applier.state);
         let leases = self.lease_keeper.tick(&self.applier.state);
         for proposal in tokens.chain(leases) {
@@ -445,7 +446,8 @@ impl EventLoop {
             self.lease_keeper.term_began();
         }
         if results.members_changed {
-            self.peers.set_members(self.applier.state.members());
+            let closed = self.peers.set_members(self.applier.state.members());
+            self.withdraw_snapshots_for(closed);
         }
         self.peers.set_cluster_version(self.applier.state.version());
         window::pass(ServerDelayPoint::CommitToPublish, self.raft.raft.id).await;

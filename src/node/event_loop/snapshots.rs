@@ -5,6 +5,7 @@ use crate::node::failure::MemberError;
 use crate::node::snapshot::inbox::SnapshotReceiverState;
 use crate::observer::ObservedEvent;
 use crate::pb::gatehousepb as pb;
+use crate::planted::{Bug, planted};
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
 use tokio::sync::oneshot;
@@ -107,6 +108,18 @@ impl EventLoop {
         self.inbox.keep_if_sent_by(self.raft.raft.leader_id);
         let receiver_state = self.receiver_state();
         Ok(self.inbox.tick(receiver_state, &self.applier.storage)?)
+    }
+
+    /// Drops the snapshots kept for `peers`, whose connections have been closed, and lets raft try again.
+    pub(super) fn withdraw_snapshots_for(&mut self, peers: Vec<u64>) {
+        if planted(Bug::SnapshotTransferForgotten) {
+            return;
+        }
+        for peer in peers {
+            if self.raft.mut_store().offers().withdraw_for(peer) {
+                self.deferred.snapshot_lost.insert(peer);
+            }
+        }
     }
 
     /// Aborts all snapshot transfers and drops the snapshots kept for followers. Called when this member loses

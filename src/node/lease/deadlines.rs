@@ -1,6 +1,7 @@
 //! Lease deadlines on this member's monotonic clock. The log records only grants, renewals and revocations, so every
 //! member tracks deadlines in case it becomes the leader. The caller passes in the time.
 
+use crate::planted::{Bug, planted};
 use crate::state::LeaseRecord;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,6 +11,7 @@ pub(in crate::node) struct LeaseDeadlines {
     leases: BTreeMap<i64, TrackedLease>,
     /// Deadline and id of each lease, ordered by deadline.
     order: BTreeSet<(Duration, i64)>,
+    postponed_until: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -54,8 +56,13 @@ impl LeaseDeadlines {
         };
         let same_renewal = known.filter(|known| known.record.renewed_index == record.renewed_index);
         let deadline = match same_renewal {
-            // A checkpoint does not move the deadline on a member that has seen the renewal itself.
-            Some(known) => known.deadline,
+            Some(known) if planted(Bug::LeaseCheckpointB) => known.deadline,
+            // A checkpoint corrects the deadline of a member that has applied the renewal late, as after a restart. It
+            // is rounded down to seconds, and must not shorten a deadline that is right.
+            Some(known) => {
+                let latest = now + recorded_remaining_time(&record) + Duration::from_secs(1);
+                known.deadline.min(latest.max(self.postponed_until))
+            }
             None => now + recorded_remaining_time(&record),
         };
         self.set(id, TrackedLease { record, deadline });
@@ -73,6 +80,7 @@ impl LeaseDeadlines {
 
     /// Postpones all deadlines that are earlier than `earliest`, so that no lease expires before that time.
     pub(in crate::node) fn postpone_until(&mut self, earliest: Duration) {
+        self.postponed_until = earliest;
         let early: Vec<i64> = self.until(earliest).map(|(_, id)| *id).collect();
         for id in early {
             let record = self.leases[&id].record;
@@ -189,11 +197,18 @@ mod tests {
     }
 
     #[test]
-    fn lease_checkpoint_does_not_change_an_existing_lease_deadline() {
+    fn lease_checkpoint_shortens_only_a_deadline_that_is_too_late() {
         let mut deadlines = LeaseDeadlines::default();
         deadlines.applied(seconds(0), 7, record(100, 0, 1));
         deadlines.applied(seconds(50), 7, record(100, 60, 1));
         assert_eq!(deadlines.remaining_time(seconds(50), 7), Some(seconds(50)));
+        deadlines.applied(seconds(50), 7, record(100, 49, 1));
+        assert_eq!(deadlines.remaining_time(seconds(50), 7), Some(seconds(50)));
+        deadlines.applied(seconds(50), 7, record(100, 30, 1));
+        assert_eq!(deadlines.remaining_time(seconds(50), 7), Some(seconds(31)));
+        deadlines.postpone_until(seconds(60));
+        deadlines.applied(seconds(50), 7, record(100, 1, 1));
+        assert_eq!(deadlines.remaining_time(seconds(50), 7), Some(seconds(10)));
         let leases = BTreeMap::from([(7, record(100, 60, 1).unwrap())]);
         let started = LeaseDeadlines::restore(seconds(3), leases);
         assert_eq!(started.remaining_time(seconds(3), 7), Some(seconds(60)));

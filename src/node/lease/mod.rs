@@ -9,6 +9,7 @@ pub(in crate::node) mod deadlines;
 mod grace;
 
 use crate::config::Config;
+use crate::node::log::RaftLogStore;
 use crate::node::proposal::internal::{
     InternalProposalHandle, InternalProposalStatus, InternalProposer,
 };
@@ -16,10 +17,13 @@ use crate::node::proposal::{Proposal, RequestIdGenerator};
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::v2::{self, V2State};
-use crate::state::{LeaseRecord, Op, State};
+use crate::state::{LeaseGrant, LeaseRecord, Op, State};
+use crate::wire::entry;
 use deadlines::{ExpiredLease, LeaseDeadlines};
 use grace::BusyPeriods;
-use std::collections::BTreeMap;
+use raft::eraftpb::Entry;
+use raft::{GetEntriesContext, RawNode};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -76,7 +80,8 @@ pub(in crate::node) struct LeaseExpirer {
     leader_term: Option<u64>,
     /// The proposals to expire a lease that have not been applied yet, by lease id.
     expiries: BTreeMap<i64, (ExpiredLease, InternalProposalHandle)>,
-    checkpoint: Option<InternalProposalHandle>,
+    /// Log index that must be applied before the next checkpoint.
+    checkpoint_index: u64,
     /// Pending proposal to expire keys of the v2 API. Such keys have their own expiry times instead of leases.
     v2_expiry: Option<InternalProposalHandle>,
     busy_periods: BusyPeriods,
@@ -97,7 +102,7 @@ impl LeaseExpirer {
             uses_checkpoints,
             leader_term: None,
             expiries: BTreeMap::new(),
-            checkpoint: None,
+            checkpoint_index: 0,
             v2_expiry: None,
             busy_periods: BusyPeriods::new(
                 config.heartbeat,
@@ -117,7 +122,7 @@ impl LeaseExpirer {
         }
         self.leader_term = term;
         self.expiries.clear();
-        (self.checkpoint, self.v2_expiry) = (None, None);
+        (self.checkpoint_index, self.v2_expiry) = (0, None);
         if term.is_some() {
             self.restart_leases();
             let earliest = self.clock.clock.mono() + self.election_timeout;
@@ -186,8 +191,7 @@ impl LeaseExpirer {
         }
     }
 
-    /// Returns the proposals that are due now. They expire leases, or record the remaining TTL of leases in the log
-    /// (lease checkpoints).
+    /// Returns the proposals that are due now. They expire leases, or keys of the v2 API.
     pub(in crate::node) fn tick(&mut self, state: &State) -> Vec<Proposal> {
         let now = self.clock.clock.mono();
         // After a process pause, skip one tick to first handle the renewals that arrived meanwhile.
@@ -198,9 +202,6 @@ impl LeaseExpirer {
             return Vec::new();
         }
         let mut proposals = self.expire(cutoff);
-        if self.uses_checkpoints {
-            proposals.extend(self.propose_checkpoint(now));
-        }
         proposals.extend(self.expire_v2_keys(state.v2(), now - cutoff));
         proposals
     }
@@ -252,22 +253,42 @@ impl LeaseExpirer {
             .collect()
     }
 
-    fn propose_checkpoint(&mut self, now: Duration) -> Option<Proposal> {
-        if let Some(InternalProposalStatus::Pending) =
-            self.checkpoint.as_mut().map(InternalProposalHandle::status)
+    /// Appends a checkpoint of the leases that need one, if this member is the leader.
+    ///
+    /// A checkpoint does not name the renewal from which it was computed, so it must not follow a later one in the log.
+    /// It therefore bypasses the queue of proposals, and omits the leases that an unapplied entry grants or renews.
+    pub(in crate::node) fn append_checkpoint(&mut self, raft: &mut RawNode<RaftLogStore>) {
+        let log = &raft.raft.raft_log;
+        if !self.uses_checkpoints
+            || self.leader_term.is_none()
+            || log.applied < self.checkpoint_index
         {
-            return None;
+            return;
         }
-        self.checkpoint = None;
         let deadlines = self.clock.deadlines();
-        let left = deadlines.checkpoints(now, CHECKPOINT_INTERVAL);
-        let left: Vec<_> = left.take(CHECKPOINTS_MAX).collect();
+        let due = deadlines.checkpoints(self.clock.clock.mono(), CHECKPOINT_INTERVAL);
+        let mut due: Vec<_> = due.take(CHECKPOINTS_MAX).collect();
         drop(deadlines);
-        if left.is_empty() {
-            return None;
+        if due.is_empty() {
+            return;
         }
-        let (pending, proposal) = self.proposer.begin(Op::LeaseCheckpoint(left));
-        self.checkpoint = Some(pending);
-        Some(proposal)
+        // A failed read stops the member before it stores or sends anything.
+        let unapplied = log.entries(log.applied + 1, None, GetEntriesContext::empty(false));
+        let restarted_lease = |entry: &Entry| match entry::decode(&entry.data).ok()?.op {
+            Op::LeaseRenew(id) | Op::LeaseGrant(LeaseGrant { id, .. }) => Some(id),
+            _ => None,
+        };
+        let restarted: BTreeSet<i64> = unapplied
+            .iter()
+            .flatten()
+            .filter_map(restarted_lease)
+            .collect();
+        due.retain(|(id, _)| !restarted.contains(id) || planted(Bug::LeaseCheckpointA));
+        if !due.is_empty() {
+            let (_, proposal) = self.proposer.begin(Op::LeaseCheckpoint(due));
+            // If raft drops the entry, the leases are still due at a later tick.
+            let _ = raft.propose(Vec::new(), proposal.entry.into());
+        }
+        self.checkpoint_index = raft.raft.raft_log.last_index();
     }
 }

@@ -122,11 +122,12 @@ impl PeerTransport {
     }
 
     /// Updates the peer connections to match `members`. Connects to each member other than this one, and disconnects
-    /// from peers that are not in the list.
+    /// from peers that are not in the list. Returns the peers whose connections it has closed or replaced. A snapshot
+    /// transfer to one of them is aborted without an [`EventLoopInput::SnapshotSent`].
     pub(in crate::node) fn set_members<'a>(
         &mut self,
         members: impl Iterator<Item = (u64, &'a MemberRecord)>,
-    ) {
+    ) -> Vec<u64> {
         let mut addresses = BTreeMap::new();
         for (id, member) in members {
             if id == self.member_id {
@@ -138,12 +139,18 @@ impl PeerTransport {
                 addresses.insert(id, peer_addresses);
             }
         }
-        self.links
-            .retain(|id, link| addresses.get(id) == Some(&link.addresses));
+        let is_outdated =
+            |id: &u64, link: &mut PeerConnectionState| addresses.get(id) != Some(&link.addresses);
+        let closed = self
+            .links
+            .extract_if(.., is_outdated)
+            .map(|(id, _)| id)
+            .collect();
         for (id, peer_addresses) in addresses {
             self.connect(id, peer_addresses);
         }
         self.metrics.peers.retain(|id| self.links.contains_key(&id));
+        closed
     }
 
     /// Records the cluster version. From then on, no stream is opened to a peer whose version is older than the cluster

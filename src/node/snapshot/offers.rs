@@ -208,6 +208,11 @@ impl OutgoingSnapshots {
         });
     }
 
+    /// Drops the snapshot kept for member `to`, and returns whether there was one.
+    pub(in crate::node) fn withdraw_for(&mut self, to: u64) -> bool {
+        self.held.remove(&to).is_some()
+    }
+
     /// Drops all snapshots kept for followers. Called when this member loses leadership.
     pub(in crate::node) fn withdraw(&mut self) {
         self.held.clear();

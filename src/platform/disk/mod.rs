@@ -17,6 +17,8 @@ mod overlay;
 mod register;
 mod replaced_file;
 #[cfg(simulated)]
+mod sim_copy;
+#[cfg(simulated)]
 mod sim_disk;
 #[cfg(simulated)]
 mod sim_faults;
@@ -39,6 +41,8 @@ pub use injected_errors::DiskOperation;
 pub(crate) use overlay::OverlayFile;
 pub use register::DatabaseCommitCounterFileHandle;
 pub(crate) use replaced_file::ReplacedFileSpace;
+#[cfg(simulated)]
+pub use sim_copy::SimDataFile;
 #[cfg(simulated)]
 pub use sim_disk::{DiskCounters, SimDisk};
 pub use slot::{CommitRegisterSlot, REGISTER_BYTES};

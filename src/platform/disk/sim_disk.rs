@@ -80,9 +80,9 @@ enum PendingDiskChange {
 #[derive(Debug)]
 pub(super) struct SimDiskState {
     /// All files, indexed by `SimFileId`.
-    files: Vec<SimFileContent>,
+    pub(super) files: Vec<SimFileContent>,
     /// The current database file.
-    store: SimFileId,
+    pub(super) store: SimFileId,
     /// The file that would be the database after a power cut. It is normally `store`, the current database file. After
     /// a new file has been renamed to the database, it stays the old file until the rename is durable.
     durable_store: SimFileId,
@@ -107,7 +107,7 @@ pub(super) struct SimDiskState {
     latency_rng: SeededRng,
     crash_rng: SeededRng,
     counters: DiskCounters,
-    register: SimDatabaseCommitCounterFile,
+    pub(super) register: SimDatabaseCommitCounterFile,
     /// Maximum number of blocks that all files together may use.
     blocks_max: Option<usize>,
     /// Whether a sync has been issued since the last write. This is true as soon as the sync is issued, even if the

@@ -42,6 +42,10 @@ impl SimDatabaseCommitCounterFile {
         self.durable
     }
 
+    pub(super) fn copy_from(&mut self, other: &SimDatabaseCommitCounterFile) {
+        (self.durable, self.next) = (other.durable, other.next);
+    }
+
     pub(super) fn replace(&mut self, content: CommitRegisterSlot) {
         self.durable = Some([content; 2]);
         (self.next, self.pending, self.queued) = (0, None, None);

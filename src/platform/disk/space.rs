@@ -12,7 +12,7 @@ pub(super) const BLOCK: usize = 4096;
 /// Linux error number for a full file system.
 const ENOSPC: i32 = 28;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct AllocatedDiskBlocks {
     used: Vec<bool>,
     count: usize,

@@ -27,10 +27,6 @@ pub(in crate::state) fn read_range(
         ReadRevision::Revision(revision) if revision < kv.compact_revision => {
             Err(ApplyError::Compacted.into())
         }
-        // A read at the latest revision can use the current keys, which are cheaper to scan.
-        ReadRevision::Revision(revision) if revision == kv.revision => {
-            Ok(select(kv, range, ReadRevision::Newest, values)?)
-        }
         read @ (ReadRevision::Revision(_) | ReadRevision::Newest) => {
             Ok(select(kv, range, read, values)?)
         }
@@ -71,8 +67,8 @@ pub(super) fn select(
     values: &dyn KvValueSource,
 ) -> Result<RangeResult, KvValueReadError> {
     let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0);
-    // In key order and without filters, reading one key beyond the limit is enough to know that there are more.
-    let in_key_order = range.sort.is_none() && !is_filtered(range);
+    // In key order, finding one key beyond the limit is enough to know that there are more.
+    let in_key_order = range.sort.is_none();
     let kept_max = limit
         .filter(|_| in_key_order)
         .map_or(usize::MAX, |limit| limit.saturating_add(1));
@@ -154,10 +150,6 @@ struct KeyMatchedByRange {
     key: Bytes,
     meta: LiveKeyMetadata,
     value: Option<Bytes>,
-}
-
-fn is_filtered(range: &Range) -> bool {
-    range.mod_revision != (0, 0) || range.create_revision != (0, 0)
 }
 
 fn passes_filters(range: &Range, meta: LiveKeyMetadata) -> bool {

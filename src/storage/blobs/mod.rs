@@ -127,13 +127,7 @@ impl BlobFile {
         let Some(blob) = witness else {
             return Ok(());
         };
-        let mut state = self.state();
-        state.witness = witness;
-        let is_shorter = state.len < blob.end();
-        drop(state);
-        if is_shorter {
-            return Err(StorageError::OtherBlobs);
-        }
+        self.state().witness = witness;
         match self.read(blob, &mut Vec::new()) {
             Err(StorageError::Corrupt { .. }) => Err(StorageError::OtherBlobs),
             read => read,
@@ -221,13 +215,14 @@ impl BlobFile {
     fn read(&self, blob: BlobRef, to: &mut Vec<u8>) -> Result<(), StorageError> {
         let start = to.len();
         to.resize(start + blob.len as usize, 0);
-        let read = self.0.file.read(blob.offset, &mut to[start..]);
-        read.map_err(redb::Error::Io)?;
-        if blob.matches(&to[start..]) {
-            return Ok(());
-        }
+        let problem = match self.0.file.read(blob.offset, &mut to[start..]) {
+            Ok(()) if blob.matches(&to[start..]) => return Ok(()),
+            Ok(()) => "does not match its checksum",
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => "is cut off",
+            Err(error) => return Err(redb::Error::Io(error).into()),
+        };
         Err(StorageError::corrupt(format!(
-            "a value of {} bytes, at byte {} of the file of large values, does not match its checksum",
+            "a value of {} bytes, at byte {} of the file of large values, {problem}",
             blob.len, blob.offset
         )))
     }

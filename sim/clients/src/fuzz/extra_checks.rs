@@ -1,13 +1,17 @@
 //! Selects the optional checks of a generated plan.
 
+use super::profile::FuzzProfile;
 use crate::plan::{ExtraCheck, Plan};
 use crate::rng::Rng;
 
 /// Probability that a plan has one particular check.
 const SHARE: f64 = 0.2;
 
+/// Probability that a plan has a sequence.
+const SEQUENCE_SHARE: f64 = 0.4;
+
 /// Adds a random selection of checks to `plan`.
-pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
+pub(super) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
     // Few plans use certificates or key files, and both have log lines of their own.
     let signed = plan.cluster.signed_tokens.as_ref();
     let has_rare_credentials = signed.is_some_and(|signed| signed.key_files.is_some())
@@ -24,5 +28,15 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
         if rng.chance(SHARE) || check == ExtraCheck::Log && has_rare_credentials {
             plan.checks.push(check);
         }
+    }
+    let sequences: &[ExtraCheck] = match profile {
+        FuzzProfile::V2 => &[ExtraCheck::V2Sequence],
+        FuzzProfile::Jwt => &[ExtraCheck::JwtSequence],
+        FuzzProfile::Disk => &[ExtraCheck::FileSequence, ExtraCheck::RestartSequence],
+        FuzzProfile::Auth => &[ExtraCheck::AlarmSequence, ExtraCheck::RestartSequence],
+        _ => &[ExtraCheck::KeySequence],
+    };
+    if rng.chance(SEQUENCE_SHARE) {
+        plan.checks.push(rng.one_of(sequences));
     }
 }

@@ -60,7 +60,7 @@ pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
         FuzzProfile::Mirror => mirror::plan(seed),
         _ => {
             let mut plan = plan_without_extra_checks(profile, seed);
-            extra_checks::add(&mut plan, &mut rng(GeneratedPlanPart::ExtraChecks));
+            extra_checks::add(profile, &mut plan, &mut rng(GeneratedPlanPart::ExtraChecks));
             plan
         }
     };

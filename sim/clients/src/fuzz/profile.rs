@@ -93,6 +93,10 @@ impl FuzzProfile {
             | Bug::AuditOmitsRequestOptions
             | Bug::RecoveryDropsLogTail
             | Bug::RecoveryKeepsTokensA
+            | Bug::LeaseCheckpointA
+            | Bug::LeaseCheckpointB
+            | Bug::SnapshotTransferForgotten
+            | Bug::DamagedValueIgnored
             | Bug::TokenKeeperLockCycle => FuzzProfile::Disk,
             // These bugs concern the claims of JWTs.
             Bug::AuthRevisionIgnoredB
@@ -112,8 +116,8 @@ impl FuzzProfile {
             | Bug::ProviderTokenE
             | Bug::ProviderTokenF
             | Bug::AuditSkipsStreamEnd => FuzzProfile::Jwt,
-            // Every auth change wakes a waiting call, which hides this bug.
-            Bug::LockMissesItsTurn => FuzzProfile::Default,
+            // Every auth change wakes a waiting call, which hides the first bug. The second needs a key sequence.
+            Bug::LockMissesItsTurn | Bug::ProgressRequestForgotten => FuzzProfile::Default,
             Bug::V2DecidedByReceiver | Bug::V2WatchSkipsHistory | Bug::AuditSkipsV2WatchEnd => {
                 FuzzProfile::V2
             }

@@ -1,5 +1,6 @@
 //! The optional checks of a run.
 
+use super::Plan;
 use serde::{Deserialize, Serialize};
 
 /// A check that needs more than the history, and that the simulator makes only if the plan lists it.
@@ -15,4 +16,31 @@ pub enum ExtraCheck {
     Log,
     /// Random malformed requests get the right errors (P28).
     InvalidRequests,
+    /// A sequence of transactions, reads, compactions, hashes and watches has the right results (P34).
+    KeySequence,
+    /// A sequence of writes, reads and watches of the v2 API has the right results (P34).
+    V2Sequence,
+    /// A sequence of writes near the quota, alarms and maintenance calls has the right results (P34).
+    AlarmSequence,
+    /// A sequence of starts, stops and changes of members has the right results (P34).
+    RestartSequence,
+    /// A member that starts with mixed files or other flags refuses, or serves the right data (P34).
+    FileSequence,
+    /// A sequence of JWT key files and tokens has the right results (P34).
+    JwtSequence,
+}
+
+impl ExtraCheck {
+    /// Whether the check is a sequence of random steps on a cluster of its own.
+    pub fn is_sequence(self) -> bool {
+        use ExtraCheck::{Backups, InvalidRequests, Log, Metrics};
+        !matches!(self, Backups | Metrics | Log | InvalidRequests)
+    }
+}
+
+impl Plan {
+    /// Whether the plan lists a check that examines its own cluster.
+    pub fn has_checks_of_its_cluster(&self) -> bool {
+        self.checks.iter().any(|check| !check.is_sequence())
+    }
 }

@@ -227,6 +227,12 @@ const PROPERTIES: &[PropertyDescription] = &[
         rule: "members are idle after the clients have left, and a healthy cluster stays within its budget of messages and syncs",
     },
     PropertyDescription {
+        id: "P34",
+        name: "sequential behaviour",
+        headline: "a step of a sequence had the wrong result",
+        rule: "if calls and an operator's actions do not overlap, each has the result that the manual describes",
+    },
+    PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
         headline: "a step of the scenario had an unexpected outcome",

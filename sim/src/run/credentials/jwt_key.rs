@@ -55,7 +55,7 @@ enum KeyType {
 }
 
 /// A key pair that signs JWTs.
-pub(super) struct JwtKey {
+pub(in crate::run) struct JwtKey {
     kind: KeyType,
     /// Private key in PKCS#8 DER.
     private: Vec<u8>,
@@ -66,7 +66,7 @@ pub(super) struct JwtKey {
 impl JwtKey {
     /// Returns the key with `number` for an asymmetric signing `method`. Only `EdDSA` and `ES512` have more than one
     /// key; the other methods ignore `number`.
-    pub(super) fn of(method: &str, number: u64) -> &'static JwtKey {
+    pub(in crate::run) fn of(method: &str, number: u64) -> &'static JwtKey {
         static ED25519_KEYS: LazyLock<Vec<JwtKey>> =
             LazyLock::new(|| (0..=UNUSABLE_KEY).map(JwtKey::ed25519).collect());
         static P521_KEYS: LazyLock<Vec<JwtKey>> =
@@ -136,7 +136,7 @@ impl JwtKey {
     }
 
     /// Returns the private key in every PEM encoding of its type, beginning with PKCS#8.
-    pub(super) fn private_pems(&self) -> Vec<String> {
+    pub(in crate::run) fn private_pems(&self) -> Vec<String> {
         let mut encodings = vec![to_pem("PRIVATE KEY", &self.private)];
         // The PKCS#1 and SEC1 encodings are the last field of the PKCS#8 encoding.
         encodings.extend(match self.kind {
@@ -150,7 +150,7 @@ impl JwtKey {
     }
 
     /// Returns the public key in every PEM encoding of its type except a certificate, beginning with the usual one.
-    pub(super) fn public_pems(&self) -> Vec<String> {
+    pub(in crate::run) fn public_pems(&self) -> Vec<String> {
         let mut encodings = vec![to_pem("PUBLIC KEY", &self.public)];
         if self.kind == KeyType::Rsa {
             encodings.push(to_pem("RSA PUBLIC KEY", &self.public[24..]));
@@ -165,7 +165,7 @@ impl JwtKey {
     }
 
     /// Returns a PEM certificate for the public key, if the test data has one.
-    pub(super) fn certificate(&self) -> Option<&'static str> {
+    pub(in crate::run) fn certificate(&self) -> Option<&'static str> {
         match self.kind {
             KeyType::Rsa => Some(test_file!("rsa.crt")),
             KeyType::P256 => Some(test_file!("p256.crt")),
@@ -175,7 +175,7 @@ impl JwtKey {
 
     /// Returns the public key as a JSON Web Key. With `omits_zeros`, the coordinates of a point lack their leading zero
     /// bytes, as with some identity providers.
-    pub(super) fn jwk(&self, omits_zeros: bool) -> Value {
+    pub(in crate::run) fn jwk(&self, omits_zeros: bool) -> Value {
         let encode = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
         let point = |curve: &str, width: usize| {
             let (x, y) = tail(&self.public, 2 * width).split_at(width);
@@ -200,7 +200,7 @@ impl JwtKey {
     }
 
     /// Returns the signature of `message` in base64url. `method` must fit the type of the key.
-    pub(super) fn sign(&self, method: &str, message: &str) -> String {
+    pub(in crate::run) fn sign(&self, method: &str, message: &str) -> String {
         let key = match self.kind {
             KeyType::Rsa => EncodingKey::from_rsa_der(&self.private[26..]),
             KeyType::P256 | KeyType::P384 => EncodingKey::from_ec_der(&self.private),
@@ -230,14 +230,14 @@ impl JwtKey {
 }
 
 /// Returns the HMAC of `message` in base64url, for one of the methods `HS256`, `HS384` and `HS512`.
-pub(super) fn sign_with_secret(method: &str, secret: &[u8], message: &str) -> String {
+pub(in crate::run) fn sign_with_secret(method: &str, secret: &[u8], message: &str) -> String {
     let (key, method) = (EncodingKey::from_secret(secret), method.parse());
     jsonwebtoken::crypto::sign(message.as_bytes(), &key, method.expect(KEYS_ARE_VALID))
         .expect(KEYS_ARE_VALID)
 }
 
 /// Returns the JWT with `header` and `claims`. `sign` gets the signed part of the token and returns its signature.
-pub(super) fn encode_jwt(
+pub(in crate::run) fn encode_jwt(
     header: &Value,
     claims: &Value,
     sign: impl FnOnce(&str) -> String,

@@ -62,6 +62,13 @@ impl CapturedLog {
         })
     }
 
+    /// Returns the values of `field` in the lines with `message`.
+    pub(in crate::run) fn values(&self, message: &str, field: &str) -> Vec<String> {
+        let lines = self.lines();
+        let matching = lines.iter().filter(|line| line.field("message") == message);
+        matching.map(|line| line.field(field).to_owned()).collect()
+    }
+
     /// Checks the captured lines against the `events` of the run, the `tokens` that its clients got, and the lines that
     /// its JWT key files require. Returns the first violation.
     pub(in crate::run) fn check(

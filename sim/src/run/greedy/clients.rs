@@ -1,6 +1,6 @@
 //! The greedy clients. They ignore their responses, and keep their connections open until the run ends.
 
-use super::session::{Session, put, watch};
+use crate::run::plain_session::{Session, put, watch};
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;

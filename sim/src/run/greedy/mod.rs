@@ -5,10 +5,10 @@
 
 mod clients;
 mod ordinary;
-mod session;
 mod setup;
 
 use super::plain_cluster::{record_first_put, shut_down, start_members};
+use super::plain_session::Session;
 use super::recorder::HistoryRecorder;
 use futures_util::future::{join_all, try_join_all};
 use gatehouse::pb::etcdserverpb as pb;
@@ -19,7 +19,6 @@ use gatehouse_judge::verdict::Verdict;
 use gatehouse_madsim::Members;
 use madsim::runtime::Handle;
 use ordinary::{OrdinaryUser, WATCHED_VALUE_BYTES, in_time};
-use session::Session;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

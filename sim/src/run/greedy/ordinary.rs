@@ -1,6 +1,6 @@
 //! The ordinary user, every one of whose calls must succeed in time.
 
-use super::session::{Session, watch};
+use crate::run::plain_session::{Session, watch};
 use futures_util::stream::{self, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use pb::lease_client::LeaseClient;

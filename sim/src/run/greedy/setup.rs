@@ -1,6 +1,6 @@
 //! Creates the users and the keys of a run with greedy clients, and enables auth.
 
-use super::session::{Session, put};
+use crate::run::plain_session::{Session, put};
 use gatehouse::pb::{authpb, etcdserverpb as pb};
 use gatehouse_clients::plan::{GreedyKind, GreedySpec};
 use pb::auth_client::AuthClient;

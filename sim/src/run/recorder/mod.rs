@@ -371,6 +371,7 @@ impl Observer for MemberEventRecorder {
         // A former member reuses the indices and revisions of the cluster that was forced to replace its own.
         if !record.members.is_former(self.member) {
             record.states.publish(self.member, state);
+            record.digests.check_auth_hash(state);
         }
         let collector = &mut record.collector;
         collector.update_member(self.member, |member| {
@@ -451,6 +452,7 @@ impl Observer for MemberEventRecorder {
             ObservedEvent::Started { id, applied } => {
                 record.members.started(id, member);
                 record.deletions.restarted(member);
+                record.digests.forget(member);
                 record
                     .collector
                     .update_member(member, |noted| *noted = MemberState::default());
@@ -503,7 +505,7 @@ impl Observer for MemberEventRecorder {
                 if !record.members.is_former(member) {
                     record.states.apply(applied);
                 }
-                record.digests.check(applied, &meta);
+                record.digests.check(member, applied, &meta);
                 record.push(applied_entry(member, term, command, applied, &meta));
                 let now = record.elapsed;
                 record.deletions.applied(member, applied, now);

@@ -201,6 +201,9 @@ where
             } else if self.progress_wanted && self.send_progress(NO_WATCH) {
                 self.progress_wanted = false;
             } else {
+                // A write to other keys can reach a watch's start revision, and does not wake the stream.
+                let retries_progress =
+                    self.progress_wanted && !planted(Bug::ProgressRequestForgotten);
                 tokio::select! {
                     biased;
                     message = self.requests.next() => match message {
@@ -212,6 +215,7 @@ where
                     () = sleep(self.next_progress.saturating_duration_since(Instant::now())) => {
                         self.notify_idle_watches();
                     }
+                    () = sleep(self.api.node.config().heartbeat), if retries_progress => {}
                 }
             }
         }

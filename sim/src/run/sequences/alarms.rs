@@ -1,0 +1,390 @@
+//! The sequence of the quota and the alarms, with their effect on calls and health checks, and of the limits and audit
+//! records of maintenance calls.
+
+use super::client::{call, read_due, response};
+use super::cluster::SequenceCluster;
+use super::{Checked, expect, expect_errors, random_text};
+use crate::run::plain_session::Session;
+use gatehouse::config::{AuditConfig, AuditLevel};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse_clients::rng::Rng;
+use pb::AlarmType::{Corrupt, Nospace};
+use pb::alarm_request::AlarmAction;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use tonic_health::pb::health_check_response::ServingStatus::{NotServing, Serving};
+use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
+
+const NO_SPACE: &str = "database space exceeded";
+const DENIED: &str = "permission denied";
+
+/// The value of `--max-request-bytes`.
+const REQUEST_BYTES_MAX: usize = 4 << 10;
+
+/// etcd's highest TTL of a lease, in seconds.
+const LEASE_TTL_MAX: i64 = 9_000_000_000;
+
+struct AlarmSequence {
+    root: Session,
+    /// The caller of the current step: `root`, or a user without permissions.
+    caller: Session,
+    is_root: bool,
+    quota: u64,
+    alarms: BTreeSet<(u64, pb::AlarmType)>,
+    /// Some fields of records that the audit log must have, in order.
+    audited: Vec<Value>,
+}
+
+pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+    let member = cluster.add(1, 500);
+    member.config.quota_bytes = rng.between(500, 4_000);
+    member.config.max_request_bytes = REQUEST_BYTES_MAX;
+    member.extras.yields_to_defragment = rng.chance(0.5);
+    member.extras.audit = Some(AuditConfig::new("audit.log".into(), AuditLevel::Reads));
+    let session = member.start().await?;
+    session.add_user("guest", false).await?;
+    session.enable_auth(&["root"]).await?;
+    let guest = session.as_user("guest", "guest").await?;
+    let mut it = AlarmSequence {
+        root: session.as_user("root", "root").await?,
+        caller: session,
+        is_root: false,
+        quota: member.config.quota_bytes,
+        alarms: BTreeSet::new(),
+        audited: Vec::new(),
+    };
+    for _ in 0..50 {
+        it.is_root = rng.chance(0.8);
+        it.caller = if it.is_root { &it.root } else { &guest }.clone();
+        match rng.between(1, 24) {
+            1..=7 => it.put(cluster, rng).await?,
+            8..=13 => it.change_alarm(cluster, rng).await?,
+            14 | 15 => it.free_space(cluster).await?,
+            16 | 17 => it.grant_lease(cluster, rng).await?,
+            18 => it.defragment(cluster).await?,
+            19 => it.downgrade(cluster, rng).await?,
+            20 | 21 => it.send_invalid_change(cluster, rng).await?,
+            _ => it.check_health(cluster).await?,
+        }
+        let list = pb::AlarmRequest::default();
+        let listed = call!(it.root, maintenance_client::MaintenanceClient, alarm, list).await?;
+        let listed = listed.alarms.iter().map(|it| (it.member_id, it.alarm()));
+        expect("the list of alarms", &listed.collect(), &it.alarms)?;
+    }
+    cluster.step("stop, and read the audit log");
+    cluster.members[0].stop().await?;
+    check_audit_log(&cluster.members[0].machine.disk().audit_log(), &it.audited)
+}
+
+impl AlarmSequence {
+    fn has(&self, kind: pb::AlarmType) -> bool {
+        self.alarms.iter().any(|(_, alarm)| *alarm == kind)
+    }
+
+    /// Returns the errors of which a call may get any.
+    fn errors(&self, needs_root: bool, uses_data: bool) -> Vec<&'static str> {
+        let denied = (needs_root && !self.is_root).then_some(DENIED);
+        let corrupt = (uses_data && self.has(Corrupt)).then_some("corrupt cluster");
+        denied.into_iter().chain(corrupt).collect()
+    }
+
+    async fn used_bytes(&self) -> Checked<u64> {
+        Ok(self.root.metrics(["gatehouse_quota_used_bytes"]).await?[0])
+    }
+
+    /// Returns the errors of a write that adds `bytes`. `docs/server.md`: "A write that would reach the limit is
+    /// rejected and raises the alarm `NOSPACE`, and the cluster then rejects all writes that add data."
+    async fn errors_of_growth(
+        &mut self,
+        bytes: u64,
+        needs_root: bool,
+    ) -> Checked<Vec<&'static str>> {
+        let reaches_quota = self.used_bytes().await? + bytes >= self.quota;
+        if reaches_quota && (self.is_root || !needs_root) {
+            self.alarms.insert((1, Nospace));
+        }
+        let mut errors = self.errors(needs_root, true);
+        errors.extend((reaches_quota || self.has(Nospace)).then_some(NO_SPACE));
+        Ok(errors)
+    }
+
+    async fn put(&mut self, cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+        let room = self.quota.saturating_sub(self.used_bytes().await? + 1);
+        let small = rng.between(0, 300);
+        let bytes = rng.one_of(&[small, small, small, room, room.saturating_sub(1)]);
+        cluster.step(format_args!("put {bytes} bytes, with room for {room}"));
+        let errors = self.errors_of_growth(1 + bytes, true).await?;
+        let value: String = (0..bytes).map(|_| 'v').collect();
+        expect_errors(
+            self.caller.write(rng.one_of(&["a", "b"]), &value).await,
+            &errors,
+        )
+        .map(drop)
+    }
+
+    async fn grant_lease(&mut self, cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+        let ttl = LEASE_TTL_MAX + rng.one_of(&[-1_000, 0, 1]);
+        cluster.step(format_args!("grant a lease for {ttl} s"));
+        let mut errors = self.errors_of_growth(0, false).await?;
+        errors.extend((ttl > LEASE_TTL_MAX).then_some("too large lease TTL"));
+        let grant = pb::LeaseGrantRequest { ttl, id: 0 };
+        let result = call!(self.caller, lease_client::LeaseClient, lease_grant, grant).await;
+        let granted = expect_errors(result, &errors)?;
+        granted.map_or(Ok(()), |it| {
+            expect(
+                "the TTL, and whether there is an id",
+                (it.ttl, it.id > 0),
+                (ttl, true),
+            )
+        })
+    }
+
+    async fn change_alarm(&mut self, cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+        let random = (
+            rng.one_of(&[0, 1, 99]),
+            rng.one_of(&[pb::AlarmType::None, Nospace, Corrupt]),
+        );
+        let active = self.alarms.first().copied().filter(|_| rng.chance(0.7));
+        let (member_id, kind) = active.unwrap_or(random);
+        let raises = rng.chance(if active.is_some() { 0.1 } else { 0.5 });
+        let action = if raises {
+            AlarmAction::Activate
+        } else {
+            AlarmAction::Deactivate
+        };
+        let request = pb::AlarmRequest {
+            action: action.into(),
+            member_id,
+            alarm: kind.into(),
+        };
+        cluster.step(format_args!("{request:?}"));
+        self.audited
+            .push(json!({ "call": "Alarm", "action": action.as_str_name().to_lowercase() }));
+        let result = call!(
+            self.caller,
+            maintenance_client::MaintenanceClient,
+            alarm,
+            request
+        )
+        .await;
+        let Some(response) = expect_errors(result, &self.errors(true, false))? else {
+            return Ok(());
+        };
+        let was_active = self.alarms.remove(&(member_id, kind));
+        if raises && kind != pb::AlarmType::None {
+            self.alarms.insert((member_id, kind));
+        }
+        let is_named = was_active || self.alarms.contains(&(member_id, kind));
+        let changed = is_named.then_some(pb::AlarmMember {
+            member_id,
+            alarm: kind.into(),
+        });
+        expect(
+            "the changed alarm",
+            response.alarms,
+            Vec::from_iter(changed),
+        )
+    }
+
+    /// Deletes all keys and compacts the history, which works in a full store too.
+    async fn free_space(&mut self, cluster: &mut SequenceCluster) -> Checked {
+        cluster.step("delete and compact all keys");
+        let delete = pb::DeleteRangeRequest {
+            key: "a".into(),
+            range_end: "z".into(),
+            prev_kv: false,
+        };
+        let result = call!(self.caller, kv_client::KvClient, delete_range, delete).await;
+        let Some(deleted) =
+            expect_errors(result, &self.errors(true, true))?.filter(|it| it.deleted > 0)
+        else {
+            return Ok(());
+        };
+        let (revision, is_full) = (
+            deleted.header.unwrap_or_default().revision,
+            self.has(Nospace),
+        );
+        // `docs/server.md`: every compaction waits for its end "while the alarm `NOSPACE` is raised".
+        let compact = pb::CompactionRequest {
+            revision,
+            physical: !is_full,
+        };
+        call!(self.caller, kv_client::KvClient, compact, compact).await?;
+        match self.used_bytes().await? {
+            0..100 => Ok(()),
+            used => Err(format!("{used} bytes are still in use")),
+        }
+    }
+
+    async fn check_health(&self, cluster: &mut SequenceCluster) -> Checked {
+        cluster.step("read, and check the health");
+        expect_errors(self.caller.read_all(false).await, &self.errors(true, true))?;
+        self.root
+            .expect_healthy("/health", self.alarms.is_empty())
+            .await?;
+        self.root
+            .expect_healthy("/readyz", !self.has(Corrupt))
+            .await?;
+        self.root.expect_healthy("/livez", true).await?;
+        let status = call!(
+            self.caller,
+            maintenance_client::MaintenanceClient,
+            status,
+            pb::StatusRequest {}
+        );
+        expect(
+            "the number of errors in the status",
+            status.await?.errors.len(),
+            self.alarms.len(),
+        )
+    }
+
+    async fn defragment(&self, cluster: &mut SequenceCluster) -> Checked {
+        cluster.step("defragment");
+        let (member, mut health) = (
+            &cluster.members[0],
+            HealthClient::new(self.root.channel.clone()),
+        );
+        let mut changes = response(health.watch(HealthCheckRequest::default())).await?;
+        let syncs = member.machine.disk().counters().syncs;
+        let request = pb::DefragmentRequest {};
+        let result = call!(
+            self.caller,
+            maintenance_client::MaintenanceClient,
+            defragment,
+            request
+        )
+        .await;
+        let has_run = expect_errors(result, &self.errors(true, false))?.is_some();
+        if has_run && member.machine.disk().counters().syncs < syncs + 2 {
+            return Err("the member has not synced a new store".to_owned());
+        }
+        let statuses = Vec::from_iter(read_due(&mut changes).await.0.iter().map(|it| it.status()));
+        let pauses = has_run && member.extras.yields_to_defragment;
+        let expected = if pauses {
+            vec![Serving, NotServing, Serving]
+        } else {
+            vec![Serving]
+        };
+        expect("what gRPC's health service reported", statuses, expected)?;
+        let checked = response(health.check(HealthCheckRequest::default())).await?;
+        expect(
+            "the status of gRPC's health service",
+            checked.status(),
+            Serving,
+        )
+    }
+
+    async fn downgrade(&mut self, cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+        let numbers: Vec<_> = (0..rng.between(1, 4))
+            .map(|_| rng.one_of(&["3", "5", "15", "0", "x"]))
+            .collect();
+        let (suffix, action) = (
+            rng.one_of(&["", "", "-rc.1", "+build"]),
+            rng.one_of(&[0, 1, 1, 2]),
+        );
+        let is_version =
+            !numbers.contains(&"x") && matches!((numbers.len(), suffix), (2, "") | (3, _));
+        let request = pb::DowngradeRequest {
+            action,
+            version: numbers.join(".") + suffix,
+        };
+        cluster.step(format_args!("{request:?}"));
+        self.audited
+            .push(json!({ "call": "Downgrade", "version": request.version }));
+        let error = match action {
+            _ if !self.is_root => DENIED,
+            2 => "no inflight downgrade job",
+            _ if is_version => "invalid downgrade target version",
+            _ => "wrong downgrade target version format",
+        };
+        let result = call!(
+            self.caller,
+            maintenance_client::MaintenanceClient,
+            downgrade,
+            request
+        )
+        .await;
+        expect_errors(result, &[error]).map(drop)
+    }
+
+    /// Sends a request that is rejected before it is proposed. Its audit record must still name its caller and target.
+    async fn send_invalid_change(
+        &mut self,
+        cluster: &mut SequenceCluster,
+        rng: &mut Rng,
+    ) -> Checked {
+        let name = random_text(rng, 9);
+        let (result, error, record) = match rng.between(1, 4) {
+            1 => {
+                let user = pb::AuthUserAddRequest {
+                    name: name.clone(),
+                    password: "p".repeat(73),
+                    ..Default::default()
+                };
+                let result = call!(self.root, auth_client::AuthClient, user_add, user)
+                    .await
+                    .map(drop);
+                (
+                    result,
+                    "password",
+                    json!({ "call": "UserAdd", "target_user": name }),
+                )
+            }
+            2 => {
+                let update = pb::MemberUpdateRequest {
+                    id: 1,
+                    peer_ur_ls: vec![name.clone()],
+                };
+                let result = call!(
+                    self.root,
+                    cluster_client::ClusterClient,
+                    member_update,
+                    update
+                )
+                .await
+                .map(drop);
+                (
+                    result,
+                    "URLs are invalid",
+                    json!({ "call": "MemberUpdate", "peer_urls": [{ "url": name }] }),
+                )
+            }
+            3 => {
+                self.caller.token = Some(name + rng.one_of(&["", ".1", ".99999"]));
+                let result = self.caller.read_all(rng.chance(0.5)).await.map(drop);
+                (
+                    result,
+                    "invalid auth token",
+                    json!({ "call": "Range", "credential": "invalid-token" }),
+                )
+            }
+            _ => {
+                let user = pb::AuthRoleAddRequest {
+                    name: "r".repeat(REQUEST_BYTES_MAX + 1),
+                };
+                let result = call!(self.root, auth_client::AuthClient, role_add, user)
+                    .await
+                    .map(drop);
+                (result, "request is too large", json!({}))
+            }
+        };
+        cluster.step(format_args!("an invalid request: {record}"));
+        self.audited.push(record);
+        expect_errors(result, &[error]).map(drop)
+    }
+}
+
+/// Checks that `log` has a record with the fields of each of `expected`, in that order.
+fn check_audit_log(log: &[u8], expected: &[Value]) -> Checked {
+    let mut records = serde_json::Deserializer::from_slice(log)
+        .into_iter::<Value>()
+        .map_while(Result::ok);
+    for wanted in expected {
+        let fields = || wanted.as_object().into_iter().flatten();
+        if !records.any(|record| fields().all(|(name, value)| record[name] == *value)) {
+            return Err(format!("no record has the fields {wanted}"));
+        }
+    }
+    Ok(())
+}

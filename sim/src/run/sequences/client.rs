@@ -1,0 +1,191 @@
+//! The calls of a sequence's client. Each has a timeout, and its error is the text that the member sent.
+
+use super::{Checked, expect};
+use crate::run::plain_session::Session;
+use gatehouse::pb::etcdserverpb as pb;
+use http_body_util::BodyExt as _;
+use std::time::Duration;
+use tokio::time::timeout;
+use tonic::body::Body;
+use tonic::{Response, Status, Streaming};
+use tower::Service as _;
+
+/// Longer than the request timeout of every member in a sequence.
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Time without a message after which a stream has sent everything that is due.
+const STREAM_SILENCE: Duration = Duration::from_millis(100);
+
+/// Makes one gRPC call: `call!(session, kv_client::KvClient, put, message).await`.
+macro_rules! call {
+    ($session:expr, $module:ident::$client:ident, $method:ident, $message:expr) => {{
+        let (channel, request) = ($session.channel.clone(), $session.request($message));
+        let mut client = gatehouse::pb::etcdserverpb::$module::$client::new(channel);
+        $crate::run::sequences::client::response(async move { client.$method(request).await })
+    }};
+}
+pub(super) use call;
+
+/// Waits for the response to `call`.
+pub(super) async fn response<T>(
+    call: impl Future<Output = Result<Response<T>, Status>>,
+) -> Checked<T> {
+    let ended = timeout(CALL_TIMEOUT, call).await;
+    let result = ended.map_err(|_| "no response")?;
+    result.map(Response::into_inner).map_err(error_text)
+}
+
+async fn next_message<T>(stream: &mut Streaming<T>) -> Checked<Option<T>> {
+    response(async { stream.message().await.map(Response::new) }).await
+}
+
+fn error_text(status: Status) -> String {
+    let text = status.message().trim_start_matches("etcdserver: ");
+    text.to_owned()
+}
+
+/// Reads the messages that are due on `stream`. Also returns the stream's result, if it has ended.
+pub(super) async fn read_due<T>(stream: &mut Streaming<T>) -> (Vec<T>, Option<Checked>) {
+    let mut messages = Vec::new();
+    loop {
+        match timeout(STREAM_SILENCE, stream.message()).await {
+            // A stream that never falls silent is wrong, and the caller will reject some of these messages.
+            Ok(Ok(Some(_))) if messages.len() > 10_000 => return (messages, None),
+            Ok(Ok(Some(message))) => messages.push(message),
+            Ok(ended) => return (messages, Some(ended.map(drop).map_err(error_text))),
+            Err(_) => return (messages, None),
+        }
+    }
+}
+
+impl Session {
+    /// Sends an HTTP request without a body. Returns the status code, and as much of the response's body as is due.
+    pub(super) async fn http(&self, method: &str, path: &str) -> Checked<(u16, String)> {
+        let request = http::Request::builder().method(method);
+        let request = request.uri(format!("http://member{path}"));
+        let request = request.body(Body::empty()).expect("the request is valid");
+        let sent = timeout(CALL_TIMEOUT, self.channel.clone().call(request)).await;
+        let response = sent.map_err(|_| "no response")?;
+        let (head, mut body) = response.map_err(|error| error.to_string())?.into_parts();
+        let mut bytes = Vec::new();
+        while bytes.len() < 1 << 20
+            && let Ok(Some(Ok(frame))) = timeout(STREAM_SILENCE, body.frame()).await
+        {
+            bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
+        }
+        Ok((head.status.as_u16(), String::from_utf8_lossy(&bytes).into()))
+    }
+
+    /// Returns the values of the metrics `names`, which have no labels and count whole things.
+    pub(super) async fn metrics<const N: usize>(&self, names: [&str; N]) -> Checked<[u64; N]> {
+        let (_, page) = self.http("GET", "/metrics").await?;
+        let mut values = [0; N];
+        for (name, value) in names.into_iter().zip(&mut values) {
+            let parse = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok();
+            let found = page.lines().find_map(parse);
+            *value = found.ok_or_else(|| format!("the metric {name} is missing"))?;
+        }
+        Ok(values)
+    }
+
+    pub(super) async fn expect_healthy(&self, path: &str, is_healthy: bool) -> Checked {
+        let (status, _) = self.http("GET", path).await?;
+        let expected = if is_healthy { 200 } else { 503 };
+        expect(&format!("the status of {path}"), status, expected)
+    }
+
+    pub(super) async fn write(&self, key: &str, value: &str) -> Checked {
+        let put = pb::PutRequest {
+            key: key.to_owned().into(),
+            value: value.to_owned().into(),
+            ..Default::default()
+        };
+        call!(self, kv_client::KvClient, put, put).await.map(drop)
+    }
+
+    /// Returns the values of all keys, in the order of the keys.
+    pub(super) async fn read_all(&self, serializable: bool) -> Checked<Vec<String>> {
+        let range = pb::RangeRequest {
+            key: "\0".into(),
+            range_end: "\0".into(),
+            serializable,
+            ..Default::default()
+        };
+        let found = call!(self, kv_client::KvClient, range, range).await?.kvs;
+        let values = found.iter().map(|kv| String::from_utf8_lossy(&kv.value));
+        Ok(values.map(String::from).collect())
+    }
+
+    pub(super) async fn renew(&self, id: i64) -> Checked {
+        let requests = futures_util::stream::iter([pb::LeaseKeepAliveRequest { id }]);
+        let mut stream = call!(self, lease_client::LeaseClient, lease_keep_alive, requests).await?;
+        next_message(&mut stream)
+            .await?
+            .map(drop)
+            .ok_or("the renewal has no response".into())
+    }
+
+    /// Reads a backup to its end.
+    pub(super) async fn read_backup(&self) -> Checked {
+        let mut stream = call!(
+            self,
+            maintenance_client::MaintenanceClient,
+            snapshot,
+            pb::SnapshotRequest {}
+        )
+        .await?;
+        while next_message(&mut stream).await?.is_some() {}
+        Ok(())
+    }
+
+    /// Opens a watch on keys that nobody writes, and returns its stream once the watch exists.
+    pub(super) async fn idle_watch(
+        &self,
+        needs_leader: bool,
+    ) -> Checked<Streaming<pb::WatchResponse>> {
+        let create = crate::run::plain_session::watch("idle", 0);
+        let mut request = self.request(futures_util::stream::iter([create]));
+        if needs_leader {
+            let yes = "true".parse().expect("the text is valid metadata");
+            request.metadata_mut().insert("hasleader", yes);
+        }
+        let mut client = pb::watch_client::WatchClient::new(self.channel.clone());
+        let mut stream = response(client.watch(request)).await?;
+        let created = next_message(&mut stream).await?;
+        match created.ok_or("the watch stream ended at once")? {
+            created if created.canceled => Err(created.cancel_reason),
+            _ => Ok(stream),
+        }
+    }
+
+    /// Adds a user whose password is its name, unless `no_password` is set.
+    pub(super) async fn add_user(&self, name: &str, no_password: bool) -> Checked {
+        let user = pb::AuthUserAddRequest {
+            name: name.to_owned(),
+            password: if no_password { "" } else { name }.to_owned(),
+            options: Some(gatehouse::pb::authpb::UserAddOptions { no_password }),
+            ..Default::default()
+        };
+        call!(self, auth_client::AuthClient, user_add, user)
+            .await
+            .map(drop)
+    }
+
+    /// Adds the users `administrators` with the role `root`, and enables auth.
+    pub(super) async fn enable_auth(&self, administrators: &[&str]) -> Checked {
+        for name in administrators {
+            self.add_user(name, false).await?;
+            let (user, role) = ((*name).to_owned(), "root".to_owned());
+            let grant = pb::AuthUserGrantRoleRequest { user, role };
+            call!(self, auth_client::AuthClient, user_grant_role, grant).await?;
+        }
+        let enable = pb::AuthEnableRequest {};
+        call!(self, auth_client::AuthClient, auth_enable, enable)
+            .await
+            .map(drop)
+    }
+
+    pub(super) async fn as_user(&self, name: &str, password: &str) -> Checked<Session> {
+        response(async { self.log_in(name, password).await.map(Response::new) }).await
+    }
+}

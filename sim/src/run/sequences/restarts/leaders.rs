@@ -1,0 +1,114 @@
+//! The steps that change the leader. A member repeats a proposal that is known to be lost, so a write at that time must
+//! succeed as soon as there is a leader again.
+
+use super::RestartSequence;
+use crate::run::plain_session::Session;
+use crate::run::sequences::client::call;
+use crate::run::sequences::{Checked, expect, expect_errors};
+use futures_util::future::join3;
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse_clients::rng::Rng;
+use serde_json::Value;
+use std::time::Duration;
+use tokio::time::sleep;
+
+async fn leader_id(session: &Session) -> Checked<u64> {
+    let status = call!(
+        session,
+        maintenance_client::MaintenanceClient,
+        status,
+        pb::StatusRequest {}
+    );
+    Ok(status.await?.leader)
+}
+
+impl RestartSequence<'_> {
+    /// Returns the position of the leader.
+    pub(super) async fn leader(&mut self) -> Checked<usize> {
+        let id = leader_id(&self.log_in(0).await?).await?;
+        let found = (0..3).find(|at| self.member(*at).config.member_id == id);
+        found.ok_or("there is no leader".into())
+    }
+
+    pub(super) async fn write_during_failover(&mut self, rng: &mut Rng) -> Checked {
+        let old = self.leader().await?;
+        self.cluster.step(format_args!(
+            "cut the power of the leader n{}, and write",
+            old + 1
+        ));
+        let session = self.log_in(old + rng.one_of(&[1, 2])).await?;
+        let (config, (key, value)) = (self.member(old).config.clone(), self.next_write(rng));
+        self.member(old).crash();
+        sleep(Duration::from_millis(rng.one_of(&[0, 100, 10_000]))).await;
+        let late_leader = async {
+            sleep(config.request_timeout().saturating_sub(config.heartbeat)).await;
+            leader_id(&session).await
+        };
+        let (written, leader) = futures_util::join!(session.write(&key, &value), late_leader);
+        if written.is_err() && [0, config.member_id].contains(&leader?) {
+            // The election took too long.
+            expect_errors(written, &["timed out", "no leader"])?;
+            self.start([old]).await?;
+            return session.write(&key, &value).await;
+        }
+        written?;
+        self.start([old]).await
+    }
+
+    pub(super) async fn write_during_transfer(&mut self, rng: &mut Rng) -> Checked {
+        let old = self.leader().await?;
+        let new = (old + rng.one_of(&[1, 2])) % 3;
+        self.cluster.step(format_args!(
+            "move the leadership from n{} to n{}, and write",
+            old + 1,
+            new + 1
+        ));
+        let (leader, follower) = (
+            self.log_in(old).await?,
+            self.log_in(old + rng.one_of(&[1, 2])).await?,
+        );
+        let [first, second] = [&leader, &follower].map(|session| {
+            let (key, value) = self.next_write(rng);
+            let delay = Duration::from_millis(rng.between(0, 20));
+            async move {
+                sleep(delay).await;
+                session.write(&key, &value).await
+            }
+        });
+        let request = pb::MoveLeaderRequest {
+            target_id: self.member(new).config.member_id,
+        };
+        let moved = call!(
+            leader,
+            maintenance_client::MaintenanceClient,
+            move_leader,
+            request
+        );
+        let (moved, first, second) = join3(moved, first, second).await;
+        moved.and(first).and(second)?;
+        expect("the leader's position", self.leader().await?, new)
+    }
+
+    /// Checks what `/v2/stats/self` says about each member's part in the replication.
+    pub(super) async fn check_v2_statistics(&mut self) -> Checked {
+        let leader = self.leader().await?;
+        for at in 0..3 {
+            let (_, page) = self
+                .member(at)
+                .connect()
+                .http("GET", "/v2/stats/self")
+                .await?;
+            let stats: Value = serde_json::from_str(&page).unwrap_or_default();
+            let (state, appends) = match at == leader {
+                true => ("StateLeader", "sendAppendRequestCnt"),
+                false => ("StateFollower", "recvAppendRequestCnt"),
+            };
+            let has_leader_since =
+                stats["leaderInfo"]["startTime"].as_str() >= stats["startTime"].as_str();
+            if stats["state"] != state || stats[appends].as_u64() <= Some(0) || !has_leader_since {
+                return Err(format!("n{} is in {state}, but reports {page}", at + 1));
+            }
+        }
+        Ok(())
+    }
+}

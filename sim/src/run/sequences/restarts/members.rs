@@ -1,0 +1,199 @@
+//! The steps that change the members of the cluster, or their data directories.
+
+use super::RestartSequence;
+use crate::run::plain_session::Session;
+use crate::run::sequences::client::call;
+use crate::run::sequences::cluster::{address, set_latency};
+use crate::run::sequences::{Checked, expect, expect_errors};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse_clients::rng::Rng;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+impl Session {
+    async fn set_peer_urls(&self, id: u64, peer_ur_ls: Vec<String>) -> Checked {
+        let update = pb::MemberUpdateRequest { id, peer_ur_ls };
+        call!(self, cluster_client::ClusterClient, member_update, update)
+            .await
+            .map(drop)
+    }
+
+    async fn add_learner(&self) -> Checked {
+        let add = pb::MemberAddRequest {
+            peer_ur_ls: vec![format!("http://{}:2380", address(4))],
+            is_learner: true,
+        };
+        call!(self, cluster_client::ClusterClient, member_add, add)
+            .await
+            .map(drop)
+    }
+
+    async fn member_count(&self) -> Checked<usize> {
+        let list = call!(
+            self,
+            cluster_client::ClusterClient,
+            member_list,
+            pb::MemberListRequest::default()
+        );
+        Ok(list.await?.members.len())
+    }
+}
+
+impl RestartSequence<'_> {
+    /// Gives a stopped member another peer port. Its list of URLs keeps changing while it catches up over a slow network.
+    pub(super) async fn move_member(&mut self, at: usize, rng: &mut Rng) -> Checked {
+        self.cluster
+            .step(format_args!("move n{} to another port", at + 1));
+        self.member(at).stop().await?;
+        let (session, other) = (self.log_in(at + 1).await?, self.log_in(at + 2).await?);
+        for _ in 0..rng.one_of(&[0, 20]) {
+            self.write(&session, rng).await?;
+        }
+        let config = &mut self.member(at).config;
+        let (id, listener) = (config.member_id, &mut config.listen_peer[0]);
+        listener.set_port(listener.port() + 1);
+        let url = format!("http://{listener}");
+        // Raft accepts one change at a time, so one of these two is repeated.
+        let urls = || vec![url.clone()];
+        let (first, second) = futures_util::join!(
+            session.set_peer_urls(id, urls()),
+            other.set_peer_urls(id, urls())
+        );
+        first.and(second)?;
+        set_latency(Some(Duration::from_millis(200)));
+        self.spawn(at);
+        for copies in [2, 1, 2, 1] {
+            sleep(Duration::from_millis(rng.between(0, 6_000))).await;
+            let urls = [url.clone(), format!("{url}0")];
+            session.set_peer_urls(id, urls[..copies].to_vec()).await?;
+        }
+        set_latency(None);
+        self.member(at).wait_until_ready().await?;
+        sleep(self.election).await;
+        Ok(())
+    }
+
+    /// `docs/server.md`: "A member that has lost its data directory cannot start again under its old identity".
+    pub(super) async fn lose_data(&mut self, at: usize) -> Checked {
+        self.cluster
+            .step(format_args!("start n{} without its data", at + 1));
+        self.member(at).crash();
+        self.member(at).machine.disk().wipe();
+        expect_errors(self.start([at]).await, &["has run before"]).map(drop)
+    }
+
+    /// `docs/troubleshooting.md`: a member whose "directory is an old copy" stops with `the disk has lost synced data`.
+    pub(super) async fn start_from_old_copy(&mut self, rng: &mut Rng) -> Checked {
+        let at = (self.leader().await? + 1) % 3;
+        self.cluster.step(format_args!(
+            "start n{} with an old copy of its data",
+            at + 1
+        ));
+        self.member(at).crash();
+        let copy = self.member(at).copy_directory();
+        self.start([at]).await?;
+        self.write_and_read(rng).await?;
+        self.member(at).crash();
+        self.member(at).restore_directory([&copy; 4]);
+        self.spawn(at);
+        match timeout(self.election, self.member(at).wait_for_exit()).await {
+            Ok(exit) => expect_errors(exit, &["has lost synced data"]).map(drop),
+            // The leader has sent the missing entries before its next heartbeat.
+            Err(_) => self.write_and_read(rng).await,
+        }
+    }
+
+    /// `docs/behaviours.md`: a removed member "stops by itself" and "cannot come back".
+    pub(super) async fn remove(&mut self, at: usize) -> Checked {
+        self.cluster
+            .step(format_args!("remove n{}, and start it again", at + 1));
+        let session = self.log_in(at + 1).await?;
+        let remove = pb::MemberRemoveRequest {
+            id: self.member(at).config.member_id,
+        };
+        sleep(self.election / 2).await;
+        call!(
+            session,
+            cluster_client::ClusterClient,
+            member_remove,
+            remove
+        )
+        .await?;
+        expect_errors(self.member(at).wait_for_exit().await, &["has been removed"])?;
+        expect_errors(self.start([at]).await, &["has been removed"]).map(drop)
+    }
+
+    /// `docs/behaviours.md`: MemberAdd is refused while one of three members is down, except with
+    /// `--strict-reconfig-check=false`, and "a member joins only a cluster to which it was added".
+    pub(super) async fn add_while_one_is_down(&mut self, at: usize, rng: &mut Rng) -> Checked {
+        self.cluster
+            .step(format_args!("add a learner while n{} is down", at + 1));
+        self.member(at).stop().await?;
+        sleep(2 * self.election).await;
+        let (refusal, exit): (&[&str], &[&str]) = match self.member(at).extras.skips_reconfig_check
+        {
+            true => (&[], &[]),
+            false => (&["unhealthy cluster"], &["cannot join the cluster"]),
+        };
+        expect_errors(self.log_in(at + 1).await?.add_learner().await, refusal)?;
+        let peers = (0..3).map(|at| self.member(at).config.listen_peer[0].to_string());
+        let peers = Vec::from_iter(peers);
+        let learner = self.cluster.add(3, 2_000);
+        for (member, address) in learner.config.members.iter_mut().zip(peers) {
+            member.peer_address = address;
+        }
+        let Some(learner) = expect_errors(learner.start().await, exit)? else {
+            return Ok(());
+        };
+        learner.expect_healthy("/readyz", false).await?;
+        // The leader must not hand over to the learner.
+        self.start([at]).await?;
+        let leader = self.leader().await?;
+        self.stop_one(leader, rng).await
+    }
+
+    /// `docs/recovery.md`: `--force-new-cluster` is ignored "If the previous start had it too", and "The data directory
+    /// may be moved to a machine with another name and address first".
+    pub(super) async fn force_new_cluster(&mut self, at: usize, rng: &mut Rng) -> Checked {
+        let starts_without_flag = rng.chance(0.5);
+        self.cluster.step(format_args!(
+            "force a new cluster at n{}, twice; plain start between: {starts_without_flag}",
+            at + 1
+        ));
+        (0..3).for_each(|at| self.member(at).crash());
+        let member = self.member(at);
+        if rng.chance(0.5) {
+            let config = &mut member.config;
+            (config.cluster_id, config.member_id, config.name) = (2, 9, "moved".to_owned());
+            config.members.truncate(1);
+            let own = &mut config.members[0];
+            (own.id, own.name) = (9, config.name.clone());
+            own.peer_address += "0";
+        }
+        member.extras.force_new_cluster = true;
+        self.start([at]).await?;
+        let session = self.log_in(at).await?;
+        session.add_learner().await?;
+        self.member(at).stop().await?;
+        if starts_without_flag {
+            self.member(at).extras.force_new_cluster = false;
+            self.start([at]).await?;
+            self.member(at).end(rng.chance(0.5)).await?;
+            self.member(at).extras.force_new_cluster = true;
+        }
+        self.start([at]).await?;
+        let session = match starts_without_flag {
+            true => self.log_in(at).await?,
+            false => Session {
+                token: session.token,
+                ..self.member(at).connect()
+            },
+        };
+        expect(
+            "the number of members",
+            session.member_count().await?,
+            if starts_without_flag { 1 } else { 2 },
+        )?;
+        expect("the data", &session.read_all(false).await?, &self.values)
+    }
+}

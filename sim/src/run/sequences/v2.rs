@@ -1,0 +1,185 @@
+//! The sequence of the v2 API: writes with every condition, directories, TTLs, listings, and watches from the past.
+
+use super::cluster::SequenceCluster;
+use super::v2_model::{EVENTS_MAX, KeyError, KeyWrite, SHORT_TTL, V2Model};
+use super::{Checked, expect, random_text};
+use crate::run::plain_session::Session;
+use gatehouse::config::V2PermissionCheckMode;
+use gatehouse_clients::rng::Rng;
+use serde_json::Value;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// `docs/v2.md`: "A path may have 128 segments."
+const SEGMENTS_MAX: usize = 128;
+
+/// The responses of the member, or its error.
+type Responses = Result<Vec<Value>, KeyError>;
+
+pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+    let member = cluster.add(1, 500);
+    member.extras.http.v2 = Some(V2PermissionCheckMode::Apply);
+    member.config.snapshot_count = rng.one_of(&[5, 10_000]);
+    let mut session = member.start().await?;
+    let mut model = V2Model::default();
+    let (_, missing) = session.http("GET", "/v2/keys/a").await?;
+    let missing: Value = serde_json::from_str(&missing).unwrap_or_default();
+    model.index = missing["index"].as_u64().unwrap_or_default();
+    let first_index = model.index + 1;
+    if rng.chance(0.05) {
+        cluster.step("fill the history of changes");
+        for _ in 0..EVENTS_MAX - 10 {
+            let write = KeyWrite {
+                method: "PUT",
+                path: "/z".to_owned(),
+                ..KeyWrite::default()
+            };
+            let expected = model.write(&write).map(|event| vec![event]);
+            compare(&session, ("PUT", &query(&write)), expected).await?;
+        }
+    }
+    for _ in 0..80 {
+        let (path, is_recursive) = (random_path(rng), rng.chance(0.5));
+        let read = format!("{path}?recursive={is_recursive}");
+        let (method, target, expected) = match rng.between(1, 50) {
+            1 => {
+                cluster.step("restart");
+                cluster.members[0].end(rng.chance(0.5)).await?;
+                session = cluster.members[0].start().await?;
+                continue;
+            }
+            2 | 3 => {
+                cluster.step("wait until keys expire");
+                sleep(Duration::from_secs(SHORT_TTL + 2)).await;
+                model.expire();
+                continue;
+            }
+            4 => {
+                let extra = rng.one_of(&[0, 1]);
+                let error = [(100, "/long"), (209, "invalid path")][extra];
+                let error = Err((error.0, error.1.to_owned()));
+                ("GET", "/long".repeat(SEGMENTS_MAX + extra), error)
+            }
+            5..=12 => (
+                "GET",
+                read,
+                model.read(&path, is_recursive).map(|it| vec![it]),
+            ),
+            13..=20 => {
+                let (is_stream, recent) = (rng.chance(0.7), model.index.saturating_sub(30));
+                let index =
+                    rng.one_of(&[first_index, recent.max(first_index)]) + rng.between(0, 30);
+                let mut events = model.watch(&path, is_recursive, index);
+                if !is_stream {
+                    events.iter_mut().for_each(|events| events.truncate(1));
+                }
+                (
+                    "GET",
+                    format!("{read}&wait=true&waitIndex={index}&stream={is_stream}"),
+                    events,
+                )
+            }
+            _ => {
+                let write = random_write(path, &model, rng);
+                (
+                    write.method,
+                    query(&write),
+                    model.write(&write).map(|it| vec![it]),
+                )
+            }
+        };
+        cluster.step(format_args!("{method} {target}"));
+        compare(&session, (method, &target), expected).await?;
+    }
+    Ok(())
+}
+
+async fn compare(
+    session: &Session,
+    (method, target): (&str, &str),
+    expected: Responses,
+) -> Checked {
+    let (_, body) = session.http(method, &format!("/v2/keys{target}")).await?;
+    let parse = |line| serde_json::from_str(line).map_err(|_| format!("the response is {line:?}"));
+    let mut lines = body.lines().map(parse).collect::<Checked<Vec<Value>>>()?;
+    lines.iter_mut().for_each(remove_times);
+    let error = lines.first().and_then(|error| {
+        Some((
+            error["errorCode"].as_u64()?,
+            error["cause"].as_str()?.to_owned(),
+        ))
+    });
+    let as_text = |responses: Responses| responses.map(|lines| Value::from(lines).to_string());
+    expect(
+        "the response",
+        as_text(error.map_or(Ok(lines), Err)),
+        as_text(expected),
+    )
+}
+
+/// Replaces the remaining time and the expiry time of each node by the fact that it expires.
+fn remove_times(json: &mut Value) {
+    match json {
+        Value::Array(items) => items.iter_mut().for_each(remove_times),
+        Value::Object(fields) => {
+            fields.remove("ttl");
+            fields
+                .entry("expiration")
+                .and_modify(|time| *time = true.into());
+            fields.values_mut().for_each(remove_times);
+        }
+        _ => {}
+    }
+}
+
+fn random_path(rng: &mut Rng) -> String {
+    let depth = rng.one_of(&[0, 1, 1, 1, 1, 2, 2, 2, 3]);
+    (0..depth)
+        .map(|_| rng.one_of(&["/a", "/a", "/ab", "/_h"]))
+        .collect()
+}
+
+fn random_write(path: String, model: &V2Model, rng: &mut Rng) -> KeyWrite {
+    let node = model.nodes.get(&path).cloned().unwrap_or_default();
+    let is_refresh = rng.chance(0.1);
+    let right_value = node
+        .value
+        .filter(|value| !value.is_empty() && rng.chance(0.7));
+    let right_index = Some(node.modified).filter(|index| *index > 0 && rng.chance(0.7));
+    KeyWrite {
+        method: rng.one_of(&["PUT", "PUT", "PUT", "PUT", "POST", "DELETE", "DELETE"]),
+        path,
+        value: match is_refresh || rng.chance(0.3) {
+            true => String::new(),
+            false => random_text(rng, 3),
+        },
+        is_directory: rng.chance(0.3),
+        is_recursive: rng.chance(0.2),
+        is_refresh,
+        ttl: (is_refresh || rng.chance(0.3)).then(|| rng.one_of(&[SHORT_TTL, 1_000_000])),
+        must_exist: rng.one_of(&[None, None, None, Some(true), Some(false)]),
+        previous_value: rng
+            .chance(0.2)
+            .then(|| right_value.unwrap_or("other".to_owned())),
+        previous_index: rng.chance(0.2).then(|| right_index.unwrap_or(1)),
+    }
+}
+
+/// Returns the path of `write` with its parameters.
+fn query(write: &KeyWrite) -> String {
+    let flag = |is_set: bool| is_set.then(|| "true".to_owned());
+    let parameters = [
+        ("value", Some(write.value.clone())),
+        ("dir", flag(write.is_directory)),
+        ("recursive", flag(write.is_recursive)),
+        ("refresh", flag(write.is_refresh)),
+        ("ttl", write.ttl.map(|ttl| ttl.to_string())),
+        ("prevExist", write.must_exist.map(|it| it.to_string())),
+        ("prevValue", write.previous_value.clone()),
+        ("prevIndex", write.previous_index.map(|it| it.to_string())),
+    ];
+    let given = parameters
+        .into_iter()
+        .filter_map(|(name, value)| Some(format!("{name}={}", value?)));
+    format!("{}?{}", write.path, Vec::from_iter(given).join("&"))
+}
