@@ -180,17 +180,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
             .and_then(|slug| Bug::named(slug).first().copied())
     };
     let bug = options.bug.or_else(plan_bug);
-    let recorder = HistoryRecorder::default();
-    if options.keep_trace {
-        recorder.keep_trace();
-    }
-    if !options.brief && options.etcd.is_none() {
-        recorder.keep_messages();
-    }
-    recorder.prepare_notes(&plan.variation, options.inspect_at);
-    if plan.has_checks_of_its_cluster() {
-        recorder.keep_states();
-    }
+    let recorder = new_recorder(plan, options);
     let log = CapturedLog::default();
     let members = options
         .etcd
@@ -255,6 +245,21 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         history,
         notes,
     }
+}
+
+fn new_recorder(plan: &Plan, options: &RunOptions) -> HistoryRecorder {
+    let recorder = HistoryRecorder::default();
+    if options.keep_trace {
+        recorder.keep_trace();
+    }
+    if !options.brief && options.etcd.is_none() {
+        recorder.keep_messages();
+    }
+    recorder.prepare_notes(&plan.variation, options.inspect_at);
+    if plan.has_checks_of_its_cluster() {
+        recorder.keep_states();
+    }
+    recorder
 }
 
 fn check_history(history: &History, is_brief: bool) -> Judgement {

@@ -93,18 +93,13 @@ impl FuzzProfile {
             | Bug::AuditOmitsRequestOptions
             | Bug::RecoveryDropsLogTail
             | Bug::RecoveryKeepsTokensA
-            | Bug::LeaseCheckpointA
-            | Bug::LeaseCheckpointB
-            | Bug::SnapshotTransferForgotten
-            | Bug::DamagedValueIgnored
             | Bug::TokenKeeperLockCycle => FuzzProfile::Disk,
-            // These bugs concern the claims of JWTs.
+            // These bugs concern the claims of JWTs, keys that rotate, or an identity provider.
             Bug::AuthRevisionIgnoredB
             | Bug::ClaimExpiryIgnored
             | Bug::ClaimIgnoredWhileOff
-            | Bug::RecoveryKeepsTokensB => FuzzProfile::Jwt,
-            // These bugs need JWT keys that rotate, or an identity provider.
-            Bug::KeyRotationA
+            | Bug::RecoveryKeepsTokensB
+            | Bug::KeyRotationA
             | Bug::KeyRotationB
             | Bug::KeyRotationC
             | Bug::KeyRotationD
@@ -133,6 +128,8 @@ impl FuzzProfile {
             | Bug::LimitsNotShared
             | Bug::LoginsShareOneQueue
             | Bug::LargeWritesShareOneQueue => FuzzProfile::Greedy,
+            // Only sequences show these bugs.
+            _ if bug.properties() == ["P34"] => FuzzProfile::Disk,
             // All other bugs need auth changes that race with other calls.
             _ => FuzzProfile::Auth,
         }
