@@ -242,7 +242,7 @@ bugs! {
     /// Maintenance roles stop working after a member restarts or installs a snapshot.
     MaintenanceRoleE = "maintenance-role/e" [P3 P4 P9 P10],
     /// Automatic compaction compacts to the newest revision instead of the oldest one that must be kept.
-    AutoCompactionA = "auto-compaction/a" [P17],
+    AutoCompactionA = "auto-compaction/a" [P17 P34],
     /// Automatic compaction does not happen: the leader keeps revisions that are older than the configured retention.
     AutoCompactionB = "auto-compaction/b" [P17],
     /// A member deadlocks when it applies many logins to catch up (etcd #7492). The login waits for space in a full
@@ -424,7 +424,7 @@ bugs! {
     /// A full token table rejects the logins of root.
     RootLockedOut = "root-locked-out" [P1],
     /// A waiting Lock or Campaign call does not watch the key ahead of its own, and misses its turn.
-    LockMissesItsTurn = "lock-misses-its-turn" [P19],
+    LockMissesItsTurn = "lock-misses-its-turn" [P19 P34],
     /// The digest does not cover the lease of a key.
     DigestOmitsLease = "digest-omits-lease" [P9],
     /// A user stays in the index of open watches after its last watch has closed.

@@ -193,7 +193,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         .map(etcd_verdict::of_member);
     let has_passed = phase_results.as_ref().is_ok_and(|it| it.setup.is_ok());
     let sequence_failure = (has_passed && options.etcd.is_none())
-        .then(|| sequences::run(plan, (seed, bug), options, &recorder));
+        .then(|| run_sequences(plan, (seed, bug), options, &recorder));
     let mut record = recorder.take();
     let trace = record.trace.take_lines();
     let mut notes = std::mem::take(&mut record.collector.notes);
@@ -300,6 +300,34 @@ fn run_on_new_thread<T: Send + 'static>(
         .stack_size(SIMULATION_STACK);
     let limit = options.loop_limit.unwrap_or(watchdog::DEFAULT_LOOP_LIMIT);
     watchdog::run_watched(thread, recorder, limit, simulation)
+}
+
+/// Runs the sequences that `plan` lists, and returns the first failure.
+fn run_sequences(
+    plan: &Arc<Plan>,
+    (seed, bug): (u64, Option<Bug>),
+    options: &RunOptions,
+    recorder: &HistoryRecorder,
+) -> Option<Verdict> {
+    let mut listed = plan.checks.iter().filter(|check| check.is_sequence());
+    listed.find_map(|&check| {
+        let (own_plan, log) = (Arc::clone(plan), options.log.clone());
+        let simulation = move || {
+            apply_server_settings(&own_plan, bug);
+            sequences::simulate(check, &own_plan, seed, log)
+        };
+        match run_on_new_thread(seed, options, recorder, simulation) {
+            Ok((checked, last_random)) => {
+                recorder.add_to_trace(&[last_random]);
+                Some(Verdict::violation(
+                    sequences::SEQUENCES,
+                    checked.err()?,
+                    Vec::new(),
+                ))
+            }
+            Err(payload) => Some(failures::panic_verdict(plan, payload.as_ref())),
+        }
+    })
 }
 
 /// Sets the planted bug and the tuning values for the members on this thread.

@@ -1,7 +1,6 @@
 //! Lease deadlines on this member's monotonic clock. The log records only grants, renewals and revocations, so every
 //! member tracks deadlines in case it becomes the leader. The caller passes in the time.
 
-use crate::planted::{Bug, planted};
 use crate::state::LeaseRecord;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -56,16 +55,21 @@ impl LeaseDeadlines {
         };
         let same_renewal = known.filter(|known| known.record.renewed_index == record.renewed_index);
         let deadline = match same_renewal {
-            Some(known) if planted(Bug::LeaseCheckpointB) => known.deadline,
-            // A checkpoint corrects the deadline of a member that has applied the renewal late, as after a restart. It
-            // is rounded down to seconds, and must not shorten a deadline that is right.
-            Some(known) => {
-                let latest = now + recorded_remaining_time(&record) + Duration::from_secs(1);
-                known.deadline.min(latest.max(self.postponed_until))
-            }
+            // A checkpoint does not move the deadline on a member that has seen the renewal itself.
+            Some(known) => known.deadline,
             None => now + recorded_remaining_time(&record),
         };
         self.set(id, TrackedLease { record, deadline });
+    }
+
+    /// Moves the deadline of lease `id` forward to the remaining time of its last checkpoint, which has been applied at
+    /// `now`. That time is rounded down to seconds, and must not shorten a deadline that is right or postponed.
+    pub(super) fn follow_checkpoint(&mut self, now: Duration, id: i64) {
+        if let Some(&TrackedLease { record, deadline }) = self.leases.get(&id) {
+            let latest = now + recorded_remaining_time(&record) + Duration::from_secs(1);
+            let deadline = deadline.min(latest.max(self.postponed_until));
+            self.set(id, TrackedLease { record, deadline });
+        }
     }
 
     /// Gives every lease its full TTL again, counted from `now`.
@@ -197,21 +201,27 @@ mod tests {
     }
 
     #[test]
-    fn lease_checkpoint_shortens_only_a_deadline_that_is_too_late() {
+    fn lease_checkpoint_does_not_change_an_existing_lease_deadline() {
         let mut deadlines = LeaseDeadlines::default();
         deadlines.applied(seconds(0), 7, record(100, 0, 1));
         deadlines.applied(seconds(50), 7, record(100, 60, 1));
         assert_eq!(deadlines.remaining_time(seconds(50), 7), Some(seconds(50)));
-        deadlines.applied(seconds(50), 7, record(100, 49, 1));
-        assert_eq!(deadlines.remaining_time(seconds(50), 7), Some(seconds(50)));
-        deadlines.applied(seconds(50), 7, record(100, 30, 1));
-        assert_eq!(deadlines.remaining_time(seconds(50), 7), Some(seconds(31)));
-        deadlines.postpone_until(seconds(60));
-        deadlines.applied(seconds(50), 7, record(100, 1, 1));
-        assert_eq!(deadlines.remaining_time(seconds(50), 7), Some(seconds(10)));
         let leases = BTreeMap::from([(7, record(100, 60, 1).unwrap())]);
         let started = LeaseDeadlines::restore(seconds(3), leases);
         assert_eq!(started.remaining_time(seconds(3), 7), Some(seconds(60)));
+    }
+
+    #[test]
+    fn following_a_checkpoint_shortens_only_a_deadline_that_is_too_late() {
+        let mut deadlines = LeaseDeadlines::default();
+        deadlines.applied(seconds(0), 7, record(100, 0, 1));
+        deadlines.postpone_until(seconds(60));
+        for (recorded, expected) in [(60, 50), (49, 50), (30, 31), (1, 10)] {
+            deadlines.applied(seconds(50), 7, record(100, recorded, 1));
+            deadlines.follow_checkpoint(seconds(50), 7);
+            let left = deadlines.remaining_time(seconds(50), 7);
+            assert_eq!(left, Some(seconds(expected)));
+        }
     }
 
     #[test]

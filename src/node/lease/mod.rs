@@ -38,6 +38,9 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(300);
 /// Maximum number of leases whose remaining TTL is recorded in one log entry (a lease checkpoint).
 const CHECKPOINTS_MAX: usize = 1000;
 
+/// Size of the unapplied entries above which a checkpoint waits, because it must read all of them.
+const UNAPPLIED_BYTES_MAX: u64 = 8 << 20;
+
 /// The lease deadlines, measured on this member's clock. The event loop updates them, and the request handlers read
 /// them.
 #[derive(Debug)]
@@ -82,6 +85,7 @@ pub(in crate::node) struct LeaseExpirer {
     expiries: BTreeMap<i64, (ExpiredLease, InternalProposalHandle)>,
     /// Log index that must be applied before the next checkpoint.
     checkpoint_index: u64,
+    log_end_at_start: u64,
     /// Pending proposal to expire keys of the v2 API. Such keys have their own expiry times instead of leases.
     v2_expiry: Option<InternalProposalHandle>,
     busy_periods: BusyPeriods,
@@ -92,6 +96,7 @@ impl LeaseExpirer {
     pub(in crate::node) fn new(
         config: &Config,
         uses_checkpoints: bool,
+        log_end_at_start: u64,
         clock: &Arc<SharedLeaseDeadlines>,
         request_ids: &Arc<RequestIdGenerator>,
     ) -> LeaseExpirer {
@@ -103,6 +108,7 @@ impl LeaseExpirer {
             leader_term: None,
             expiries: BTreeMap::new(),
             checkpoint_index: 0,
+            log_end_at_start,
             v2_expiry: None,
             busy_periods: BusyPeriods::new(
                 config.heartbeat,
@@ -173,6 +179,11 @@ impl LeaseExpirer {
         let mut deadlines = self.clock.deadlines();
         for (id, record) in changes {
             deadlines.applied(now, id, record);
+            // The deadline of a renewal from before the start is too late by an unknown time.
+            let is_estimated = record.is_some_and(|it| it.renewed_index <= self.log_end_at_start);
+            if self.uses_checkpoints && is_estimated && !planted(Bug::LeaseCheckpointB) {
+                deadlines.follow_checkpoint(now, id);
+            }
         }
     }
 
@@ -272,19 +283,20 @@ impl LeaseExpirer {
         if due.is_empty() {
             return;
         }
-        // A failed read stops the member before it stores or sends anything.
-        let unapplied = log.entries(log.applied + 1, None, GetEntriesContext::empty(false));
+        let unapplied = log.entries(
+            log.applied + 1,
+            UNAPPLIED_BYTES_MAX,
+            GetEntriesContext::empty(false),
+        );
+        let unapplied = unapplied.unwrap_or_default();
+        let is_complete = log.applied + unapplied.len() as u64 == log.last_index();
         let restarted_lease = |entry: &Entry| match entry::decode(&entry.data).ok()?.op {
             Op::LeaseRenew(id) | Op::LeaseGrant(LeaseGrant { id, .. }) => Some(id),
             _ => None,
         };
-        let restarted: BTreeSet<i64> = unapplied
-            .iter()
-            .flatten()
-            .filter_map(restarted_lease)
-            .collect();
+        let restarted: BTreeSet<i64> = unapplied.iter().filter_map(restarted_lease).collect();
         due.retain(|(id, _)| !restarted.contains(id) || planted(Bug::LeaseCheckpointA));
-        if !due.is_empty() {
+        if is_complete && !due.is_empty() {
             let (_, proposal) = self.proposer.begin(Op::LeaseCheckpoint(due));
             // If raft drops the entry, the leases are still due at a later tick.
             let _ = raft.propose(Vec::new(), proposal.entry.into());

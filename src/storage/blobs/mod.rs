@@ -127,7 +127,13 @@ impl BlobFile {
         let Some(blob) = witness else {
             return Ok(());
         };
-        self.state().witness = witness;
+        let mut state = self.state();
+        state.witness = witness;
+        let is_shorter = state.len < blob.end();
+        drop(state);
+        if is_shorter {
+            return Err(StorageError::OtherBlobs);
+        }
         match self.read(blob, &mut Vec::new()) {
             Err(StorageError::Corrupt { .. }) => Err(StorageError::OtherBlobs),
             read => read,

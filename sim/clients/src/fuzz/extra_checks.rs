@@ -32,9 +32,17 @@ pub(super) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
     let sequences: &[ExtraCheck] = match profile {
         FuzzProfile::V2 => &[ExtraCheck::V2Sequence],
         FuzzProfile::Jwt => &[ExtraCheck::JwtSequence],
-        FuzzProfile::Disk => &[ExtraCheck::FileSequence, ExtraCheck::RestartSequence],
+        FuzzProfile::Disk => &[
+            ExtraCheck::FileSequence,
+            ExtraCheck::RestartSequence,
+            ExtraCheck::SpaceSequence,
+        ],
         FuzzProfile::Auth => &[ExtraCheck::AlarmSequence, ExtraCheck::RestartSequence],
-        _ => &[ExtraCheck::KeySequence],
+        _ => &[
+            ExtraCheck::KeySequence,
+            ExtraCheck::KeySequence,
+            ExtraCheck::ElectionSequence,
+        ],
     };
     if rng.chance(SEQUENCE_SHARE) {
         plan.checks.push(rng.one_of(sequences));

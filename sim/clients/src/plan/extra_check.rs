@@ -28,6 +28,10 @@ pub enum ExtraCheck {
     FileSequence,
     /// A sequence of JWT key files and tokens has the right results (P34).
     JwtSequence,
+    /// A sequence of the calls of one election has the right results (P34).
+    ElectionSequence,
+    /// The store's size follows a sequence of large writes, compactions and a defragmentation (P34).
+    SpaceSequence,
 }
 
 impl ExtraCheck {

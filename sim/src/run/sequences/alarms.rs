@@ -1,9 +1,10 @@
 //! The sequence of the quota and the alarms, with their effect on calls and health checks, and of the limits and audit
 //! records of maintenance calls.
 
+use super::checked::{Checked, dump, expect, expect_errors};
 use super::client::{call, read_due, response};
 use super::cluster::SequenceCluster;
-use super::{Checked, expect, expect_errors, random_text};
+use super::random::random_text;
 use crate::run::plain_session::Session;
 use gatehouse::config::{AuditConfig, AuditLevel};
 use gatehouse::pb::etcdserverpb as pb;
@@ -16,6 +17,7 @@ use tonic_health::pb::health_check_response::ServingStatus::{NotServing, Serving
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 const NO_SPACE: &str = "database space exceeded";
+const MAINTAIN_ROLE: &str = "gatehouse:maintain";
 const DENIED: &str = "permission denied";
 
 /// The value of `--max-request-bytes`.
@@ -26,9 +28,11 @@ const LEASE_TTL_MAX: i64 = 9_000_000_000;
 
 struct AlarmSequence {
     root: Session,
-    /// The caller of the current step: `root`, or a user without permissions.
+    /// The caller of the current step: `root`, or a user without permissions on keys.
     caller: Session,
     is_root: bool,
+    /// Whether that user has [`MAINTAIN_ROLE`].
+    guest_maintains: bool,
     quota: u64,
     alarms: BTreeSet<(u64, pb::AlarmType)>,
     /// Some fields of records that the audit log must have, in order.
@@ -41,14 +45,19 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     member.config.max_request_bytes = REQUEST_BYTES_MAX;
     member.extras.yields_to_defragment = rng.chance(0.5);
     member.extras.audit = Some(AuditConfig::new("audit.log".into(), AuditLevel::Reads));
-    let session = member.start().await?;
+    let (session, guest_maintains) = (member.start().await?, rng.chance(0.3));
     session.add_user("guest", false).await?;
+    if guest_maintains {
+        session.add_role(MAINTAIN_ROLE).await?;
+        session.grant_role("guest", MAINTAIN_ROLE).await?;
+    }
     session.enable_auth(&["root"]).await?;
     let guest = session.as_user("guest", "guest").await?;
     let mut it = AlarmSequence {
         root: session.as_user("root", "root").await?,
         caller: session,
         is_root: false,
+        guest_maintains,
         quota: member.config.quota_bytes,
         alarms: BTreeSet::new(),
         audited: Vec::new(),
@@ -157,7 +166,7 @@ impl AlarmSequence {
             member_id,
             alarm: kind.into(),
         };
-        cluster.step(format_args!("{request:?}"));
+        cluster.step(dump(request));
         self.audited
             .push(json!({ "call": "Alarm", "action": action.as_str_name().to_lowercase() }));
         let result = call!(
@@ -167,7 +176,8 @@ impl AlarmSequence {
             request
         )
         .await;
-        let Some(response) = expect_errors(result, &self.errors(true, false))? else {
+        let Some(response) = expect_errors(result, &self.errors(!self.guest_maintains, false))?
+        else {
             return Ok(());
         };
         let was_active = self.alarms.remove(&(member_id, kind));
@@ -226,12 +236,7 @@ impl AlarmSequence {
             .expect_healthy("/readyz", !self.has(Corrupt))
             .await?;
         self.root.expect_healthy("/livez", true).await?;
-        let status = call!(
-            self.caller,
-            maintenance_client::MaintenanceClient,
-            status,
-            pb::StatusRequest {}
-        );
+        let status = self.caller.member_status();
         expect(
             "the number of errors in the status",
             status.await?.errors.len(),
@@ -255,7 +260,7 @@ impl AlarmSequence {
             request
         )
         .await;
-        let has_run = expect_errors(result, &self.errors(true, false))?.is_some();
+        let has_run = expect_errors(result, &self.errors(!self.guest_maintains, false))?.is_some();
         if has_run && member.machine.disk().counters().syncs < syncs + 2 {
             return Err("the member has not synced a new store".to_owned());
         }
@@ -289,7 +294,7 @@ impl AlarmSequence {
             action,
             version: numbers.join(".") + suffix,
         };
-        cluster.step(format_args!("{request:?}"));
+        cluster.step(dump(&request));
         self.audited
             .push(json!({ "call": "Downgrade", "version": request.version }));
         let error = match action {
@@ -308,7 +313,7 @@ impl AlarmSequence {
         expect_errors(result, &[error]).map(drop)
     }
 
-    /// Sends a request that is rejected before it is proposed. Its audit record must still name its caller and target.
+    /// Sends a request that is rejected before it is proposed. Its audit record must still name its target.
     async fn send_invalid_change(
         &mut self,
         cluster: &mut SequenceCluster,
@@ -360,13 +365,12 @@ impl AlarmSequence {
                 )
             }
             _ => {
-                let user = pb::AuthRoleAddRequest {
-                    name: "r".repeat(REQUEST_BYTES_MAX + 1),
-                };
-                let result = call!(self.root, auth_client::AuthClient, role_add, user)
-                    .await
-                    .map(drop);
-                (result, "request is too large", json!({}))
+                let result = self.root.add_role(&"r".repeat(REQUEST_BYTES_MAX + 1)).await;
+                (
+                    result,
+                    "request is too large",
+                    json!({ "call": "RoleAdd", "decision": "failed" }),
+                )
             }
         };
         cluster.step(format_args!("an invalid request: {record}"));

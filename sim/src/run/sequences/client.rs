@@ -1,6 +1,6 @@
 //! The calls of a sequence's client. Each has a timeout, and its error is the text that the member sent.
 
-use super::{Checked, expect};
+use super::checked::{Checked, expect};
 use crate::run::plain_session::Session;
 use gatehouse::pb::etcdserverpb as pb;
 use http_body_util::BodyExt as _;
@@ -116,6 +116,10 @@ impl Session {
         Ok(values.map(String::from).collect())
     }
 
+    pub(super) async fn member_status(&self) -> Checked<pb::StatusResponse> {
+        response(async { self.status().await.map(Response::new) }).await
+    }
+
     pub(super) async fn renew(&self, id: i64) -> Checked {
         let requests = futures_util::stream::iter([pb::LeaseKeepAliveRequest { id }]);
         let mut stream = call!(self, lease_client::LeaseClient, lease_keep_alive, requests).await?;
@@ -138,7 +142,7 @@ impl Session {
         Ok(())
     }
 
-    /// Opens a watch on keys that nobody writes, and returns its stream once the watch exists.
+    /// Opens a watch on the keys under `idle/`, and returns its stream once the watch exists.
     pub(super) async fn idle_watch(
         &self,
         needs_leader: bool,
@@ -171,13 +175,28 @@ impl Session {
             .map(drop)
     }
 
+    pub(super) async fn add_role(&self, name: &str) -> Checked {
+        let role = pb::AuthRoleAddRequest {
+            name: name.to_owned(),
+        };
+        call!(self, auth_client::AuthClient, role_add, role)
+            .await
+            .map(drop)
+    }
+
+    pub(super) async fn grant_role(&self, user: &str, role: &str) -> Checked {
+        let (user, role) = (user.to_owned(), role.to_owned());
+        let grant = pb::AuthUserGrantRoleRequest { user, role };
+        call!(self, auth_client::AuthClient, user_grant_role, grant)
+            .await
+            .map(drop)
+    }
+
     /// Adds the users `administrators` with the role `root`, and enables auth.
     pub(super) async fn enable_auth(&self, administrators: &[&str]) -> Checked {
         for name in administrators {
             self.add_user(name, false).await?;
-            let (user, role) = ((*name).to_owned(), "root".to_owned());
-            let grant = pb::AuthUserGrantRoleRequest { user, role };
-            call!(self, auth_client::AuthClient, user_grant_role, grant).await?;
+            self.grant_role(name, "root").await?;
         }
         let enable = pb::AuthEnableRequest {};
         call!(self, auth_client::AuthClient, auth_enable, enable)

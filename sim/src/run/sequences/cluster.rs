@@ -1,6 +1,6 @@
 //! The cluster of a sequence. Its members can be stopped by a signal, and started with other flags.
 
-use super::Checked;
+use super::checked::Checked;
 use crate::run::plain_session::Session;
 use gatehouse::config::{Config, OptionalMemberConfig};
 use gatehouse::credential::jwt::Jwt;
@@ -56,7 +56,10 @@ impl Observer for Shared<Option<String>> {
     fn observe(&self, _event: ObservedEvent<'_>) {}
 
     fn state_differs(&self, _index: u64, parts: &[&str]) {
-        let problem = format!("a member's memory differs from its store in {parts:?}");
+        let problem = format!(
+            "a member's memory differs from its store in {}",
+            parts.join(", ")
+        );
         self.lock().get_or_insert(problem);
     }
 
@@ -235,9 +238,10 @@ impl SequenceMember {
         self.wait_for_exit().await?;
         // A sole member has nobody to whom it could transfer the leadership.
         match start.elapsed() {
-            time if self.config.members.len() == 1 && time >= self.config.election => {
-                Err(format!("the member exits only after {time:?}"))
-            }
+            time if self.config.members.len() == 1 && time >= self.config.election => Err(format!(
+                "the member exits only after {} ms",
+                time.as_millis()
+            )),
             _ => Ok(()),
         }
     }

@@ -3,8 +3,9 @@
 //! `docs/server.md`: "It refuses to start with a damaged or outdated store and says what is wrong with it." A member
 //! that does start must never serve other data than that of the files' common source, or else the newest data.
 
+use super::checked::{Checked, dump, expect, expect_errors};
 use super::cluster::{FILES, SequenceCluster, SequenceMember};
-use super::{Checked, expect, expect_errors, random_text};
+use super::random::random_text;
 use gatehouse::config::Version;
 use gatehouse::platform::{SimDataFile, SimDisk};
 use gatehouse_clients::rng::Rng;
@@ -47,8 +48,8 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
             false => Source::Newest,
         });
         cluster.step(format_args!(
-            "start with {:?}",
-            Vec::from_iter(FILES.iter().zip(sources))
+            "start with {}",
+            dump(Vec::from_iter(FILES.iter().zip(sources)))
         ));
         start_with_files(&mut cluster.members[0], &copies, sources, is_graceful).await?;
     }
@@ -76,17 +77,20 @@ async fn damage_while_running(
         SimDataFile::Blobs,
         &copies[Source::OtherStore as usize].disk,
     );
-    let read = match takes_backup {
-        true => session.read_backup().await.map(|()| None),
-        false => session.read_all(false).await.map(Some),
+    let backup = match takes_backup {
+        true => Some(session.read_backup().await),
+        false => None,
     };
-    match read {
-        Ok(Some(values)) => expect("the data", &values, &copies[Source::Newest as usize].values),
-        Ok(None) => Ok(()),
-        Err(_) => {
-            expect_errors(member.wait_for_exit().await, &["corrupt", "simulated disk"]).map(drop)
+    if !matches!(backup, Some(Err(_))) {
+        match session.read_all(false).await {
+            Ok(values) => {
+                return expect("the data", &values, &copies[Source::Newest as usize].values);
+            }
+            Err(_) if backup.is_some() => return Err("a backup of damaged values succeeds".into()),
+            Err(_) => {}
         }
     }
+    expect_errors(member.wait_for_exit().await, &["corrupt"]).map(drop)
 }
 
 fn copy(member: &SequenceMember, values: Vec<String>) -> DirectoryCopy {
@@ -171,7 +175,8 @@ async fn start_with_flags(
     let changes @ [cluster_id, member_id, name, url] = [(); 4].map(|()| rng.chance(0.6));
     let is_outdated = rng.chance(0.15);
     cluster.step(format_args!(
-        "start with another cluster id, member id, name, URL: {changes:?}"
+        "start with another cluster id, member id, name, URL: {}",
+        dump(changes)
     ));
     let member = &mut cluster.members[0];
     let original = member.config.clone();

@@ -1,9 +1,9 @@
 //! The sequence of JWTs: a member with random options gets random key files, and calls with random tokens.
 
+use super::checked::{Checked, dump, expect, expect_errors};
 use super::client::{call, read_due};
 use super::cluster::{SequenceCluster, Shared};
-use super::jwt_model::{KeyFiles, TestKey, TestToken, random_settings};
-use super::{Checked, expect, expect_errors};
+use super::jwt_model::{KeyFiles, TestKey, TestToken, TrustedKey, random_settings};
 use crate::run::extra_checks::server_log::CapturedLog;
 use crate::run::plain_session::Session;
 use gatehouse::credential::jwt::{Jwt, KeyFileReader};
@@ -28,6 +28,9 @@ const METRICS: [&str; 3] = [
     "gatehouse_jwt_key_files_invalid",
 ];
 
+/// Open watches, each with the key that verified its token.
+type Watches = Vec<(TrustedKey, tonic::Streaming<pb::WatchResponse>)>;
+
 impl KeyFileReader for Shared<KeyFiles> {
     fn read(&mut self, path: &Path) -> io::Result<Vec<u8>> {
         let text = self.lock().contents.get(&*path.to_string_lossy()).cloned();
@@ -46,8 +49,9 @@ pub(super) async fn run(
     let (mut loaded, jwt) = loop {
         let files = KeyFiles::random(&options, rng);
         cluster.step(format_args!(
-            "load {:?} with {settings:?}",
-            files.description
+            "load {} with {}",
+            files.description.join(", "),
+            dump(settings)
         ));
         on_disk.lock().clone_from(&files);
         if let Some(jwt) = expect_errors(Jwt::load(settings, on_disk.clone()), &files.errors)? {
@@ -57,7 +61,7 @@ pub(super) async fn run(
     let member = cluster.add(1, 500);
     member.jwt = Some(jwt);
     let session = member.start().await?;
-    session.enable_auth(&["root", "a", "aa", "aroot"]).await?;
+    add_users(&session).await?;
     let errors = if settings.private.is_some() {
         &[][..]
     } else {
@@ -91,8 +95,8 @@ pub(super) async fn run(
         let (old, new) = (on_disk.lock().clone(), KeyFiles::random(&options, rng));
         let is_undone = rng.chance(0.25);
         cluster.step(format_args!(
-            "write {:?}; undo that: {is_undone}",
-            new.description
+            "write {}; undo that: {is_undone}",
+            new.description.join(", ")
         ));
         on_disk.lock().clone_from(&new);
         if is_undone {
@@ -105,34 +109,57 @@ pub(super) async fn run(
             }
         }
         sleep(RELOAD_TIME).await;
-        for (key, mut watch) in watches {
-            let is_trusted = loaded
-                .trusted
-                .iter()
-                .any(|other| (other.key, &other.rules) == (key.key, &key.rules));
-            let errors = if is_trusted {
-                &[][..]
-            } else {
-                &["the key that signed the watch's token was removed"]
-            };
-            expect_errors(read_due(&mut watch).await.1.unwrap_or(Ok(())), errors)?;
-        }
+        check_watches(watches, &loaded).await?;
     }
     Ok(())
 }
 
-/// Reads with random tokens. Returns a watch for some of the valid ones, with the key that verified its token.
+/// Checks that exactly those watches have ended whose key is no longer in the files `loaded`.
+async fn check_watches(watches: Watches, loaded: &KeyFiles) -> Checked {
+    for (key, mut watch) in watches {
+        let is_trusted = loaded
+            .trusted
+            .iter()
+            .any(|other| (other.key, &other.rules) == (key.key, &key.rules));
+        let errors = if is_trusted {
+            &[][..]
+        } else {
+            &["the key that signed the watch's token was removed"]
+        };
+        expect_errors(read_due(&mut watch).await.1.unwrap_or(Ok(())), errors)?;
+    }
+    Ok(())
+}
+
+/// Adds the users that tokens name, and enables auth. The last change is to the password of the most frequent one, so
+/// its tokens have the oldest revision that is still valid.
+async fn add_users(session: &Session) -> Checked {
+    for name in ["root", "a", "aa", "aroot"] {
+        session.add_user(name, false).await?;
+        session.grant_role(name, "root").await?;
+    }
+    let change = pb::AuthUserChangePasswordRequest {
+        name: "a".to_owned(),
+        password: "new".to_owned(),
+        ..Default::default()
+    };
+    call!(
+        session,
+        auth_client::AuthClient,
+        user_change_password,
+        change
+    )
+    .await?;
+    session.enable_auth(&[]).await
+}
+
+/// Reads with random tokens. Returns a watch for each valid one.
 async fn try_tokens(
     cluster: &mut SequenceCluster,
     session: &Session,
     files: &KeyFiles,
     rng: &mut Rng,
-) -> Checked<
-    Vec<(
-        super::jwt_model::TrustedKey,
-        tonic::Streaming<pb::WatchResponse>,
-    )>,
-> {
+) -> Checked<Watches> {
     let status = call!(
         session,
         auth_client::AuthClient,
@@ -147,8 +174,10 @@ async fn try_tokens(
     for _ in 0..8 {
         let token = TestToken::random(files, (now, status.auth_revision), rng);
         cluster.step(format_args!(
-            "read with {} {} from {:?}",
-            token.header, token.claims, token.key
+            "read with {} {} from {}",
+            token.header,
+            token.claims,
+            dump(token.key)
         ));
         let session = Session {
             token: Some(token.encode()),
@@ -164,7 +193,16 @@ async fn try_tokens(
             expect_errors(session.read_all(rng.chance(0.5)).await, errors)?,
             verified,
         ) {
-            watches.push((key.clone(), session.idle_watch(false).await?));
+            let mut watch = session.idle_watch(false).await?;
+            session.write("idle/key", "").await?;
+            let events = read_due(&mut watch)
+                .await
+                .0
+                .iter()
+                .map(|it| it.events.len())
+                .sum();
+            expect("the number of the watch's events", events, 1_usize)?;
+            watches.push((key.clone(), watch));
         }
     }
     Ok(watches)

@@ -1,5 +1,6 @@
 //! Random JWT options, key files and tokens, with a model of `docs/jwt.md` that says which of them a member accepts.
 
+use super::checked::dump;
 use crate::run::credentials::jwt_key::{JwtKey, encode_jwt, sign_with_secret};
 use gatehouse::credential::jwt::{JwtClaimRequirements, JwtSettings};
 use gatehouse_clients::rng::Rng;
@@ -170,7 +171,7 @@ impl KeyFiles {
         };
         self.contents
             .insert(name.into(), blocks.iter().map(text).collect());
-        self.description.push(format!("{name}: {blocks:?}"));
+        self.description.push(format!("{name}: {}", dump(&blocks)));
         let used = match blocks.first() {
             Some(None) => vec![TestKey::Rsa],
             Some(Some(_)) => blocks.iter().copied().flatten().collect(),

@@ -1,19 +1,17 @@
 //! The sequence of the v3 keys: nested transactions, filtered reads of the past, compactions, hashes and the counters
 //! of all these, beside one stream of watches.
 
+use super::checked::{Checked, dump, expect, expect_errors};
 use super::client::call;
 use super::cluster::SequenceCluster;
 use super::key_model::{KeyModel, is_in_range, key_value, possible_writes};
+use super::random::{KEYS, between, random_range, random_text};
 use super::watches::{HEARTBEAT_MS, PROGRESS_INTERVAL, WatchStream};
-use super::{Checked, between, expect, expect_errors, random_text};
 use crate::run::plain_session::Session;
-use bytes::Bytes;
 use gatehouse::config::Version;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
 use pb::request_op::Request as TxnOp;
-
-const KEYS: [&str; 8] = ["a", "a\0", "b", "c", "d", "e", "f", "g"];
 
 /// The metrics that [`KeySequence::counts`] predicts.
 const COUNTERS: [&str; 3] = [
@@ -127,7 +125,7 @@ impl KeySequence {
             max_create_revision: max_create,
             ..Default::default()
         };
-        cluster.step(format_args!("{range:?}"));
+        cluster.step(dump(&range));
         let result = call!(self.session, kv_client::KvClient, range, range.clone()).await;
         let Some(response) = expect_errors(result, self.model.unreadable(revision))? else {
             return Ok(());
@@ -165,7 +163,7 @@ impl KeySequence {
         physical: bool,
     ) -> Checked {
         let request = pb::CompactionRequest { revision, physical };
-        cluster.step(format_args!("{request:?}"));
+        cluster.step(dump(request));
         let errors = match revision == self.model.compacted {
             true => &["required revision has been compacted"],
             false => self.model.unreadable(revision),
@@ -190,7 +188,7 @@ impl KeySequence {
 
     async fn hash(&self, cluster: &mut SequenceCluster, revision: i64) -> Checked {
         let request = pb::HashKvRequest { revision };
-        cluster.step(format_args!("{request:?}"));
+        cluster.step(dump(request));
         let result = call!(
             self.session,
             maintenance_client::MaintenanceClient,
@@ -212,18 +210,6 @@ impl KeySequence {
             self.model.hash(revision, self.is_old_cluster),
         )
     }
-}
-
-/// Returns a single key or a range, which may be empty.
-pub(super) fn random_range(rng: &mut Rng) -> (Bytes, Bytes) {
-    let (key, end) = (rng.one_of(&KEYS), rng.one_of(&KEYS));
-    let range = rng.one_of(&[
-        (key, ""),
-        (key, end),
-        (key.min(end), key.max(end)),
-        ("a", "h"),
-    ]);
-    (range.0.into(), range.1.into())
 }
 
 /// Returns a transaction with at most `depth` levels below it. If it has a comparison, that is false.
@@ -286,8 +272,12 @@ fn touch(model: &KeyModel, rng: &mut Rng) -> pb::TxnRequest {
 
 fn describe(txn: &pb::TxnRequest) -> String {
     let op = |op: &pb::RequestOp| match &op.request {
-        Some(TxnOp::RequestPut(put)) => format!("put {:?}", put.key),
-        Some(TxnOp::RequestDeleteRange(it)) => format!("delete {:?}..{:?}", it.key, it.range_end),
+        Some(TxnOp::RequestPut(put)) => format!("put {}", put.key.escape_ascii()),
+        Some(TxnOp::RequestDeleteRange(it)) => format!(
+            "delete {}..{}",
+            it.key.escape_ascii(),
+            it.range_end.escape_ascii()
+        ),
         Some(TxnOp::RequestTxn(nested)) => describe(nested),
         Some(TxnOp::RequestRange(_)) | None => String::new(),
     };

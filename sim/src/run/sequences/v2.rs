@@ -1,8 +1,9 @@
 //! The sequence of the v2 API: writes with every condition, directories, TTLs, listings, and watches from the past.
 
+use super::checked::{Checked, expect};
 use super::cluster::SequenceCluster;
+use super::random::random_text;
 use super::v2_model::{EVENTS_MAX, KeyError, KeyWrite, SHORT_TTL, V2Model};
-use super::{Checked, expect, random_text};
 use crate::run::plain_session::Session;
 use gatehouse::config::V2PermissionCheckMode;
 use gatehouse_clients::rng::Rng;
@@ -100,7 +101,7 @@ async fn compare(
     expected: Responses,
 ) -> Checked {
     let (_, body) = session.http(method, &format!("/v2/keys{target}")).await?;
-    let parse = |line| serde_json::from_str(line).map_err(|_| format!("the response is {line:?}"));
+    let parse = |line| serde_json::from_str(line).map_err(|_| format!("the response is `{line}`"));
     let mut lines = body.lines().map(parse).collect::<Checked<Vec<Value>>>()?;
     lines.iter_mut().for_each(remove_times);
     let error = lines.first().and_then(|error| {

@@ -1,11 +1,11 @@
 //! One stream of watches in the sequence of the v3 keys, with a model of what it must send: ids, cancellations,
 //! filters, previous values, fragments and progress notifications.
 
+use super::checked::{Checked, dump, expect};
 use super::client::{call, read_due};
 use super::cluster::SequenceCluster;
 use super::key_model::{KeyModel, KeyVersion, is_in_range, key_value};
-use super::keys::random_range;
-use super::{Checked, between, expect};
+use super::random::{between, random_range};
 use crate::run::plain_session::Session;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use gatehouse_clients::rng::Rng;
@@ -93,7 +93,7 @@ impl WatchStream {
                 RequestUnion::CreateRequest(create)
             }
         };
-        cluster.step(format_args!("{request:?}"));
+        cluster.step(dump(&request));
         let request_union = Some(request);
         let sent = self
             .requests
@@ -193,7 +193,8 @@ impl WatchStream {
                 response.header.unwrap_or_default().revision,
             );
             let is_notified = |(create, _): &(pb::WatchCreateRequest, _)| {
-                create.progress_notify && create.start_revision <= revision
+                create.progress_notify
+                    && (create.start_revision..=model.revision).contains(&revision)
             };
             let new = match (response.created, response.canceled) {
                 (true, true) => vec![WatchItem::Rejected(response.cancel_reason)],

@@ -2,9 +2,9 @@
 //! succeed as soon as there is a leader again.
 
 use super::RestartSequence;
-use crate::run::plain_session::Session;
+use crate::run::sequences::checked::{Checked, expect, expect_errors};
 use crate::run::sequences::client::call;
-use crate::run::sequences::{Checked, expect, expect_errors};
+use crate::run::sequences::cluster::set_latency;
 use futures_util::future::join3;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
@@ -12,20 +12,10 @@ use serde_json::Value;
 use std::time::Duration;
 use tokio::time::sleep;
 
-async fn leader_id(session: &Session) -> Checked<u64> {
-    let status = call!(
-        session,
-        maintenance_client::MaintenanceClient,
-        status,
-        pb::StatusRequest {}
-    );
-    Ok(status.await?.leader)
-}
-
 impl RestartSequence<'_> {
     /// Returns the position of the leader.
     pub(super) async fn leader(&mut self) -> Checked<usize> {
-        let id = leader_id(&self.log_in(0).await?).await?;
+        let id = self.log_in(0).await?.member_status().await?.leader;
         let found = (0..3).find(|at| self.member(*at).config.member_id == id);
         found.ok_or("there is no leader".into())
     }
@@ -38,14 +28,20 @@ impl RestartSequence<'_> {
         ));
         let session = self.log_in(old + rng.one_of(&[1, 2])).await?;
         let (config, (key, value)) = (self.member(old).config.clone(), self.next_write(rng));
-        self.member(old).crash();
-        sleep(Duration::from_millis(rng.one_of(&[0, 100, 10_000]))).await;
-        let late_leader = async {
-            sleep(config.request_timeout().saturating_sub(config.heartbeat)).await;
-            leader_id(&session).await
+        let [crash_after, write_after] =
+            [rng.between(0, 20), rng.one_of(&[0, 0, 100])].map(Duration::from_millis);
+        let write = async {
+            sleep(write_after).await;
+            session.write(&key, &value).await
         };
-        let (written, leader) = futures_util::join!(session.write(&key, &value), late_leader);
-        if written.is_err() && [0, config.member_id].contains(&leader?) {
+        let late_status = async {
+            sleep(crash_after).await;
+            self.member(old).crash();
+            sleep(config.request_timeout().saturating_sub(config.heartbeat)).await;
+            session.member_status().await
+        };
+        let (written, status) = futures_util::join!(write, late_status);
+        if written.is_err() && [0, config.member_id].contains(&status?.leader) {
             // The election took too long.
             expect_errors(written, &["timed out", "no leader"])?;
             self.start([old]).await?;
@@ -69,7 +65,7 @@ impl RestartSequence<'_> {
         );
         let [first, second] = [&leader, &follower].map(|session| {
             let (key, value) = self.next_write(rng);
-            let delay = Duration::from_millis(rng.between(0, 20));
+            let delay = Duration::from_millis(rng.between(0, 200));
             async move {
                 sleep(delay).await;
                 session.write(&key, &value).await
@@ -84,7 +80,10 @@ impl RestartSequence<'_> {
             move_leader,
             request
         );
+        set_latency(Some(Duration::from_millis(100)));
         let (moved, first, second) = join3(moved, first, second).await;
+        set_latency(None);
+        sleep(Duration::from_secs(1)).await;
         moved.and(first).and(second)?;
         expect("the leader's position", self.leader().await?, new)
     }

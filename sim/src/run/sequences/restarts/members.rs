@@ -2,9 +2,9 @@
 
 use super::RestartSequence;
 use crate::run::plain_session::Session;
+use crate::run::sequences::checked::{Checked, expect, expect_errors};
 use crate::run::sequences::client::call;
 use crate::run::sequences::cluster::{address, set_latency};
-use crate::run::sequences::{Checked, expect, expect_errors};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
 use std::time::Duration;
@@ -52,7 +52,10 @@ impl RestartSequence<'_> {
         let config = &mut self.member(at).config;
         let (id, listener) = (config.member_id, &mut config.listen_peer[0]);
         listener.set_port(listener.port() + 1);
-        let url = format!("http://{listener}");
+        let (address, url) = (listener.to_string(), format!("http://{listener}"));
+        for member in &mut self.cluster.members {
+            member.config.members[at].peer_address.clone_from(&address);
+        }
         // Raft accepts one change at a time, so one of these two is repeated.
         let urls = || vec![url.clone()];
         let (first, second) = futures_util::join!(
@@ -136,12 +139,9 @@ impl RestartSequence<'_> {
             false => (&["unhealthy cluster"], &["cannot join the cluster"]),
         };
         expect_errors(self.log_in(at + 1).await?.add_learner().await, refusal)?;
-        let peers = (0..3).map(|at| self.member(at).config.listen_peer[0].to_string());
-        let peers = Vec::from_iter(peers);
+        let peers = self.member(at).config.members.clone();
         let learner = self.cluster.add(3, 2_000);
-        for (member, address) in learner.config.members.iter_mut().zip(peers) {
-            member.peer_address = address;
-        }
+        learner.config.members[..3].clone_from_slice(&peers);
         let Some(learner) = expect_errors(learner.start().await, exit)? else {
             return Ok(());
         };

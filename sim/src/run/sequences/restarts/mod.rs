@@ -4,9 +4,10 @@
 mod leaders;
 mod members;
 
+use super::checked::{Checked, expect, expect_errors};
 use super::client::{call, read_due};
 use super::cluster::{SequenceCluster, SequenceMember, set_latency};
-use super::{Checked, expect, expect_errors, random_text};
+use super::random::random_text;
 use crate::run::plain_session::Session;
 use gatehouse::config::V2PermissionCheckMode;
 use gatehouse::credential::jwt::Jwt;
@@ -37,7 +38,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     let snapshot_count = rng.one_of(&[5, 5, 10_000]);
     for _ in 0..3 {
         let member = cluster.add(3, 2_000);
-        member.config.token_ttl = 5 * member.config.election;
+        member.config.token_ttl = 4 * member.config.election;
         member.config.snapshot_count = snapshot_count;
         member.config.snapshot_part_bytes = 512;
         member.extras.http.v2 = Some(V2PermissionCheckMode::Apply);
@@ -59,8 +60,8 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
             1 | 2 => it.stop_one(at, rng).await?,
             3 => it.stop_all(at, rng).await?,
             4 => it.lose_quorum(at).await?,
-            5 | 6 => it.stay_idle(at, rng).await?,
-            7 => it.write_during_failover(rng).await?,
+            5 => it.stay_idle(at, rng).await?,
+            6 | 7 => it.write_during_failover(rng).await?,
             8 => it.write_during_transfer(rng).await?,
             9 | 10 => it.move_member(at, rng).await?,
             _ => it.reset_password(at, rng).await?,
@@ -193,8 +194,8 @@ impl RestartSequence<'_> {
         let new_age = Self::lease_age(&other).await?;
         if start.elapsed() > self.election / 4 {
             return Err(format!(
-                "the cluster answered only after {:?}",
-                start.elapsed()
+                "the cluster answered only after {} ms",
+                start.elapsed().as_millis()
             ));
         }
         expect_errors(
@@ -203,11 +204,11 @@ impl RestartSequence<'_> {
         )?;
         let keeps_age = !was_leader || self.member(at).extras.lease_checkpoints;
         let expected = if keeps_age { age } else { Duration::ZERO };
-        if new_age.abs_diff(expected) > self.election / 4
-            && !(was_leader && keeps_age && new_age < age)
-        {
+        if new_age.abs_diff(expected) > self.election / 4 {
             return Err(format!(
-                "the lease was {age:?} old, and is now {new_age:?} old"
+                "the lease was {} s old, and is now {} s old",
+                age.as_secs(),
+                new_age.as_secs()
             ));
         }
         self.start([at]).await
@@ -226,7 +227,7 @@ impl RestartSequence<'_> {
         sleep(self.election / 4).await;
         self.member(at).stop().await?;
         for other in [at + 1, at + 2] {
-            self.member(other).end(rng.chance(0.7)).await?;
+            self.member(other).end(rng.chance(0.5)).await?;
         }
         self.spawn(at);
         sleep(self.election / 10).await;
@@ -244,7 +245,9 @@ impl RestartSequence<'_> {
                 || new_age > self.lease_started.elapsed() + self.election
             {
                 return Err(format!(
-                    "the lease was {age:?} old, and is now {new_age:?} old at n{}",
+                    "the lease was {} s old, and is now {} s old at n{}",
+                    age.as_secs(),
+                    new_age.as_secs(),
                     at + 1
                 ));
             }
@@ -288,7 +291,10 @@ impl RestartSequence<'_> {
     /// Waits for checkpoints of the lease. The last entry before the wait is a login, whose simple token must expire.
     async fn stay_idle(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster.step("stay idle");
-        let (session, token_ttl) = (self.log_in(at).await?, self.member(at).config.token_ttl);
+        let token_ttl = self.member(at).config.token_ttl;
+        // The expiry of earlier tokens would be a later entry.
+        sleep(2 * token_ttl).await;
+        let session = self.log_in(at).await?;
         let token = session.token.clone().unwrap_or_default();
         let letters = token.bytes().take_while(u8::is_ascii_alphabetic).count();
         if !self.uses_jwt {
@@ -305,11 +311,9 @@ impl RestartSequence<'_> {
         if !self.member(at).extras.lease_checkpoints {
             return Ok(());
         }
-        if rng.chance(0.5) {
-            self.renew_near_checkpoint(at, rng).await?;
-        } else {
-            sleep(CHECKPOINT_INTERVAL * rng.one_of(&[1, 2])).await;
-        }
+        sleep(CHECKPOINT_INTERVAL).await;
+        self.stop_all(at, rng).await?;
+        self.renew_near_checkpoint(at, rng).await?;
         self.stop_all(at, rng).await
     }
 

@@ -1,0 +1,272 @@
+//! The sequence of one election: users campaign, proclaim, resign, give up, and lose their leases and permissions, while
+//! others observe the leader.
+
+use super::checked::{Checked, expect, expect_errors};
+use super::client::{call, read_due, response};
+use super::cluster::SequenceCluster;
+use super::random::random_text;
+use crate::run::plain_session::Session;
+use futures_util::FutureExt as _;
+use gatehouse::pb::v3electionpb::{self as election, election_client::ElectionClient};
+use gatehouse::pb::{authpb, etcdserverpb as pb};
+use gatehouse_clients::rng::Rng;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+use tonic::{Response, Status, Streaming};
+
+const NAME: &str = "election";
+const ROLE: &str = "candidate";
+const USERS: [&str; 4] = ["a", "b", "c", "d"];
+
+/// Time within which a step has had all its effects.
+const SETTLE_TIME: Duration = Duration::from_millis(300);
+
+struct Candidate {
+    user: usize,
+    lease: i64,
+    value: String,
+    call: JoinHandle<Result<Response<election::CampaignResponse>, Status>>,
+    /// The result of the call, once it has ended.
+    leader: Option<election::LeaderKey>,
+}
+
+struct ElectionSequence {
+    root: Session,
+    users: Vec<Session>,
+    /// The leader, followed by the waiting candidates.
+    queue: Vec<Candidate>,
+    /// The streams of Observe, each with the last value that it has reported.
+    observers: Vec<(Streaming<election::LeaderResponse>, Option<String>)>,
+}
+
+pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+    let session = cluster.add(1, 500).start().await?;
+    let mut it = ElectionSequence::set_up(session).await?;
+    for step in 1..=30 {
+        let (user, value) = (
+            rng.one_of(&[0, 1, 2, 3]),
+            format!("{step}{}", random_text(rng, 9)),
+        );
+        let place = it.queue.iter().position(|candidate| candidate.user == user);
+        match (place, rng.between(1, 7)) {
+            (_, 1) => it.observe(cluster).await?,
+            (None, _) => it.campaign(cluster, user, (step, value)).await?,
+            (Some(0), 2..=4) => it.proclaim(cluster, value).await?,
+            (Some(0), 5 | 6) => it.resign(cluster).await?,
+            (Some(place), 2 | 3) => {
+                cluster.step(format_args!("{} gives up", USERS[user]));
+                it.queue.remove(place).call.abort();
+            }
+            (Some(place), 4 | 5) => it.revoke_role(cluster, place).await?,
+            (Some(place), _) => it.revoke_lease(cluster, place).await?,
+        }
+        it.check().await?;
+    }
+    cluster.step("stop");
+    cluster.members[0].stop().await?;
+    for waiter in it.queue.iter_mut().skip(1) {
+        expect_errors(waiter.result().await, &["server stopped"])?;
+    }
+    Ok(())
+}
+
+impl Candidate {
+    async fn result(&mut self) -> Checked<election::CampaignResponse> {
+        sleep(SETTLE_TIME).await;
+        let ended = (&mut self.call).now_or_never().and_then(Result::ok);
+        let result = ended.ok_or_else(|| format!("{} still waits", USERS[self.user]))?;
+        response(async { result }).await
+    }
+}
+
+impl ElectionSequence {
+    async fn set_up(session: Session) -> Checked<ElectionSequence> {
+        session.add_role(ROLE).await?;
+        let name = ROLE.to_owned();
+        let perm = Some(authpb::Permission {
+            perm_type: authpb::permission::Type::Readwrite.into(),
+            key: format!("{NAME}/").into(),
+            range_end: format!("{NAME}0").into(),
+        });
+        call!(
+            session,
+            auth_client::AuthClient,
+            role_grant_permission,
+            pb::AuthRoleGrantPermissionRequest { name, perm }
+        )
+        .await?;
+        session.enable_auth(&["root"]).await?;
+        let (root, mut users) = (session.as_user("root", "root").await?, Vec::new());
+        for user in USERS {
+            root.add_user(user, false).await?;
+            root.grant_role(user, ROLE).await?;
+            users.push(session.as_user(user, user).await?);
+        }
+        Ok(ElectionSequence {
+            root,
+            users,
+            queue: Vec::new(),
+            observers: Vec::new(),
+        })
+    }
+
+    async fn observe(&mut self, cluster: &mut SequenceCluster) -> Checked {
+        cluster.step("observe");
+        let request = self
+            .root
+            .request(election::LeaderRequest { name: NAME.into() });
+        let stream =
+            response(ElectionClient::new(self.root.channel.clone()).observe(request)).await?;
+        self.observers.push((stream, None));
+        Ok(())
+    }
+
+    async fn campaign(
+        &mut self,
+        cluster: &mut SequenceCluster,
+        user: usize,
+        (lease, value): (i64, String),
+    ) -> Checked {
+        cluster.step(format_args!("{} campaigns with {value}", USERS[user]));
+        let session = &self.users[user];
+        call!(
+            session,
+            lease_client::LeaseClient,
+            lease_grant,
+            pb::LeaseGrantRequest {
+                id: lease,
+                ttl: 1_000
+            }
+        )
+        .await?;
+        let request = session.request(election::CampaignRequest {
+            name: NAME.into(),
+            lease,
+            value: value.clone().into(),
+        });
+        let mut client = ElectionClient::new(session.channel.clone());
+        let call = tokio::spawn(async move { client.campaign(request).await });
+        self.queue.push(Candidate {
+            user,
+            lease,
+            value,
+            call,
+            leader: None,
+        });
+        Ok(())
+    }
+
+    async fn proclaim(&mut self, cluster: &mut SequenceCluster, value: String) -> Checked {
+        cluster.step(format_args!("the leader proclaims {value}"));
+        let first = &mut self.queue[0];
+        first.value.clone_from(&value);
+        let session = &self.users[first.user];
+        let request = session.request(election::ProclaimRequest {
+            leader: first.leader.clone(),
+            value: value.into(),
+        });
+        response(ElectionClient::new(session.channel.clone()).proclaim(request))
+            .await
+            .map(drop)
+    }
+
+    async fn resign(&mut self, cluster: &mut SequenceCluster) -> Checked {
+        cluster.step("the leader resigns, and then proclaims");
+        let Candidate { user, leader, .. } = self.queue.remove(0);
+        let session = &self.users[user];
+        let mut client = ElectionClient::new(session.channel.clone());
+        response(client.resign(session.request(election::ResignRequest {
+            leader: leader.clone(),
+        })))
+        .await?;
+        let request = session.request(election::ProclaimRequest {
+            leader,
+            value: "late".into(),
+        });
+        expect_errors(response(client.proclaim(request)).await, &["not leader"]).map(drop)
+    }
+
+    /// `docs/behaviours.md`: Lock and Campaign "fail with the reason if the permission is revoked".
+    async fn revoke_role(&mut self, cluster: &mut SequenceCluster, place: usize) -> Checked {
+        let mut waiter = self.queue.remove(place);
+        let user = USERS[waiter.user];
+        cluster.step(format_args!("{user} loses its role"));
+        let revoke = pb::AuthUserRevokeRoleRequest {
+            name: user.to_owned(),
+            role: ROLE.to_owned(),
+        };
+        call!(self.root, auth_client::AuthClient, user_revoke_role, revoke).await?;
+        expect_errors(waiter.result().await, &["permission denied"])?;
+        self.root.grant_role(user, ROLE).await
+    }
+
+    async fn revoke_lease(&mut self, cluster: &mut SequenceCluster, place: usize) -> Checked {
+        let mut candidate = self.queue.remove(place);
+        cluster.step(format_args!("{} loses its lease", USERS[candidate.user]));
+        call!(
+            self.root,
+            lease_client::LeaseClient,
+            lease_revoke,
+            pb::LeaseRevokeRequest {
+                id: candidate.lease
+            }
+        )
+        .await?;
+        if place > 0 {
+            expect_errors(candidate.result().await, &["election: not leader"])?;
+        }
+        Ok(())
+    }
+
+    /// Checks that only the first candidate has been elected, and that the keys and the observers agree with the queue.
+    async fn check(&mut self) -> Checked {
+        sleep(SETTLE_TIME).await;
+        if let Some(first) = self
+            .queue
+            .first_mut()
+            .filter(|first| first.leader.is_none())
+        {
+            first.leader = first.result().await?.leader;
+        }
+        let ended = self
+            .queue
+            .iter()
+            .skip(1)
+            .filter(|waiter| waiter.call.is_finished());
+        expect(
+            "the number of waiters whose calls have ended",
+            ended.count(),
+            0,
+        )?;
+        let mut values = Vec::from_iter(self.queue.iter().map(|candidate| candidate.value.clone()));
+        let leader = values.first().cloned();
+        let mut stored = self.root.read_all(false).await?;
+        values.sort();
+        stored.sort();
+        expect("the list of candidates", stored, values)?;
+        let request = self
+            .root
+            .request(election::LeaderRequest { name: NAME.into() });
+        let text = |it: election::LeaderResponse| {
+            String::from_utf8_lossy(&it.kv.unwrap_or_default().value).into_owned()
+        };
+        let named = response(ElectionClient::new(self.root.channel.clone()).leader(request)).await;
+        expect(
+            "the leader",
+            named.map(text),
+            leader.clone().ok_or("election: no leader".to_owned()),
+        )?;
+        for (stream, last) in &mut self.observers {
+            let (reported, end) = read_due(stream).await;
+            let news = leader.clone().filter(|_| *last != leader);
+            expect(
+                "what an observer got",
+                (Vec::from_iter(reported.into_iter().map(text)), end),
+                (Vec::from_iter(news), None),
+            )?;
+            last.clone_from(&leader);
+        }
+        Ok(())
+    }
+}
