@@ -53,16 +53,13 @@ impl AuthStore {
     /// credential, [`ApplyError::UserNotFound`] for an unknown user, and [`ApplyError::PermissionDenied`] if the user
     /// lacks the role.
     pub(in crate::state) fn check_admin(&self, caller: &Caller) -> Result<(), ApplyError> {
-        match self.subject(caller)? {
-            UserOrExemptCaller::Unchecked => Ok(()),
-            UserOrExemptCaller::User(user)
-                if planted(Bug::MaintenanceRoleB)
-                    && self.planted_holds_any_maintenance_role(user) =>
-            {
-                Ok(())
-            }
-            UserOrExemptCaller::User(user) => self.check_root(user),
+        let UserOrExemptCaller::User(user) = self.subject(caller)? else {
+            return Ok(());
+        };
+        if planted(Bug::MaintenanceRoleB) && self.planted_holds_any_maintenance_role(user) {
+            return Ok(());
         }
+        self.check_root(user)
     }
 
     /// Checks that the caller has the role `root` or the maintenance role `role`. A maintenance role, such as
@@ -297,12 +294,16 @@ impl AuthStore {
 /// - A simple token needs no revision, because the replicated state records whether the token is valid and what its
 ///   user may do. An unrelated auth change therefore need not invalidate the token.
 fn claimed_revision(caller: &Caller) -> Option<u64> {
-    match caller.identity {
-        CallerIdentity::User(_, Credential::Jwt(_)) if planted(Bug::AuthRevisionIgnoredB) => None,
-        CallerIdentity::User(_, Credential::Jwt(claim)) => Some(claim.min(caller.auth_revision)),
-        CallerIdentity::User(..) if planted(Bug::StaleStampRefused) => Some(caller.auth_revision),
-        CallerIdentity::User(..) | CallerIdentity::Anonymous | CallerIdentity::Internal => None,
+    let CallerIdentity::User(_, credential) = &caller.identity else {
+        return None;
+    };
+    let Credential::Jwt(claim) = credential else {
+        return planted(Bug::StaleStampRefused).then_some(caller.auth_revision);
+    };
+    if planted(Bug::AuthRevisionIgnoredB) {
+        return None;
     }
+    Some(caller.auth_revision.min(*claim))
 }
 
 /// Permission checks on keys. They fail only with [`ApplyError::PermissionDenied`].
@@ -329,25 +330,26 @@ impl KeyAccess<'_> {
             let mut attached = leases.keys(put.lease);
             attached.try_for_each(|key| self.write(&KeyAndRangeEnd::single(key)))?;
         }
-        let unguarded = planted(Bug::PrevKvUnguardedA) && put.lease != 0;
-        if put.prev_kv && !unguarded {
-            self.read(&key)
-        } else {
-            Ok(())
+        if planted(Bug::PrevKvUnguardedA) && put.lease != 0 {
+            return Ok(());
         }
+        if put.prev_kv {
+            self.read(&key)?;
+        }
+        Ok(())
     }
 
     /// Checks that the caller may execute `delete`. The caller needs write permission on the range. If the request asks
     /// for the deleted key-value pairs, the caller also needs read permission on the range.
     pub(in crate::state) fn delete_range(&self, delete: &DeleteRange) -> Result<(), ApplyError> {
         self.write(&delete.range)?;
-        if delete.prev_kv && planted(Bug::PrevKvUnguardedB) {
-            self.read(&KeyAndRangeEnd::single(&delete.range.key))
-        } else if delete.prev_kv {
-            self.read(&delete.range)
-        } else {
-            Ok(())
+        if planted(Bug::PrevKvUnguardedB) && delete.prev_kv {
+            return self.read(&KeyAndRangeEnd::single(&delete.range.key));
         }
+        if delete.prev_kv {
+            self.read(&delete.range)?;
+        }
+        Ok(())
     }
 
     /// Checks that the caller has the permissions for all of `txn`: its comparisons and *both* branches, including
@@ -360,12 +362,12 @@ impl KeyAccess<'_> {
     }
 
     fn compares(&self, compares: &[Compare]) -> Result<(), ApplyError> {
-        compares
-            .iter()
-            .try_for_each(|compare| match planted(Bug::RequestOptionsB) {
-                true => self.read(&KeyAndRangeEnd::single(&compare.range.key)),
-                false => self.read(&compare.range),
-            })
+        compares.iter().try_for_each(|compare| {
+            if planted(Bug::RequestOptionsB) {
+                return self.read(&KeyAndRangeEnd::single(&compare.range.key));
+            }
+            self.read(&compare.range)
+        })
     }
 
     fn branch(&self, ops: &[TxnOp], leases: &LeaseTable) -> Result<(), ApplyError> {
@@ -373,22 +375,27 @@ impl KeyAccess<'_> {
             TxnOp::Range(Range { range, .. }) => self.read(range),
             TxnOp::Put(put) => self.put(put, leases),
             TxnOp::DeleteRange(delete) => self.delete_range(delete),
-            TxnOp::Txn(txn) => self.nested(txn, leases),
+            TxnOp::Txn(txn) => self
+                .planted_nested(txn, leases)
+                .unwrap_or_else(|| self.txn(txn, leases)),
         })
     }
 
-    fn nested(&self, txn: &Txn, leases: &LeaseTable) -> Result<(), ApplyError> {
-        if planted(Bug::NestedTxnUncheckedA) {
-            Ok(())
-        } else if planted(Bug::NestedTxnUncheckedB) {
-            self.compares(&txn.compares)?;
-            self.branch(&txn.success, leases)
-        } else if planted(Bug::NestedTxnUncheckedC) {
-            self.branch(&txn.success, leases)?;
-            self.branch(&txn.failure, leases)
-        } else {
-            self.txn(txn, leases)
+    /// Returns the result of a planted bug's incomplete check of a nested transaction, if such a bug is active.
+    fn planted_nested(&self, txn: &Txn, leases: &LeaseTable) -> Option<Result<(), ApplyError>> {
+        if planted(Bug::NestedTxnUncheckedB) {
+            return Some(
+                self.compares(&txn.compares)
+                    .and(self.branch(&txn.success, leases)),
+            );
         }
+        if planted(Bug::NestedTxnUncheckedC) {
+            return Some(
+                self.branch(&txn.success, leases)
+                    .and(self.branch(&txn.failure, leases)),
+            );
+        }
+        planted(Bug::NestedTxnUncheckedA).then_some(Ok(()))
     }
 
     fn covers(
