@@ -1,29 +1,22 @@
 //! Renders metrics in the Prometheus text format. Names are written unchanged, even where they break Prometheus
-//! conventions, because dashboards and alerts rely on etcd's names.
+//! conventions, because dashboards and alerts rely on etcd's names. `prometheus-client` would append `_total`.
 
 use super::Histogram;
-use prometheus::TextEncoder;
-use prometheus::proto::{self, LabelPair, Metric, MetricFamily, MetricType};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The Prometheus labels of one time series, as pairs of name and value. They distinguish the series from the other
-/// series of the same metric.
-pub(crate) type MetricLabels = Vec<LabelPair>;
+/// The labels of one time series, each as `name="value"`.
+pub(crate) type MetricLabels = Vec<String>;
 
 /// Builds the labels of a Prometheus series from pairs of name and value. The pairs must be sorted by name.
 pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> MetricLabels {
-    let pairs = pairs.into_iter().map(|(name, value)| {
-        let mut pair = LabelPair::default();
-        pair.set_name(name.to_owned());
-        pair.set_value(value.to_owned());
-        pair
-    });
-    pairs.collect()
+    let label = |(name, value)| format!("{name}=\"{}\"", escape(value).replace('"', "\\\""));
+    pairs.into_iter().map(label).collect()
 }
 
-/// The set of Prometheus metrics that makes up one response to `/metrics`.
+/// The set of Prometheus metrics that makes up one response to `/metrics`: the text of each, by name.
 #[derive(Default)]
-pub(crate) struct MetricsResponse(Vec<MetricFamily>);
+pub(crate) struct MetricsResponse(BTreeMap<String, String>);
 
 impl MetricsResponse {
     /// Adds a counter metric that has a single value and no labels. The value of a counter never decreases, except when
@@ -35,8 +28,7 @@ impl MetricsResponse {
     /// Adds a counter metric whose value is a duration. The duration is exported in seconds.
     #[cfg(not(simulated))]
     pub(crate) fn time(&mut self, name: &str, help: &str, value: Duration) {
-        let metric = counter_metric(MetricLabels::new(), seconds(value));
-        self.add(name, help, MetricType::COUNTER, vec![metric]);
+        self.add(name, help, "counter", &sample(name, &[], seconds(value)));
     }
 
     /// Adds a counter metric called `name`. Each item of `values` becomes one series of the metric, with the item's
@@ -47,9 +39,13 @@ impl MetricsResponse {
         help: &str,
         values: impl IntoIterator<Item = (MetricLabels, u64)>,
     ) {
-        let values = values.into_iter();
-        let metrics = values.map(|(labels, value)| counter_metric(labels, value as f64));
-        self.add(name, help, MetricType::COUNTER, metrics.collect());
+        let line = |(labels, value): (MetricLabels, u64)| sample(name, &labels, value as f64);
+        self.add(
+            name,
+            help,
+            "counter",
+            &String::from_iter(values.into_iter().map(line)),
+        );
     }
 
     /// Adds a gauge metric that has a single value and no labels.
@@ -65,14 +61,13 @@ impl MetricsResponse {
         help: &str,
         values: impl IntoIterator<Item = (MetricLabels, f64)>,
     ) {
-        let metrics = values.into_iter().map(|(labels, value)| {
-            let mut gauge = proto::Gauge::default();
-            gauge.set_value(value);
-            let mut metric = Metric::from_label(labels);
-            metric.set_gauge(gauge);
-            metric
-        });
-        self.add(name, help, MetricType::GAUGE, metrics.collect());
+        let line = |(labels, value): (MetricLabels, f64)| sample(name, &labels, value);
+        self.add(
+            name,
+            help,
+            "gauge",
+            &String::from_iter(values.into_iter().map(line)),
+        );
     }
 
     /// Adds a histogram metric called `name`. Each item of `histograms` becomes one series of the metric, with the
@@ -83,60 +78,58 @@ impl MetricsResponse {
         help: &str,
         histograms: impl IntoIterator<Item = (MetricLabels, &'h Histogram)>,
     ) {
-        let metrics = histograms.into_iter().map(|(labels, histogram)| {
-            let mut metric = Metric::from_label(labels);
-            metric.set_histogram(encode_histogram(histogram));
-            metric
-        });
-        self.add(name, help, MetricType::HISTOGRAM, metrics.collect());
+        let lines =
+            |(labels, histogram): (MetricLabels, _)| histogram_samples(name, &labels, histogram);
+        self.add(
+            name,
+            help,
+            "histogram",
+            &String::from_iter(histograms.into_iter().map(lines)),
+        );
     }
 
-    fn add(&mut self, name: &str, help: &str, kind: MetricType, metrics: Vec<Metric>) {
+    fn add(&mut self, name: &str, help: &str, kind: &str, samples: &str) {
         // A metric without any series is omitted entirely.
-        if metrics.is_empty() {
-            return;
+        if !samples.is_empty() {
+            let text = format!(
+                "# HELP {name} {}\n# TYPE {name} {kind}\n{samples}",
+                escape(help)
+            );
+            self.0.entry(name.to_owned()).or_default().push_str(&text);
         }
-        let mut family = MetricFamily::default();
-        family.set_name(name.to_owned());
-        family.set_help(help.to_owned());
-        family.set_field_type(kind);
-        family.set_metric(metrics);
-        self.0.push(family);
     }
 
     /// Renders all metrics in the Prometheus text format, sorted by metric name.
-    pub(crate) fn text(mut self) -> String {
-        self.0
-            .sort_unstable_by(|one, other| one.name().cmp(other.name()));
-        let text = TextEncoder::new().encode_to_string(&self.0);
-        text.expect("encoding the metrics cannot fail: each metric has a name and a value, and the output is a String")
+    pub(crate) fn text(self) -> String {
+        self.0.into_values().collect()
     }
 }
 
-fn counter_metric(labels: MetricLabels, value: f64) -> Metric {
-    let mut counter = proto::Counter::default();
-    counter.set_value(value);
-    let mut metric = Metric::from_label(labels);
-    metric.set_counter(counter);
-    metric
+fn escape(text: &str) -> String {
+    text.replace('\\', "\\\\").replace('\n', "\\n")
 }
 
-fn encode_histogram(histogram: &Histogram) -> proto::Histogram {
-    let buckets: Vec<_> = histogram
-        .cumulative()
-        .map(|(bound, count)| {
-            let mut bucket = proto::Bucket::default();
-            bucket.set_upper_bound(seconds(bound));
-            bucket.set_cumulative_count(count);
-            bucket
-        })
-        .collect();
-    let mut encoded = proto::Histogram::default();
+fn sample(name: &str, labels: &[String], value: f64) -> String {
+    match labels {
+        [] => format!("{name} {value}\n"),
+        _ => format!("{name}{{{}}} {value}\n", labels.join(",")),
+    }
+}
+
+fn histogram_samples(name: &str, labels: &[String], histogram: &Histogram) -> String {
+    let bucket = |bound: &str, count: u64| {
+        let labels = [labels, &[format!("le=\"{bound}\"")]].concat();
+        sample(&format!("{name}_bucket"), &labels, count as f64)
+    };
+    let buckets = histogram.cumulative();
+    let buckets =
+        String::from_iter(buckets.map(|(bound, count)| bucket(&seconds(bound).to_string(), count)));
     // The total is read after the buckets, so that no bucket exceeds it.
-    encoded.set_sample_count(histogram.count());
-    encoded.set_sample_sum(seconds(histogram.sum()));
-    encoded.set_bucket(buckets);
-    encoded
+    let count = histogram.count();
+    buckets
+        + &bucket("+Inf", count)
+        + &sample(&format!("{name}_sum"), labels, seconds(histogram.sum()))
+        + &sample(&format!("{name}_count"), labels, count as f64)
 }
 
 /// Converts `time` to seconds. The function divides the nanoseconds by 10^9 in a single step, because that gives the
