@@ -34,6 +34,7 @@ pub use batch::{RunSpec, run_all, run_each};
 pub use credentials::password::PASSWORD_MARKER;
 pub use exercised::PROPERTY_SITUATIONS;
 pub use recorder::{InjectedDelay, MemberState, RunDiagnostics};
+pub use sequences::SEQUENCES;
 
 use crate::etcd::Etcd;
 use cluster::{EtcdMembers, SimulatedCluster, latency_range};
@@ -319,11 +320,7 @@ fn run_sequences(
         match run_on_new_thread(seed, options, recorder, simulation) {
             Ok((checked, last_random)) => {
                 recorder.add_to_trace(&[last_random]);
-                Some(Verdict::violation(
-                    sequences::SEQUENCES,
-                    checked.err()?,
-                    Vec::new(),
-                ))
+                Some(Verdict::violation(SEQUENCES, checked.err()?, Vec::new()))
             }
             Err(payload) => Some(failures::panic_verdict(plan, payload.as_ref())),
         }

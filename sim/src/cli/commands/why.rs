@@ -12,7 +12,7 @@ use crate::cli::report_directory::ReportDirectory;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
-use gatehouse_sim::run::{FinishedRun, run};
+use gatehouse_sim::run::{FinishedRun, SEQUENCES, run};
 use gatehouse_sim::shrink::can_shrink;
 use gatehouse_sim::why::{BranchComparison, FailureExplanation, explain};
 use gatehouse_sim::{plan, report};
@@ -59,6 +59,10 @@ pub(crate) fn execute(
             run.scenario
         );
         return Err(CommandError::Usage(problem));
+    }
+    if run.verdict.property.as_deref() == Some(SEQUENCES) {
+        let problem = "a sequence has no branches to compare; `replay --verbose` prints its steps";
+        return Err(CommandError::Usage(format!("{}\n{problem}", run.verdict)));
     }
     let jobs = u32::try_from(args.jobs).unwrap_or(1);
     let mut progress = ProgressDisplay::up_to(RUNS_ESTIMATE, jobs, args.log.is_some());

@@ -37,7 +37,7 @@ pub(super) fn expect_errors<T>(result: Checked<T>, errors: &[&str]) -> Checked<O
         Ok(_) => Err(format!("there is no error, but it must be \"{expected}\"")),
         Err(error) if errors.is_empty() => Err(format!("the error \"{error}\" is unexpected")),
         Err(error) => Err(format!(
-            "the error is \"{error}\", but must be \"{expected}\""
+            "the step ends with \"{error}\", but must end with the error \"{expected}\""
         )),
     }
 }

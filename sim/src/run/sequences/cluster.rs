@@ -95,6 +95,8 @@ struct MemberProcess {
 #[derive(Default)]
 pub(super) struct SequenceCluster {
     pub(super) members: Vec<SequenceMember>,
+    /// The sequence's name in a plan.
+    name: String,
     /// Number and description of the current step.
     step: (u64, String),
     problem: Shared<Option<String>>,
@@ -118,6 +120,14 @@ pub(super) fn set_latency(latency: Option<Duration>) {
 }
 
 impl SequenceCluster {
+    pub(super) fn new(name: &str) -> SequenceCluster {
+        let name = name.to_owned();
+        SequenceCluster {
+            name,
+            ..SequenceCluster::default()
+        }
+    }
+
     /// Adds a machine, which is off. The first `size` machines are the initial members, and later ones join them.
     pub(super) fn add(&mut self, size: u64, heartbeat_ms: u64) -> &mut SequenceMember {
         let number = self.members.len() as u64 + 1;
@@ -156,7 +166,7 @@ impl SequenceCluster {
     /// Begins the next step. `replay --verbose` prints its description.
     pub(super) fn step(&mut self, description: impl Display) {
         self.step = (self.step.0 + 1, description.to_string());
-        tracing::info!(step = self.step.0, "{}", self.step.1);
+        tracing::info!("step {} of {}: {}", self.step.0, self.name, self.step.1);
     }
 
     /// Frees the machines' memory, and adds the current step to an error in `checked` or of a self-check.
@@ -167,11 +177,11 @@ impl SequenceCluster {
         for member in &self.members {
             member.machine.disk().wipe();
         }
-        let (number, step) = &self.step;
+        let (name, (number, step)) = (&self.name, &self.step);
         let step: String = step.chars().take(300).collect();
-        checked.map_err(|error| format!("at step {number} of the sequence ({step}), {error}"))?;
+        checked.map_err(|error| format!("at step {number} of {name} ({step}), {error}"))?;
         let problem = self.problem.lock().take();
-        problem.map_or(Ok(()), |problem| Err(format!("in the sequence, {problem}")))
+        problem.map_or(Ok(()), |problem| Err(format!("in {name}, {problem}")))
     }
 }
 

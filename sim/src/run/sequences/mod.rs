@@ -29,7 +29,8 @@ use gatehouse_clients::rng::{Rng, RngPurpose};
 use madsim::runtime::Runtime;
 use tracing::Dispatch;
 
-pub(super) const SEQUENCES: &str = "P34";
+/// The property that a failed sequence violates.
+pub const SEQUENCES: &str = "P34";
 
 /// Returns the result of one sequence, and a random number that depends on everything that happened in it.
 pub(super) fn simulate(
@@ -52,7 +53,8 @@ pub(super) fn simulate(
     let (handle, node) = (runtime.handle().clone(), runtime.create_node());
     let client = node.name("client").ip([10, 0, 1, 1].into()).build();
     let sequence = client.spawn(async move {
-        let cluster = &mut SequenceCluster::default();
+        let name = serde_json::json!(check);
+        let cluster = &mut SequenceCluster::new(name.as_str().unwrap_or_default());
         let rng = &mut Rng::new(seed, RngPurpose::Sequence);
         let checked = match check {
             ExtraCheck::KeySequence => keys::run(cluster, rng).await,

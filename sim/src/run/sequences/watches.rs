@@ -219,7 +219,7 @@ impl WatchStream {
             items.entry(id).or_default().extend(new);
         }
         expect(
-            "what the watches sent",
+            "what each watch sent (-1 is the whole stream)",
             items,
             std::mem::take(&mut self.due),
         )
