@@ -448,6 +448,8 @@ bugs! {
     ProgressRequestForgotten = "progress-request-forgotten" [P34],
     /// A member keeps running after a read has found a damaged value.
     DamagedValueIgnored = "damaged-value-ignored" [P34],
+    /// Blocks of the blob file that are freed behind the search for gaps count as too small, so the file keeps growing.
+    FreedBlocksNotReused = "freed-blocks-not-reused" [P34],
 }
 
 impl Bug {

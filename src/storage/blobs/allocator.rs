@@ -2,6 +2,7 @@
 //! written together are stored back to back.
 
 use super::BlobRef;
+use crate::planted::{Bug, planted};
 use std::cmp::Ordering;
 use std::ops::Range;
 
@@ -16,8 +17,8 @@ pub(super) struct BlobAllocator {
     free: usize,
     /// Contiguous range of free bytes in the blob file. New blobs are allocated from the start of this range.
     free_range: Range<u64>,
-    /// Number of free blocks at the time of the last failed search for a gap in the blob file. The allocator does not
-    /// search again until more blocks than this are free.
+    /// Number of free blocks in the gaps that the last pass over the blob file found too small. The allocator does not
+    /// start another pass until more blocks than this are free.
     skipped: usize,
     /// Whether the allocator does not know yet which blocks of the file are in use. This is the case while the store is
     /// being opened.
@@ -59,7 +60,7 @@ impl BlobAllocator {
     /// Switches from appending new blobs to filling the gaps in the blob file, if both conditions hold:
     ///
     /// - At least a quarter of the file is free.
-    /// - The free space has grown by more than an eighth since the last failed search for a gap.
+    /// - The free space exceeds that of the gaps which were too small in the last pass by more than an eighth.
     pub(super) fn maybe_reuse_gaps(&mut self) {
         let is_at_end = self.free_range.end == u64::MAX;
         let is_worth_it = self.free > self.skipped + self.skipped / 8;
@@ -171,15 +172,21 @@ impl BlobAllocator {
         let from = usize::try_from(self.free_range.end / block_bytes()).unwrap_or(usize::MAX);
         let from = from.min(self.ref_counts.len());
         let mut start = from;
+        if from == 0 {
+            self.skipped = 0;
+        }
         for block in from..self.ref_counts.len() {
             if self.ref_counts[block] > 0 {
                 if block - start >= wanted {
                     return start as u64 * block_bytes()..block as u64 * block_bytes();
                 }
+                self.skipped += block - start;
                 start = block + 1;
             }
         }
-        self.skipped = self.free - (self.ref_counts.len() - start);
+        if planted(Bug::FreedBlocksNotReused) {
+            self.skipped = self.free - (self.ref_counts.len() - start);
+        }
         start as u64 * block_bytes()..u64::MAX
     }
 }
