@@ -19,6 +19,9 @@ const MAGIC: [u8; 8] = *b"GHJMARK1";
 /// number, and a checksum over those three fields.
 pub(super) const MARK_BYTES: usize = 32;
 
+/// Number of generations that are tried for a record whose marker is gone. Each try computes the record's checksum.
+const UNMARKED_GENERATIONS_MAX: u64 = 16;
+
 /// A marker that ties the write-ahead log (journal) to its store. One is written to the journal before each sync of the
 /// store. It holds the store's id and the number of the transaction that makes the sync. Startup compares both with the
 /// store.
@@ -81,23 +84,44 @@ pub(super) fn find(bytes: &[u8]) -> Vec<JournalSyncMarker> {
 /// Returns whether the write-ahead log (journal) is newer than the store, which means that the store file is an
 /// outdated copy.
 ///
-/// `marks` holds the journal's markers, one of which is written before each sync of the store. The journal is newer if
-/// both conditions hold:
-///
-/// - A marker announces a sync that the store lacks.
-/// - The journal has a record from after that sync. This proves that the sync completed, and was not prevented by a
-///   power cut.
+/// It is newer if its first record follows a sync that the store lacks, which proves that this sync was not prevented by
+/// a power cut. The record's checksum depends on that sync's number. One of `marks` has the number, unless later records
+/// have overwritten the marker; it is then shortly before the record's own number.
 pub(super) fn is_newer_than_store(
     marks: &[JournalSyncMarker],
     store: DatabaseCommitAndSyncPosition,
     bytes: &[u8],
 ) -> bool {
-    let mut later = marks
-        .iter()
-        .filter(|mark| mark.store_id == store.store_id && mark.generation > store.generation);
+    let own = marks.iter().filter(|mark| mark.store_id == store.store_id);
+    let first = first_commit(bytes).unwrap_or(0);
+    let unmarked = first.saturating_sub(UNMARKED_GENERATIONS_MAX)..first;
+    let generations = own.map(|mark| mark.generation).chain(unmarked);
+    let mut later = generations.filter(|generation| *generation > store.generation);
     // Next to a new store, the journal is either empty or left over from another store.
     store.commit > 0
-        && later.any(|mark| record_at(seed(mark.store_id, mark.generation), bytes, 0).is_some())
+        && later.any(|generation| record_at(seed(store.store_id, generation), bytes, 0).is_some())
+}
+
+/// Returns the transaction number of the journal's first record, which can be read without its checksum seed.
+fn first_commit(bytes: &[u8]) -> Option<u64> {
+    let mut number = bytes.get(HEADER_BYTES..)?.strip_prefix(&[COMMIT_TAG])?;
+    prost::encoding::decode_varint(&mut number).ok()
+}
+
+/// Returns whether `marks` announce two syncs that the store lacks. A start after a power cut writes its marker over the
+/// one of the interrupted sync, so the first of the two has completed, even if no record has followed it.
+pub(super) fn announce_two_later_syncs(
+    marks: &[JournalSyncMarker],
+    store: DatabaseCommitAndSyncPosition,
+) -> bool {
+    let own = marks.iter().filter(|mark| mark.store_id == store.store_id);
+    let mut later = own
+        .map(|mark| mark.generation)
+        .filter(|generation| *generation > store.generation);
+    store.commit > 0
+        && later
+            .next()
+            .is_some_and(|first| later.any(|other| other != first))
 }
 
 /// Describes how the write-ahead log (journal) fails to match the store. Returns the middle of the error message "the
@@ -112,12 +136,7 @@ pub(super) fn describe_mismatch(
     if marked.is_none() && !marks.is_empty() {
         return "belongs to a different store than";
     }
-    // A record's transaction number can be read without knowing its checksum seed.
-    let first = bytes.get(HEADER_BYTES..).and_then(|message| {
-        let mut number = message.strip_prefix(&[COMMIT_TAG])?;
-        prost::encoding::decode_varint(&mut number).ok()
-    });
-    match marked.max(first) {
+    match marked.max(first_commit(bytes)) {
         None => "is missing or empty, and is needed by",
         Some(number) if number > store.commit => "is newer than",
         Some(_) => "is older than",

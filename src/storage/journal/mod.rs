@@ -135,7 +135,8 @@ impl Journal {
             )));
         }
         let has_generation = journal.records > 0 || own.is_some();
-        let is_newer = journal.records == 0 && mark::is_newer_than_store(&marks, position, &bytes);
+        let is_newer = journal.records == 0 && mark::is_newer_than_store(&marks, position, &bytes)
+            || mark::announce_two_later_syncs(&marks, position);
         if !position.accepts_journal(has_generation, journal.newest) || is_newer {
             let how = mark::describe_mismatch(&bytes, &marks, position);
             return Err(StorageError::OtherJournal { how });
