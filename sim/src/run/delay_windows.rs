@@ -43,6 +43,8 @@ impl InjectedDelayTracker {
         let counter = tracker.clone();
         let mut rng = Rng::new(seed, RngPurpose::Windows);
         let held: Vec<_> = plan.windows.clone();
+        // Delays can overload a member for as long as clients retry, so the cluster needs time to recover from them.
+        let (duration, mut end) = (Duration::from_millis(plan.limit_ms / 2), None);
         set_delay_fn(Some(Box::new(move |window, member| {
             counter.count(window);
             let subject =
@@ -54,6 +56,9 @@ impl InjectedDelayTracker {
             let Some(held) = held.iter().find(applies) else {
                 return scheduled;
             };
+            if Instant::now() > *end.get_or_insert_with(|| Instant::now() + duration) {
+                return scheduled;
+            }
             // Always generate both random values, so that the decision for this visit to the window does not change the
             // random values of later visits.
             let (hold, ms) = (
