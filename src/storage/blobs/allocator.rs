@@ -63,7 +63,12 @@ impl BlobAllocator {
     /// - The free space exceeds that of the gaps which were too small in the last pass by more than an eighth.
     pub(super) fn maybe_reuse_gaps(&mut self) {
         let is_at_end = self.free_range.end == u64::MAX;
-        let is_worth_it = self.free > self.skipped + self.skipped / 8;
+        // Appending uses the free blocks at the end, so they are no reason for a pass.
+        let at_end = self
+            .ref_counts
+            .len()
+            .saturating_sub(blocks(0..self.free_range.start).len());
+        let is_worth_it = self.free > at_end + self.skipped + self.skipped / 8;
         if is_at_end && is_worth_it && self.free >= self.ref_counts.len() / 4 {
             self.free_range = 0..0;
         }
@@ -210,6 +215,17 @@ mod tests {
     fn blob(offset: u64, len: u64) -> BlobRef {
         let bytes = vec![0; usize::try_from(len).unwrap()];
         BlobRef::new(offset, &bytes).unwrap()
+    }
+
+    #[test]
+    fn free_space_at_the_end_of_the_file_starts_no_further_pass() {
+        let (mut space, len) = (BlobAllocator::default(), 100 * block_bytes());
+        let offsets = [(); 2].map(|()| space.allocate(len));
+        space.release(blob(offsets[1], len));
+        space.maybe_reuse_gaps();
+        assert_eq!(space.allocate(1), offsets[1]);
+        space.maybe_reuse_gaps();
+        assert_eq!(space.free_range, offsets[1] + 1..u64::MAX);
     }
 
     #[test]

@@ -159,7 +159,6 @@ impl BlobChangeSet {
     fn flush(&mut self) -> io::Result<()> {
         if !self.buffer.is_empty() {
             self.blobs.write(self.buffer_at, &self.buffer)?;
-            self.buffer_at += self.buffer.len() as u64;
             self.buffer.clear();
         }
         Ok(())

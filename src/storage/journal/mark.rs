@@ -108,8 +108,8 @@ fn first_commit(bytes: &[u8]) -> Option<u64> {
     prost::encoding::decode_varint(&mut number).ok()
 }
 
-/// Returns whether `marks` announce two syncs that the store lacks. A start after a power cut writes its marker over the
-/// one of the interrupted sync, so the first of the two has completed, even if no record has followed it.
+/// Returns whether `marks` announce two syncs that the store lacks. A start after a power cut removes the
+/// marker of the interrupted sync, so the first of the two has completed, even if no record has followed it.
 pub(super) fn announce_two_later_syncs(
     marks: &[JournalSyncMarker],
     store: DatabaseCommitAndSyncPosition,

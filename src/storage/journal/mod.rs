@@ -141,12 +141,33 @@ impl Journal {
             let how = mark::describe_mismatch(&bytes, &marks, position);
             return Err(StorageError::OtherJournal { how });
         }
+        journal
+            .erase_interrupted_marker(&marks, position.generation)
+            .map_err(redb::Error::Io)?;
         if planted(Bug::JournalReplayMissesLast) {
             records.pop();
         }
         // A cleanly closed store already contains its transactions, even the unsynced ones.
         records.retain(|record| record.commit > position.commit);
         Ok((journal, records))
+    }
+
+    /// Erases the marker of a sync after `generation` that a power cut has prevented, unless the next marker will
+    /// overwrite it. Two such markers would look like those of a newer journal.
+    fn erase_interrupted_marker(
+        &self,
+        marks: &[mark::JournalSyncMarker],
+        generation: u64,
+    ) -> io::Result<()> {
+        let next = mark::next_offset(self.end, self.marked_at);
+        let own = marks.iter().filter(|mark| mark.store_id == self.store_id);
+        for mark in own
+            .filter(|mark| mark.generation > generation && mark.at >= self.end && mark.at != next)
+        {
+            self.file.write(mark.at, &[0; MARK_BYTES])?;
+            self.file.sync_data()?;
+        }
+        Ok(())
     }
 
     /// Restarts the journal at offset 0, and invalidates all records that it holds. Call this after transaction number
@@ -213,7 +234,6 @@ impl Journal {
             "journal records must have ascending transaction numbers"
         );
         let mut buffer = std::mem::take(&mut self.buffer);
-        buffer.clear();
         buffer.resize(HEADER_BYTES, 0);
         record
             .encode(&mut buffer)
@@ -286,5 +306,31 @@ impl Journal {
     /// holds at most the marker that was written when the store was created.
     pub(super) fn is_blank(&self) -> bool {
         self.is_blank
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use redb::backends::InMemoryBackend;
+
+    #[test]
+    fn two_interrupted_syncs_do_not_make_the_journal_newer_than_its_store() {
+        let position = DatabaseCommitAndSyncPosition {
+            store_id: 7,
+            commit: 5,
+            generation: 5,
+            journaled: 5,
+            last_synced_blob: None,
+        };
+        let file = InMemoryBackend::new();
+        file.set_len(1 << 20).unwrap();
+        file.write(mark::next_offset(0, None), &mark::encode(7, 5))
+            .unwrap();
+        file.write(mark::next_offset(800 << 10, None), &mark::encode(7, 9))
+            .unwrap();
+        let (mut journal, _) = Journal::open(Box::new(file), position).unwrap();
+        journal.write_sync_marker(6).unwrap();
+        assert!(Journal::open(journal.file, position).is_ok());
     }
 }

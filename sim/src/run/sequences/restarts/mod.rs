@@ -311,10 +311,27 @@ impl RestartSequence<'_> {
         if !self.member(at).extras.lease_checkpoints {
             return Ok(());
         }
-        sleep(CHECKPOINT_INTERVAL).await;
+        self.miss_renewal(at).await?;
         self.stop_all(at, rng).await?;
         self.renew_near_checkpoint(at, rng).await?;
         self.stop_all(at, rng).await
+    }
+
+    /// Renews the lease while a member is down, and starts the member only after the next checkpoint.
+    async fn miss_renewal(&mut self, at: usize) -> Checked {
+        self.cluster
+            .step(format_args!("renew the lease while n{} is down", at + 1));
+        self.member(at).stop().await?;
+        self.lease_started = Instant::now();
+        self.log_in(at + 1).await?.renew(LEASE).await?;
+        sleep(CHECKPOINT_INTERVAL + 2 * self.election).await;
+        self.start([at]).await?;
+        match Self::lease_age(&self.log_in(at).await?).await? {
+            age if age + self.election < CHECKPOINT_INTERVAL => {
+                Err(format!("the lease is only {} s old there", age.as_secs()))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Renews the lease, and does so again over a slow network when its checkpoint is about to be written.
