@@ -441,6 +441,10 @@ bugs! {
     LeaseCheckpointA = "lease-checkpoint/a" [P34],
     /// A restarted member ignores the lease checkpoints that it replays from its log, and so extends the leases.
     LeaseCheckpointB = "lease-checkpoint/b" [P34],
+    /// A member that catches up by the log ignores the checkpoints of the renewals that it has missed.
+    LeaseCheckpointC = "lease-checkpoint/c" [P34],
+    /// A start writes to the store and the journal before the commit counter refuses them.
+    RefusedStartWrites = "refused-start-writes" [P34],
     /// The leader waits for ever for a snapshot transfer that it has aborted because the receiver's URLs changed.
     SnapshotTransferForgotten = "snapshot-transfer-forgotten" [P34],
     /// A progress request that waits for a watch's start revision is answered only when the stream has something else

@@ -198,7 +198,7 @@ impl RunningMember {
             peers,
             ticker: RaftTicker::new(clock.clone(), config.heartbeat),
             token_keeper: token_keeper(&config, &clock, &common),
-            lease_keeper: lease_keeper(&config, options, &common),
+            lease_keeper: lease_keeper(&config, options, loaded.last_index, &common),
             version_keeper: ClusterVersionUpgrader::new(own, &config, &common.request_ids),
             watches: Arc::clone(&common.watches),
             queue,
@@ -242,9 +242,20 @@ fn first_status(storage: &Storage, term: u64, last_index: u64, applied_index: u6
     }
 }
 
-fn lease_keeper(config: &Config, options: StartOptions, common: &SharedNodeState) -> LeaseExpirer {
+fn lease_keeper(
+    config: &Config,
+    options: StartOptions,
+    log_end: u64,
+    common: &SharedNodeState,
+) -> LeaseExpirer {
     let (clock, request_ids) = (&common.lease_clock, &common.request_ids);
-    LeaseExpirer::new(config, options.lease_checkpoints, clock, request_ids)
+    LeaseExpirer::new(
+        config,
+        options.lease_checkpoints,
+        log_end,
+        clock,
+        request_ids,
+    )
 }
 
 fn token_keeper(config: &Config, clock: &Clock, common: &SharedNodeState) -> TokenLifetimeManager {

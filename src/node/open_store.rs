@@ -47,6 +47,7 @@ pub(super) async fn open_as(
     disk: &Disk,
 ) -> Result<(Storage, LoadedStore, DatabaseCommitCounter), MemberError> {
     let backend = disk.backend().map_err(MemberError::Disk)?;
+    let counter = DatabaseCommitCounter::read(&disk.register()).map_err(MemberError::Disk)?;
     let identity = StoreOpenOrCreateOptions {
         cluster_id,
         member_id,
@@ -54,6 +55,7 @@ pub(super) async fn open_as(
         version,
         may_create,
         new_store_id: disk.generate_store_id(),
+        counter: Some(counter),
     };
     let open_error = |cause| MemberError::Open {
         disk: disk.to_string(),

@@ -31,14 +31,14 @@ pub(crate) struct DatabaseCommitCounter {
 
 /// The decoded contents of one intact record in the file that counts the store's database commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct DatabaseCommitCounterRecord {
-    store_id: u64,
-    number: u64,
+pub(crate) struct DatabaseCommitCounterRecord {
+    pub(super) store_id: u64,
+    pub(super) number: u64,
 }
 
 /// The result of reading the commit counter file, which records the number of the store's latest durable transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum DatabaseCommitCounterReadResult {
+pub(crate) enum DatabaseCommitCounterReadResult {
     Missing,
     Intact(DatabaseCommitCounterRecord),
     /// The commit counter file is damaged: it holds two records, and neither of them is intact.
@@ -48,22 +48,34 @@ enum DatabaseCommitCounterReadResult {
     NewerFormat(u32),
 }
 
+/// What a start has found in the store and its journal, before it writes to them.
+#[derive(Clone, Copy)]
+pub(super) struct RecoveredStore {
+    pub(super) store_id: u64,
+    /// Number of the latest transaction in the store or the journal.
+    pub(super) commit: u64,
+    /// Whether the store is new.
+    pub(super) created: bool,
+    /// Whether a used journal lies beside a new store, which means that the previous store was lost.
+    pub(super) has_orphaned_journal: bool,
+}
+
 impl DatabaseCommitCounter {
-    /// Opens the commit counter, which counts the store's durable transactions in the separate file `register`. Checks
-    /// that the `loaded` store has all counted transactions, and then updates the count.
+    /// Reads the counter file, against which [`Storage::open`](super::Storage::open) checks the store.
+    pub(crate) fn read(
+        register: &DatabaseCommitCounterFileHandle,
+    ) -> io::Result<DatabaseCommitCounterReadResult> {
+        register.read().map(decode_slots)
+    }
+
+    /// Begins to count the durable transactions of the `loaded` store in the file `register`.
     ///
     /// Opening the store writes to it, and those writes must be durable before this call. A new store file must get its
     /// final name only after this call.
-    ///
-    /// # Errors
-    /// Returns [`StorageError::LostCommits`], [`StorageError::LostStore`], [`StorageError::Uncounted`],
-    /// [`StorageError::ForeignCounter`] or [`StorageError::NewerFormat`] if the member must not serve from this store,
-    /// and [`StorageError::Failed`] on a disk error.
     pub(crate) fn open(
         register: DatabaseCommitCounterFileHandle,
         loaded: &LoadedStore,
     ) -> Result<DatabaseCommitCounter, StorageError> {
-        DatabaseCommitCounter::verify(register.read().map_err(redb::Error::Io)?, loaded)?;
         let commits = DatabaseCommitCounter {
             register,
             store_id: loaded.store_id,
@@ -71,14 +83,6 @@ impl DatabaseCommitCounter {
         let content = commits.encode(loaded.commit);
         commits.register.replace(content).map_err(redb::Error::Io)?;
         Ok(commits)
-    }
-
-    /// Checks that the `loaded` store has all transactions that the `slots` of the counter file have counted.
-    pub(super) fn verify(
-        slots: Option<[CommitRegisterSlot; 2]>,
-        loaded: &LoadedStore,
-    ) -> Result<(), StorageError> {
-        check(decode_slots(slots), loaded)
     }
 
     /// Records in the counter file that the database transaction with this `number` is durable. The counter file is
@@ -158,47 +162,45 @@ fn decode_slots(slots: Option<[CommitRegisterSlot; 2]>) -> DatabaseCommitCounter
     }
 }
 
-fn check(state: DatabaseCommitCounterReadResult, loaded: &LoadedStore) -> Result<(), StorageError> {
-    match state {
-        DatabaseCommitCounterReadResult::NewerFormat(found) => Err(StorageError::NewerFormat {
-            found,
-            known: FORMAT,
-        }),
-        DatabaseCommitCounterReadResult::Missing if loaded.has_orphaned_journal => Err(
-            StorageError::corrupt("a journal exists but its store is missing"),
-        ),
-        // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
-        DatabaseCommitCounterReadResult::Missing
-        | DatabaseCommitCounterReadResult::Intact(DatabaseCommitCounterRecord {
-            number: 1, ..
-        }) if loaded.created => Ok(()),
-        DatabaseCommitCounterReadResult::Intact(DatabaseCommitCounterRecord { number, .. })
-            if loaded.created =>
-        {
-            Err(StorageError::LostStore { commits: number })
+impl DatabaseCommitCounterReadResult {
+    /// Checks that `store` has all transactions that the counter has counted.
+    pub(super) fn check(self, store: RecoveredStore) -> Result<(), StorageError> {
+        match self {
+            Self::NewerFormat(found) => Err(StorageError::NewerFormat {
+                found,
+                known: FORMAT,
+            }),
+            Self::Missing if store.has_orphaned_journal => Err(StorageError::corrupt(
+                "a journal exists but its store is missing",
+            )),
+            // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
+            Self::Missing | Self::Intact(DatabaseCommitCounterRecord { number: 1, .. })
+                if store.created =>
+            {
+                Ok(())
+            }
+            Self::Intact(DatabaseCommitCounterRecord { number, .. }) if store.created => {
+                Err(StorageError::LostStore { commits: number })
+            }
+            Self::Missing => Err(StorageError::Uncounted { what: "missing" }),
+            Self::Damaged => Err(StorageError::Uncounted { what: "damaged" }),
+            Self::Intact(DatabaseCommitCounterRecord { store_id, .. })
+                if store_id != store.store_id =>
+            {
+                Err(StorageError::ForeignCounter {
+                    found: store_id,
+                    expected: store.store_id,
+                })
+            }
+            Self::Intact(DatabaseCommitCounterRecord { number, .. }) if number > store.commit => {
+                Err(StorageError::LostCommits {
+                    found: store.commit,
+                    noted: number,
+                    missing: number - store.commit,
+                })
+            }
+            Self::Intact(_) => Ok(()),
         }
-        DatabaseCommitCounterReadResult::Missing => {
-            Err(StorageError::Uncounted { what: "missing" })
-        }
-        DatabaseCommitCounterReadResult::Damaged => {
-            Err(StorageError::Uncounted { what: "damaged" })
-        }
-        DatabaseCommitCounterReadResult::Intact(DatabaseCommitCounterRecord {
-            store_id, ..
-        }) if store_id != loaded.store_id => Err(StorageError::ForeignCounter {
-            found: store_id,
-            expected: loaded.store_id,
-        }),
-        DatabaseCommitCounterReadResult::Intact(DatabaseCommitCounterRecord { number, .. })
-            if number > loaded.recovered_commit =>
-        {
-            Err(StorageError::LostCommits {
-                found: loaded.recovered_commit,
-                noted: number,
-                missing: number - loaded.recovered_commit,
-            })
-        }
-        DatabaseCommitCounterReadResult::Intact(_) => Ok(()),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Loads a store at startup: checks its owner and format, and reads and validates its contents.
 
 use super::blobs::{BlobRef, split};
+use super::commit_counter::DatabaseCommitCounterReadResult;
 use super::entry::decode_entry_row;
 use super::revision_gaps::check_history;
 use super::row_checksum::{ChecksummedTable, PrintableRedbKey, verify_checksum};
@@ -43,6 +44,8 @@ pub(crate) struct StoreOpenOrCreateOptions<'a> {
     pub(crate) may_create: bool,
     /// Store id to use if the store is created. It must be unique among all stores.
     pub(crate) new_store_id: u64,
+    /// The commit counter that the store must match. Only tests of the store alone have none.
+    pub(crate) counter: Option<DatabaseCommitCounterReadResult>,
 }
 
 /// The state that is read from a store when it is opened.
@@ -73,12 +76,6 @@ pub(crate) struct LoadedStore {
     pub(crate) store_id: u64,
     /// Sequence number of the store's latest database transaction. This is not raft's commit index.
     pub(crate) commit: u64,
-    /// Sequence number of the latest database transaction that was found at startup, either in the store or in its
-    /// write-ahead log (journal). Opening the store commits one more transaction, which this number does not count.
-    pub(crate) recovered_commit: u64,
-    /// Whether startup found a used write-ahead log (journal) but no store, and therefore created a new store. This
-    /// means that the previous store file was lost.
-    pub(crate) has_orphaned_journal: bool,
     /// Whether the store did not exist and was created while opening.
     pub(crate) created: bool,
     /// Total size in bytes of all stored versions of all keys.
@@ -179,7 +176,6 @@ pub(super) fn last_index(database: &Database) -> Result<u64, StorageError> {
 /// themselves are not read.
 pub(super) fn load(
     database: &Database,
-    recovered_commit: u64,
     created: bool,
 ) -> Result<(LoadedStore, Vec<BlobRef>), StorageError> {
     let store = database.begin_read()?;
@@ -207,8 +203,6 @@ pub(super) fn load(
         log_size,
         store_id: meta.number(STORE_ID_KEY)?,
         commit: meta.number(COMMIT_KEY)?,
-        recovered_commit,
-        has_orphaned_journal: false,
         created,
         kv_bytes,
     };

@@ -50,9 +50,11 @@ pub(crate) use snapshot::{SnapshotCursor, StoreSnapshot, part};
 pub(crate) use space_usage::StoreSpaceEstimateInputs;
 pub(crate) use transaction::{CommitDurability, StoreTransaction, TransactionTables};
 
+use crate::planted::{Bug, planted};
 use crate::state::PersistedStateRecords;
 use blobs::{BlobFile, BlobFileSyncGuard};
 use changed_rows::RowChangeTracker;
+use commit_counter::RecoveredStore;
 use journal::Journal;
 use panic_guard::StoreHealth;
 use protobuf::Message as _;
@@ -96,6 +98,8 @@ impl Storage {
     ///   cluster id, or if `identity` does not allow creating a store yet.
     /// - [`StorageError::OtherJournal`] or [`StorageError::OtherBlobs`] if the journal or the file of large values is
     ///   from a different point in time than the store.
+    /// - [`StorageError::LostCommits`], [`StorageError::LostStore`], [`StorageError::Uncounted`] or
+    ///   [`StorageError::ForeignCounter`] if the store does not match its commit counter.
     /// - [`StorageError::Corrupt`] if the store is inconsistent.
     /// - [`StorageError::Failed`] on a disk error.
     pub(crate) fn open(
@@ -129,7 +133,17 @@ impl Storage {
         }
         let (journal, records) = Journal::open(journal, position)?;
         blobs.verify_witness(position.last_synced_blob)?;
-        let orphaned = created && !journal.is_blank();
+        let recovered = RecoveredStore {
+            store_id: position.store_id,
+            commit: records.last().map_or(position.commit, |last| last.commit),
+            created,
+            has_orphaned_journal: created && !journal.is_blank(),
+        };
+        let check_counter = || identity.counter.map_or(Ok(()), |it| it.check(recovered));
+        // Nothing has been written yet, so the start can be repeated with the right files.
+        if !planted(Bug::RefusedStartWrites) {
+            check_counter()?;
+        }
         let storage = Storage {
             _close_guard: Arc::new(BlobFileSyncGuard {
                 blobs: blobs.clone(),
@@ -147,7 +161,6 @@ impl Storage {
             },
             health: health.clone(),
         };
-        let recovered_commit = records.last().map_or(position.commit, |last| last.commit);
         if created {
             let transaction = storage.begin(CommitDurability::Synced)?;
             transaction.tables().create(identity)?;
@@ -155,11 +168,10 @@ impl Storage {
         } else {
             storage.replay(&records, position.last_synced_blob.is_some())?;
         }
-        let (loaded, used) = load::load(&store_file.database, recovered_commit, created)?;
-        let loaded = LoadedStore {
-            has_orphaned_journal: orphaned,
-            ..loaded
-        };
+        if planted(Bug::RefusedStartWrites) {
+            check_counter()?;
+        }
+        let (loaded, used) = load::load(&store_file.database, created)?;
         storage.shared.blobs.init_allocator(&used)?;
         storage
             .shared

@@ -61,8 +61,8 @@ impl Storage {
         tables.put_number(CLUSTER_KEY, cluster_id)?;
         tables.put_number(FORCED_KEY, 1)?;
         drop(tables);
-        let number = transaction.commit()?;
+        transaction.commit()?;
         self.health
-            .guard(|| Ok(load::load(&self.store_file().database, number, false)?.0))
+            .guard(|| Ok(load::load(&self.store_file().database, false)?.0))
     }
 }

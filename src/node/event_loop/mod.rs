@@ -298,6 +298,11 @@ impl EventLoop {
                         .into();
                 }
             }
+            if message.get_msg_type() == MessageType::MsgAppend
+                && message.commit > self.raft.raft.raft_log.last_index()
+            {
+                self.lease_keeper.lags_behind(message.commit);
+            }
             // Raft rejects stale or unexpected messages, which are normal on a network.
             if let Err(reason) = self.raft.step(message) {
                 tracing::debug!(%reason, "raft rejected a message");

@@ -64,8 +64,13 @@ impl LeaseDeadlines {
 
     /// Moves the deadline of lease `id` forward to the remaining time of its last checkpoint, which has been applied at
     /// `now`. That time is rounded down to seconds, and must not shorten a deadline that is right or postponed.
-    pub(super) fn follow_checkpoint(&mut self, now: Duration, id: i64) {
-        if let Some(&TrackedLease { record, deadline }) = self.leases.get(&id) {
+    ///
+    /// Only a renewal up to `late_index` is corrected. The deadline of a later one is right, whereas a leader of an
+    /// earlier release can append a checkpoint that it computed before the renewal.
+    pub(super) fn follow_checkpoint(&mut self, now: Duration, id: i64, late_index: u64) {
+        if let Some(&TrackedLease { record, deadline }) = self.leases.get(&id)
+            && record.renewed_index <= late_index
+        {
             let latest = now + recorded_remaining_time(&record) + Duration::from_secs(1);
             let deadline = deadline.min(latest.max(self.postponed_until));
             self.set(id, TrackedLease { record, deadline });
@@ -216,9 +221,15 @@ mod tests {
         let mut deadlines = LeaseDeadlines::default();
         deadlines.applied(seconds(0), 7, record(100, 0, 1));
         deadlines.postpone_until(seconds(60));
-        for (recorded, expected) in [(60, 50), (49, 50), (30, 31), (1, 10)] {
+        for (late_index, recorded, expected) in [
+            (0, 30, 50),
+            (1, 60, 50),
+            (1, 49, 50),
+            (1, 30, 31),
+            (1, 1, 10),
+        ] {
             deadlines.applied(seconds(50), 7, record(100, recorded, 1));
-            deadlines.follow_checkpoint(seconds(50), 7);
+            deadlines.follow_checkpoint(seconds(50), 7, late_index);
             let left = deadlines.remaining_time(seconds(50), 7);
             assert_eq!(left, Some(seconds(expected)));
         }

@@ -85,11 +85,9 @@ pub(in crate::node) struct LeaseExpirer {
     expiries: BTreeMap<i64, (ExpiredLease, InternalProposalHandle)>,
     /// Log index that must be applied before the next checkpoint.
     checkpoint_index: u64,
-    /// A time at which the member has caught up after its start, and its applied index then. A renewal up to that index
-    /// may have been applied long after it was made, so checkpoints correct its deadline. They must not correct a later
-    /// one, because a leader of an earlier release can append a checkpoint that it computed before the renewal.
-    caught_up_at: Duration,
-    caught_up_index: u64,
+    /// A renewal up to this index may have been applied long after it was made: it was in the log at the start, or this
+    /// member lagged behind when it was committed.
+    late_index: u64,
     /// Pending proposal to expire keys of the v2 API. Such keys have their own expiry times instead of leases.
     v2_expiry: Option<InternalProposalHandle>,
     busy_periods: BusyPeriods,
@@ -100,6 +98,7 @@ impl LeaseExpirer {
     pub(in crate::node) fn new(
         config: &Config,
         uses_checkpoints: bool,
+        log_end_at_start: u64,
         clock: &Arc<SharedLeaseDeadlines>,
         request_ids: &Arc<RequestIdGenerator>,
     ) -> LeaseExpirer {
@@ -111,8 +110,7 @@ impl LeaseExpirer {
             leader_term: None,
             expiries: BTreeMap::new(),
             checkpoint_index: 0,
-            caught_up_at: clock.clock.mono() + CHECKPOINT_INTERVAL,
-            caught_up_index: 0,
+            late_index: log_end_at_start,
             v2_expiry: None,
             busy_periods: BusyPeriods::new(
                 config.heartbeat,
@@ -183,11 +181,16 @@ impl LeaseExpirer {
         let mut deadlines = self.clock.deadlines();
         for (id, record) in changes {
             deadlines.applied(now, id, record);
-            let is_estimated = now < self.caught_up_at
-                || record.is_some_and(|it| it.renewed_index <= self.caught_up_index);
-            if self.uses_checkpoints && is_estimated && !planted(Bug::LeaseCheckpointB) {
-                deadlines.follow_checkpoint(now, id);
+            if self.uses_checkpoints && !planted(Bug::LeaseCheckpointB) {
+                deadlines.follow_checkpoint(now, id, self.late_index);
             }
+        }
+    }
+
+    /// Records that the leader has committed entries up to `commit`, some of which this member has not received yet.
+    pub(in crate::node) fn lags_behind(&mut self, commit: u64) {
+        if !planted(Bug::LeaseCheckpointC) {
+            self.late_index = self.late_index.max(commit);
         }
     }
 
@@ -212,9 +215,6 @@ impl LeaseExpirer {
         // After a process pause, skip one tick to first handle the renewals that arrived meanwhile.
         let was_paused = self.last_tick + self.election_timeout < now;
         self.last_tick = now;
-        if now < self.caught_up_at {
-            self.caught_up_index = state.meta().applied_index;
-        }
         let cutoff = self.busy_periods.expiry_cutoff(now);
         if self.leader_term.is_none() || was_paused {
             return Vec::new();

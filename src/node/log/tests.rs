@@ -24,6 +24,7 @@ fn log() -> RaftLogStore {
         members: &[(1, MemberRecord::UNKNOWN)],
         may_create: true,
         new_store_id: 1,
+        counter: None,
     };
     let (storage, loaded) = Storage::open(
         InMemoryBackend::new(),

@@ -33,6 +33,7 @@ fn open(member_id: u64) -> (Storage, LoadedStore) {
         ],
         may_create: true,
         new_store_id: member_id,
+        counter: None,
     };
     Storage::open(
         InMemoryBackend::new(),

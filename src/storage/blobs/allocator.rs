@@ -179,6 +179,9 @@ impl BlobAllocator {
         let mut start = from;
         if from == 0 {
             self.skipped = 0;
+        } else {
+            // The rest of the current gap is too small as well.
+            self.skipped += from.saturating_sub(blocks(0..self.free_range.start).len());
         }
         for block in from..self.ref_counts.len() {
             if self.ref_counts[block] > 0 {
@@ -226,6 +229,19 @@ mod tests {
         assert_eq!(space.allocate(1), offsets[1]);
         space.maybe_reuse_gaps();
         assert_eq!(space.free_range, offsets[1] + 1..u64::MAX);
+    }
+
+    #[test]
+    fn rest_of_a_gap_that_was_too_small_starts_no_further_pass() {
+        let (mut space, block) = (BlobAllocator::default(), block_bytes());
+        let blobs = [10, 1, 100].map(|n| blob(space.allocate(n * block), n * block));
+        space.release(blobs[0]);
+        space.release(blobs[2]);
+        space.maybe_reuse_gaps();
+        assert_eq!(space.allocate(block), 0);
+        assert_eq!(space.allocate(20 * block), 11 * block);
+        space.maybe_reuse_gaps();
+        assert_eq!(space.free_range, 31 * block..u64::MAX);
     }
 
     #[test]

@@ -23,7 +23,7 @@ impl Storage {
             StorageError::Corrupt { what } => what,
             other => other.to_string(),
         };
-        let load = || load::load(&self.store_file().database, 0, false);
+        let load = || load::load(&self.store_file().database, false);
         let (loaded, used) = self.health.guard(load).map_err(describe)?;
         self.verify_large_values().map_err(describe)?;
         self.shared.blobs.recount(used)?;

@@ -2,6 +2,7 @@
 
 use crate::platform::{DataFile, Disk, OverlayFile};
 use crate::state::Version;
+use crate::storage::commit_counter::DatabaseCommitCounterReadResult;
 use crate::storage::{DatabaseCommitCounter, Storage, StorageError, StoreOpenOrCreateOptions};
 use std::io;
 use std::path::Path;
@@ -76,9 +77,9 @@ pub fn check_data_dir(data_dir: &Path) -> Result<DataDirSummary, DataDirCheckErr
     let store = open(DataFile::Store)?;
     let (journal, blobs) = (open(DataFile::Journal)?, open(DataFile::Blobs)?);
     let counter = Disk::file(path(DataFile::Store)).register();
-    let counter = counter.read().map_err(DataDirCheckError::Open)?;
+    let counter = DatabaseCommitCounter::read(&counter).map_err(DataDirCheckError::Open)?;
     // A member that has not created its store yet has a journal, but no commit counter.
-    if counter.is_none() && !path(DataFile::Store).exists() {
+    if counter == DatabaseCommitCounterReadResult::Missing && !path(DataFile::Store).exists() {
         return Err(DataDirCheckError::NoStore);
     }
     let any_member = StoreOpenOrCreateOptions {
@@ -88,9 +89,9 @@ pub fn check_data_dir(data_dir: &Path) -> Result<DataDirSummary, DataDirCheckErr
         version: Version::OLDEST,
         may_create: false,
         new_store_id: 0,
+        counter: Some(counter),
     };
     let (storage, loaded) = Storage::open(store, journal, blobs, &any_member, CACHE_BYTES)?;
-    DatabaseCommitCounter::verify(counter, &loaded)?;
     storage.verify_large_values()?;
     Ok(DataDirSummary {
         cluster_id: loaded.cluster_id,

@@ -70,6 +70,8 @@ pub(super) struct Journal {
     /// each sync of the store. The sync invalidates all records, so only the marker then shows which store the journal
     /// belongs to.
     marked_at: Option<u64>,
+    /// Offsets of the markers, found at the start, of a sync that the store lacks.
+    interrupted: Vec<u64>,
     /// Whether the write-ahead log (journal) was still unused at startup. An unused journal has no records. It holds at
     /// most the marker that was written when the store was created.
     is_blank: bool,
@@ -108,6 +110,7 @@ impl Journal {
             records: 0,
             newest: 0,
             marked_at: None,
+            interrupted: Vec::new(),
             is_blank: false,
             len,
             buffer: Vec::new(),
@@ -141,9 +144,10 @@ impl Journal {
             let how = mark::describe_mismatch(&bytes, &marks, position);
             return Err(StorageError::OtherJournal { how });
         }
-        journal
-            .erase_interrupted_marker(&marks, position.generation)
-            .map_err(redb::Error::Io)?;
+        let later = marks.iter().filter(|mark| {
+            mark.store_id == position.store_id && mark.generation > position.generation
+        });
+        journal.interrupted = later.map(|mark| mark.at).collect();
         if planted(Bug::JournalReplayMissesLast) {
             records.pop();
         }
@@ -152,20 +156,14 @@ impl Journal {
         Ok((journal, records))
     }
 
-    /// Erases the marker of a sync after `generation` that a power cut has prevented, unless the next marker will
-    /// overwrite it. Two such markers would look like those of a newer journal.
-    fn erase_interrupted_marker(
-        &self,
-        marks: &[mark::JournalSyncMarker],
-        generation: u64,
-    ) -> io::Result<()> {
-        let next = mark::next_offset(self.end, self.marked_at);
-        let own = marks.iter().filter(|mark| mark.store_id == self.store_id);
-        for mark in own
-            .filter(|mark| mark.generation > generation && mark.at >= self.end && mark.at != next)
-        {
-            self.file.write(mark.at, &[0; MARK_BYTES])?;
-            self.file.sync_data()?;
+    /// Erases the marker of a sync that a power cut has prevented, unless the marker at `next` will overwrite it. Two
+    /// such markers would look like those of a newer journal.
+    fn erase_interrupted_marker(&mut self, next: u64) -> io::Result<()> {
+        for at in std::mem::take(&mut self.interrupted) {
+            if at >= self.end && at != next {
+                self.file.write(at, &[0; MARK_BYTES])?;
+                self.file.sync_data()?;
+            }
         }
         Ok(())
     }
@@ -196,6 +194,7 @@ impl Journal {
             self.marked_at != Some(at),
             "a sync marker must not overwrite the previous one"
         );
+        self.erase_interrupted_marker(at)?;
         self.grow_to(at + MARK_BYTES as u64)?;
         self.file
             .write(at, &mark::encode(self.store_id, generation))?;

@@ -1,7 +1,12 @@
 //! Tests of the write-ahead log (journal): replay recovers what the store loses in a crash.
 
 use super::{IDENTITY, SharedMemoryBackend, append, entries};
-use crate::storage::{CommitDurability, LoadedStore, Storage, StorageError};
+use crate::storage::commit_counter::{
+    DatabaseCommitCounterReadResult, DatabaseCommitCounterRecord,
+};
+use crate::storage::{
+    CommitDurability, LoadedStore, Storage, StorageError, StoreOpenOrCreateOptions,
+};
 use raft::eraftpb::{Entry, HardState};
 use redb::StorageBackend as _;
 
@@ -187,11 +192,19 @@ fn startup_transaction_is_not_counted_as_recovered_from_disk() {
     let corrupt = files.crashed();
     drop(storage);
     corrupt.journal.write(20, &[0xff]).unwrap();
-    let (_, loaded) = corrupt.open();
-    assert_eq!(
-        (loaded.recovered_commit, loaded.commit),
-        (newest - 1, newest)
-    );
+    let counted = DatabaseCommitCounterRecord {
+        store_id: IDENTITY.new_store_id,
+        number: newest,
+    };
+    let identity = StoreOpenOrCreateOptions {
+        counter: Some(DatabaseCommitCounterReadResult::Intact(counted)),
+        ..IDENTITY
+    };
+    let opened = Storage::open(corrupt.store, corrupt.journal, corrupt.blobs, &identity, 0);
+    assert!(matches!(
+        opened,
+        Err(StorageError::LostCommits { missing: 1, .. })
+    ));
 }
 
 #[test]

@@ -35,6 +35,7 @@ const IDENTITY: StoreOpenOrCreateOptions<'_> = StoreOpenOrCreateOptions {
     ],
     may_create: true,
     new_store_id: 99,
+    counter: None,
 };
 const CACHE_BYTES: usize = 1 << 20;
 const PAGE_BYTES: usize = 4096;

@@ -83,7 +83,7 @@ pub(super) struct SequenceMember {
     pub(super) machine: Machine,
     program: Shared<Option<Program>>,
     process: Option<MemberProcess>,
-    problem: Shared<Option<String>>,
+    pub(super) problem: Shared<Option<String>>,
 }
 
 struct MemberProcess {

@@ -131,12 +131,21 @@ async fn start_with_files(
     use Source::{Missing, Newest, Older, OtherStore};
     restore(member, copies, sources);
     let [store, journal, counter, blobs] = sources;
+    let had_problem = member.problem.lock().is_some();
     let started = member.start().await;
     let read = match &started {
         Ok(session) => session.read_all(false).await,
         Err(error) => Err(error.clone()),
     };
     member.crash();
+    if store != blobs && !had_problem {
+        // `docs/server.md`: large values "are verified when they are read", so the member may have started.
+        let is_damaged_value = |it: &mut String| it.contains("checksum (member.blobs");
+        member.problem.lock().take_if(is_damaged_value);
+    }
+    if started.is_err() {
+        start_after_correction(member, &copies[Newest as usize], sources).await?;
+    }
     let reason = match (store, journal, counter, blobs) {
         (Newest, Newest, Missing, Newest) => "member.commits, is missing",
         (Newest, Newest, OtherStore, Newest) => "member.commits, belongs to store",
@@ -163,6 +172,24 @@ async fn start_with_files(
         Ok(values) => expect("the number of values", values.len(), expected.len())
             .and(expect("the data", &values, expected)),
     }
+}
+
+/// Replaces only the wrong files after a refused start, which must not have spoiled the others.
+async fn start_after_correction(
+    member: &mut SequenceMember,
+    newest: &DirectoryCopy,
+    sources: [Source; 4],
+) -> Checked {
+    for (file, source) in FILES.into_iter().zip(sources) {
+        if source != Source::Newest {
+            member.machine.disk().copy_file(file, &newest.disk);
+        }
+    }
+    let started = member.start().await;
+    let session = started.map_err(|error| format!("with the right files again: {error}"))?;
+    let values = session.read_all(false).await?;
+    member.crash();
+    expect("the data of the right files", &values, &newest.values)
 }
 
 /// Starts the member with some flags changed. `docs/server.md`: "The member recognises its data by its name or its peer

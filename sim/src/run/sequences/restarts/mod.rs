@@ -14,6 +14,7 @@ use gatehouse::credential::jwt::Jwt;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::state::PasswordHash;
 use gatehouse_clients::rng::Rng;
+use madsim::net::NetSim;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -311,21 +312,34 @@ impl RestartSequence<'_> {
         if !self.member(at).extras.lease_checkpoints {
             return Ok(());
         }
-        self.miss_renewal(at).await?;
+        self.miss_renewal(at, true).await?;
+        self.miss_renewal(at, false).await?;
         self.stop_all(at, rng).await?;
         self.renew_near_checkpoint(at, rng).await?;
         self.stop_all(at, rng).await
     }
 
-    /// Renews the lease while a member is down, and starts the member only after the next checkpoint.
-    async fn miss_renewal(&mut self, at: usize) -> Checked {
-        self.cluster
-            .step(format_args!("renew the lease while n{} is down", at + 1));
-        self.member(at).stop().await?;
+    /// Renews the lease while a member is down or cut off, and lets the member return only after the next checkpoint.
+    async fn miss_renewal(&mut self, at: usize, stops: bool) -> Checked {
+        let absence = if stops { "down" } else { "cut off" };
+        self.cluster.step(format_args!(
+            "renew the lease while n{} is {absence}",
+            at + 1
+        ));
+        if stops {
+            self.member(at).stop().await?;
+        } else {
+            NetSim::current().clog_node(self.member(at).machine.node());
+        }
         self.lease_started = Instant::now();
         self.log_in(at + 1).await?.renew(LEASE).await?;
         sleep(CHECKPOINT_INTERVAL + 2 * self.election).await;
-        self.start([at]).await?;
+        if stops {
+            self.start([at]).await?;
+        } else {
+            NetSim::current().unclog_node(self.member(at).machine.node());
+            sleep(2 * self.election).await;
+        }
         match Self::lease_age(&self.log_in(at).await?).await? {
             age if age + self.election < CHECKPOINT_INTERVAL => {
                 Err(format!("the lease is only {} s old there", age.as_secs()))
