@@ -78,7 +78,8 @@ pub(super) async fn open_as(
     }
     // Opening may have written to the disk, to initialise a new store or to repair an existing one.
     disk.barrier().await.map_err(MemberError::Disk)?;
-    let counted = blocking(|| DatabaseCommitCounter::open(disk.register(), &loaded));
+    let counted =
+        blocking(|| DatabaseCommitCounter::open(disk.register(), loaded.store_id, loaded.commit));
     let commits = counted.map_err(open_error)?;
     disk.mark_initialised().map_err(MemberError::Disk)?;
     Ok((storage, loaded, commits))

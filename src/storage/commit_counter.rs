@@ -6,7 +6,7 @@
 //! once the transaction is durable, so the counter never runs ahead of the store. It can lag behind, by at most the
 //! transactions committed during the last two syncs of the counter file.
 
-use super::{LoadedStore, StorageError};
+use super::StorageError;
 use crate::platform::{CommitRegisterSlot, DatabaseCommitCounterFileHandle, REGISTER_BYTES};
 use std::io;
 use xxhash_rust::xxh3::xxh3_64;
@@ -61,26 +61,24 @@ pub(super) struct RecoveredStore {
 }
 
 impl DatabaseCommitCounter {
-    /// Reads the counter file, against which [`Storage::open`](super::Storage::open) checks the store.
+    /// Reads the counter file, against which `Storage::open` checks the store.
     pub(crate) fn read(
         register: &DatabaseCommitCounterFileHandle,
     ) -> io::Result<DatabaseCommitCounterReadResult> {
         register.read().map(decode_slots)
     }
 
-    /// Begins to count the durable transactions of the `loaded` store in the file `register`.
+    /// Begins to count the durable transactions of a store in the file `register`, starting at `commit`.
     ///
     /// Opening the store writes to it, and those writes must be durable before this call. A new store file must get its
     /// final name only after this call.
     pub(crate) fn open(
         register: DatabaseCommitCounterFileHandle,
-        loaded: &LoadedStore,
+        store_id: u64,
+        commit: u64,
     ) -> Result<DatabaseCommitCounter, StorageError> {
-        let commits = DatabaseCommitCounter {
-            register,
-            store_id: loaded.store_id,
-        };
-        let content = commits.encode(loaded.commit);
+        let commits = DatabaseCommitCounter { register, store_id };
+        let content = commits.encode(commit);
         commits.register.replace(content).map_err(redb::Error::Io)?;
         Ok(commits)
     }
