@@ -62,8 +62,15 @@ pub(crate) mod message_hooks {
     pub type Fates = crate::message_hooks::MessageDeliveryFn;
     #[deprecated(note = "renamed to `RaftMessageSummary`")]
     pub type Letter = crate::message_hooks::RaftMessageSummary;
+    #[deprecated(note = "renamed to `MessageDeliveryDecision`")]
+    pub use crate::message_hooks::MessageDeliveryDecision as MessageFate;
     #[deprecated(note = "renamed to `MessageObserver`")]
     pub use crate::message_hooks::MessageObserver as Onlooker;
+    #[cfg(simulated)]
+    #[deprecated(note = "renamed to `MessageDeliveryFn`")]
+    pub type MessageFateFn = crate::message_hooks::MessageDeliveryFn;
+    #[deprecated(note = "renamed to `RaftMessageSummary`")]
+    pub use crate::message_hooks::RaftMessageSummary as MessageInfo;
 }
 
 pub(crate) mod node {
@@ -198,6 +205,10 @@ pub(crate) mod platform {
             Self::insecure_skip_verify(files)
         }
     }
+    #[deprecated(note = "renamed to `DatabaseCommitCounterFileHandle`")]
+    pub type CommitRegister = crate::platform::DatabaseCommitCounterFileHandle;
+    #[deprecated(note = "renamed to `RedundantFlushSkippingStream`")]
+    pub type FlushFilterStream<S> = crate::platform::RedundantFlushSkippingStream<S>;
 }
 
 pub(crate) mod server {
@@ -273,6 +284,16 @@ pub(crate) mod state {
             self.check_not_corrupt()
         }
     }
+    #[deprecated(note = "renamed to `CallerPrivilegeLevel`")]
+    pub use crate::state::CallerPrivilegeLevel as CallerClass;
+    #[deprecated(note = "renamed to `KeyOrAuthChangeEvent`")]
+    pub use crate::state::KeyOrAuthChangeEvent as StateEvent;
+    #[deprecated(note = "renamed to `RpcAuthorisationRequirement`")]
+    pub use crate::state::RpcAuthorisationRequirement as AuthRequirement;
+    #[deprecated(note = "renamed to `PersistedStateRecords`")]
+    pub type StateImage = crate::state::PersistedStateRecords;
+    #[deprecated(note = "renamed to `KvValueSource`")]
+    pub use crate::state::KvValueSource as ValueSource;
 }
 
 pub(crate) mod state_v2 {
@@ -353,6 +374,18 @@ pub(crate) mod state_v2 {
             self.is_removal()
         }
     }
+    #[deprecated(note = "renamed to `V2AuthWritesAndResponse`")]
+    pub type AuthChangePlan = crate::state::v2::V2AuthWritesAndResponse;
+    #[deprecated(note = "renamed to `V2CallerRoleNames`")]
+    pub use crate::state::v2::V2CallerRoleNames as CallerRoles;
+    #[deprecated(note = "renamed to `V2KeyOrDirectoryListing`")]
+    pub type NodeListing = crate::state::v2::V2KeyOrDirectoryListing;
+    #[deprecated(note = "renamed to `UserOrRoleChange`")]
+    pub use crate::state::v2::UserOrRoleChange as RecordChange;
+    #[deprecated(note = "renamed to `V2KeyOrSubtree`")]
+    pub type V2KeyScope = crate::state::v2::V2KeyOrSubtree;
+    #[deprecated(note = "renamed to `PersistedV2StateRecords`")]
+    pub type V2StateImage = crate::state::v2::PersistedV2StateRecords;
 }
 
 pub(crate) mod window {
@@ -361,6 +394,8 @@ pub(crate) mod window {
     #[cfg(simulated)]
     #[deprecated(note = "renamed to `WindowDelayFn`")]
     pub type Stretch = crate::window::WindowDelayFn;
+    #[deprecated(note = "renamed to `ServerDelayPoint`")]
+    pub use crate::window::ServerDelayPoint as DelayWindow;
     #[cfg(simulated)]
     #[deprecated(note = "renamed to `set_delay_fn`")]
     pub use crate::window::set_delay_fn as stretch;

@@ -61,6 +61,8 @@ pub(crate) mod plan {
     pub use crate::plan::PlanReadError as ReadError;
     #[deprecated(note = "renamed to `PlanStep`")]
     pub type Step = crate::plan::PlanStep;
+    #[deprecated(note = "renamed to `NetworkAndDiskLoadEstimate`")]
+    pub type WorkEstimate = crate::plan::NetworkAndDiskLoadEstimate;
 }
 
 pub(crate) mod rng {
@@ -86,6 +88,8 @@ pub(crate) mod fuzz {
 pub(crate) mod labels {
     #[deprecated(note = "renamed to `PlanStepProgressByLabel`")]
     pub type Labels = crate::labels::PlanStepProgressByLabel;
+    #[deprecated(note = "renamed to `PlanStepProgressByLabel`")]
+    pub type StepLabels = crate::labels::PlanStepProgressByLabel;
 }
 
 pub(crate) mod token {

@@ -663,6 +663,8 @@ pub(crate) mod search_aliases {
     pub use crate::search::SearchOutcome as Settled;
     #[deprecated(note = "renamed to `NonLinearizabilityExplanation`")]
     pub type Explanation = crate::search::NonLinearizabilityExplanation;
+    #[deprecated(note = "renamed to `NonLinearizabilityExplanation`")]
+    pub type NoOrderExplanation = crate::search::NonLinearizabilityExplanation;
 }
 
 #[allow(
