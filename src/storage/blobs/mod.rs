@@ -15,7 +15,7 @@ mod reference;
 pub(super) use change::BlobChangeSet;
 pub(super) use close_guard::BlobFileSyncGuard;
 pub(super) use packing::BlobDefragmenter;
-pub(super) use reference::{BlobRef, join, split};
+pub(super) use reference::{BlobRef, REFERENCE_BYTES, join, split};
 
 use super::StorageError;
 use crate::tuning;

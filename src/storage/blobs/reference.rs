@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// which never starts with a zero byte.
 const REFERENCE_TAG: u8 = 0;
 
-const REFERENCE_BYTES: usize = 1 + 8 + 4 + 8;
+pub(in crate::storage) const REFERENCE_BYTES: usize = 1 + 8 + 4 + 8;
 
 /// Location and checksum of a blob in the blob file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

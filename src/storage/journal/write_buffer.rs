@@ -6,6 +6,7 @@
 use crate::state::{KvRecord, KvRevision, StateMeta, StoreWrite};
 use crate::storage::blobs::BlobRef;
 use crate::storage::reader::KvTableSnapshot;
+use crate::storage::rows::version::size_once_stored;
 use crate::tuning;
 use imbl::OrdMap;
 use raft::eraftpb::{Entry, HardState};
@@ -31,7 +32,7 @@ pub(in crate::storage) struct WriteBuffer {
     pub(in crate::storage) versions: OrdMap<KvRevision, KvRecord>,
     /// Total size in bytes of the buffered entries, keys and values.
     pub(in crate::storage) bytes: usize,
-    /// Total size in bytes of the keys and values in this buffer. The store-wide total from
+    /// Size in bytes that the buffered key versions will have in the store. The store-wide total from
     /// [`Storage::kv_bytes`](crate::storage::Storage::kv_bytes) already includes these bytes.
     pub(in crate::storage) kv_bytes: u64,
     /// Whether any buffered write removes a key version. If so, the buffer must be flushed, because the amount of freed
@@ -65,16 +66,15 @@ impl WriteBuffer {
         self.hard_state = Some(hard_state.clone());
     }
 
-    /// Adds `writes`, the changes from one applied log entry, to the buffer. Returns the total size in bytes of the
-    /// keys and values in those writes.
+    /// Adds `writes`, the changes from one applied log entry, to the buffer. Returns the stored size of their key
+    /// versions.
     pub(in crate::storage) fn add_writes(&mut self, writes: &[StoreWrite]) -> u64 {
         let before = self.kv_bytes;
         for write in writes {
             match write {
                 StoreWrite::Kv(at, version) => {
-                    let bytes = version.key.len() + version.value.len();
-                    self.bytes += bytes;
-                    self.kv_bytes += bytes as u64;
+                    self.bytes += version.key.len() + version.value.len();
+                    self.kv_bytes += size_once_stored(version);
                     self.versions.insert(*at, version.clone());
                 }
                 StoreWrite::KvGone(at) => {

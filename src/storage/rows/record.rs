@@ -231,15 +231,19 @@ pub(crate) fn conf_state(members: &BTreeMap<u64, MemberRecord>) -> ConfState {
     ConfState::from((voters, learners))
 }
 
-pub(in crate::storage) fn encode_kv(record: &KvRecord) -> Vec<u8> {
-    let message = pb::KvRecord {
+pub(super) fn kv_message(record: &KvRecord) -> pb::KvRecord {
+    pb::KvRecord {
         key: record.key.clone(),
         create_revision: record.create_revision,
         version: record.version,
         lease: record.lease,
         tombstone: record.tombstone,
         value: record.value.clone(),
-    };
+    }
+}
+
+pub(in crate::storage) fn encode_kv(record: &KvRecord) -> Vec<u8> {
+    let message = kv_message(record);
     // With room for the checksum, appending it does not move the row.
     let mut row = Vec::with_capacity(message.encoded_len() + CHECKSUM_BYTES);
     message.encode_raw(&mut row);

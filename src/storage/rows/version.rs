@@ -1,12 +1,13 @@
 //! Encoding of key versions as rows. A large value is stored in the blob file.
 
-use super::record::{decode_kv, encode_kv};
+use super::record::{decode_kv, encode_kv, kv_message};
 use super::row_checksum::CHECKSUM_BYTES;
 use crate::state::KvRecord;
 use crate::storage::StorageError;
-use crate::storage::blobs::{BlobChangeSet, BlobReader, BlobRef, join, split};
+use crate::storage::blobs::{BlobChangeSet, BlobReader, BlobRef, REFERENCE_BYTES, join, split};
 use crate::tuning;
 use bytes::Bytes;
+use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
 /// Protobuf field number of `value` in `gatehousepb.KvRecord`. No field of that message has a higher number, so `value`
@@ -94,6 +95,16 @@ pub(in crate::storage) fn inline_row(
         None => row.resize(row.len() + len, 0),
     }
     Ok(row)
+}
+
+/// Returns what [`size_of_version`] will be for the row of `version`.
+pub(in crate::storage) fn size_once_stored(version: &KvRecord) -> u64 {
+    let mut message = kv_message(version);
+    let mut outside = 0;
+    if version.value.len() >= tuning::blob_bytes() {
+        outside = REFERENCE_BYTES + std::mem::take(&mut message.value).len();
+    }
+    (message.encoded_len() + CHECKSUM_BYTES + outside) as u64
 }
 
 /// Returns the number of bytes that one version of a key occupies in storage. This is the size of its row, including

@@ -15,7 +15,7 @@ use super::tables::{
     HARD_STATE_KEY, JOURNALED_KEY, KV, LEASES, LOG, MEMBER_KEY, MEMBERS, META, ROLES, STATE_KEY,
     STORE_ID_KEY, TOKENS, USERS, V2, VERSION_KEY,
 };
-use super::version::{encode_version, size_of_version};
+use super::version::{encode_version, size_of_version, size_once_stored};
 use super::{StorageError, StoreOpenOrCreateOptions, record};
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
@@ -429,8 +429,15 @@ impl<'t> TransactionTables<'t> {
         let rows = versions.map(|(key, version)| {
             let row = encode_version(version, &mut self.blobs.borrow_mut())?;
             let (blob, _) = split(&row)?;
-            self.kv_bytes
-                .set(self.kv_bytes.get() + size_of_version(&row, blob));
+            let size = size_of_version(&row, blob);
+            if cfg!(simulated) {
+                assert_eq!(
+                    size,
+                    size_once_stored(version),
+                    "storing a buffered version must not change the quota in use"
+                );
+            }
+            self.kv_bytes.set(self.kv_bytes.get() + size);
             self.row_changes.record(KV, &key);
             Ok((key, append_checksum(KV, &key, row)))
         });

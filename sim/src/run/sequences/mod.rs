@@ -45,10 +45,7 @@ pub(super) fn simulate(
         _ => output,
     };
     let _guard = output.as_ref().map(tracing::dispatcher::set_default);
-    let growth_bytes = plan
-        .tuning
-        .get("blob_growth_bytes")
-        .map_or(0, |bytes| *bytes as u64);
+    let plan = plan.clone();
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
     let (handle, node) = (runtime.handle().clone(), runtime.create_node());
     let client = node.name("client").ip([10, 0, 1, 1].into()).build();
@@ -64,7 +61,7 @@ pub(super) fn simulate(
             ExtraCheck::FileSequence => files::run(cluster, rng).await,
             ExtraCheck::JwtSequence => jwt::run(cluster, rng, &log).await,
             ExtraCheck::ElectionSequence => elections::run(cluster, rng).await,
-            ExtraCheck::SpaceSequence => space::run(cluster, rng, growth_bytes).await,
+            ExtraCheck::SpaceSequence => space::run(cluster, rng, &plan).await,
             _ => unreachable!("the check is not a sequence"),
         };
         cluster.finish(checked).await

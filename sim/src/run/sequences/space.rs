@@ -7,6 +7,7 @@ use super::cluster::SequenceCluster;
 use crate::run::plain_session::Session;
 use gatehouse::config::AutoCompactionRetention as Retention;
 use gatehouse::pb::etcdserverpb as pb;
+use gatehouse_clients::plan::Plan;
 use gatehouse_clients::rng::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,12 +30,11 @@ struct SpaceSequence {
     revisions: Vec<(Instant, i64)>,
 }
 
-/// `growth_bytes` is the step by which the file of large values grows.
-pub(super) async fn run(
-    cluster: &mut SequenceCluster,
-    rng: &mut Rng,
-    growth_bytes: u64,
-) -> Checked {
+pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng, plan: &Plan) -> Checked {
+    let tuned = |name| plan.tuning.get(name).map_or(0, |value| *value as u64);
+    let growth_bytes = tuned("blob_growth_bytes");
+    // `docs/design.md`: a block is free only when "the store has been synced in that state".
+    let syncs_in_each_round = tuned("journal_records").min(tuned("compaction_sync_rows")) <= KEYS;
     let member = cluster.add(1, 10_000);
     let retention = rng.one_of(&[
         Retention::Everything,
@@ -63,7 +63,7 @@ pub(super) async fn run(
         it.overwrite(cluster, rng).await?;
         it.compact(cluster).await?;
         let size = it.check_size(max).await?;
-        if round == 3 {
+        if round == 3 && syncs_in_each_round {
             max = size * 3 / 2 + growth_bytes;
         }
     }
