@@ -169,6 +169,15 @@ impl V2State {
         self.may_read(&self.access_of(caller_roles), scope)
     }
 
+    /// Whether `caller_roles` cover the path of `scope` only as a directory, and not as a plain key.
+    pub(crate) fn reads_only_directory(
+        &self,
+        caller_roles: &V2CallerRoleNames,
+        scope: &V2KeyOrSubtree,
+    ) -> bool {
+        self.access_of(caller_roles).read_level(scope) == V2AccessLevel::Directory
+    }
+
     /// Whether a caller who holds `caller_roles` may make the v2 write `write`. This is the check for
     /// `--v2-auth=receiver`, where the caller's role names were looked up earlier. The key patterns of the roles come
     /// from this state.

@@ -109,7 +109,6 @@ impl V2State {
         let has_full_access =
             self.auth.access(caller)?.read_level(scope) == V2AccessLevel::Anything;
         let mut events = self.history.events_for(scope, index);
-        Ok(events
-            .find(|(_, event)| has_full_access || event.path != scope.path || !event.has_value()))
+        Ok(events.find(|(_, event)| has_full_access || !event.is_of_plain_key(&scope.path)))
     }
 }

@@ -91,11 +91,10 @@ pub struct V2KeyEvent {
 }
 
 impl V2KeyEvent {
-    /// Whether the event concerns a key rather than only a directory. This is true if the changed node is a key either
-    /// before or after the change.
-    pub(super) fn has_value(&self) -> bool {
+    /// Whether the event changes `path`, and that is a key rather than a directory before or after the change.
+    pub(crate) fn is_of_plain_key(&self, path: &Path) -> bool {
         let mut nodes = [Some(&self.node), self.previous.as_ref()].into_iter();
-        nodes.any(|node| node.is_some_and(|node| !node.is_directory()))
+        self.path == *path && nodes.any(|node| node.is_some_and(|node| !node.is_directory()))
     }
 }
 

@@ -59,22 +59,24 @@ impl Api {
     /// the keys must be read.
     ///
     /// With `--v2-auth=receiver`, a request is checked only once, here. The method then returns a special identity that
-    /// passes all later checks, instead of the client's real identity.
+    /// passes all later checks, instead of the client's real identity. The third result then says whether the client may
+    /// read the path only as a directory.
     pub(super) async fn v2_authorise_read(
         &self,
         context: &V2RequestContext,
         scope: &V2KeyOrSubtree,
-    ) -> Result<(Caller, Arc<ReadView>), V2Error> {
+    ) -> Result<(Caller, Arc<ReadView>, bool), V2Error> {
         let view = self.v2_view(context).await?;
         let caller = self.v2_identify(context, &view).await?;
         if context.auth == V2PermissionCheckMode::Apply {
             view.state.v2().check_watch(&caller, scope)?;
-            return Ok((caller, view));
+            return Ok((caller, view, false));
         }
         let status = view.state.v2().caller_roles(&caller)?;
         let newest = self.node.view();
         let allowed = newest.state.v2().lets_read(&status, scope);
         allowed.then_some(()).ok_or(V2Rejection::Denied)?;
-        Ok((Caller::Decided, view))
+        let only_directory = newest.state.v2().reads_only_directory(&status, scope);
+        Ok((Caller::Decided, view, only_directory))
     }
 }

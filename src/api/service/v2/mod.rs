@@ -131,7 +131,7 @@ impl Api {
         scope: &V2KeyOrSubtree,
         quorum: bool,
     ) -> Result<(V2KeyOrDirectoryListing, V2ResponseHeaderValues), V2Error> {
-        let (caller, mut view) = self.v2_authorise_read(context, scope).await?;
+        let (caller, mut view, _) = self.v2_authorise_read(context, scope).await?;
         if context.auth == V2PermissionCheckMode::Receiver {
             view = match quorum {
                 true => self.node.barrier(context.deadline).await?,

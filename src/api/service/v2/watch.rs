@@ -19,6 +19,8 @@ pub(in crate::api) struct V2Watch {
     /// With `--v2-auth=receiver`, the permission is checked only when the watch is opened. The field then holds a
     /// special identity that passes all later checks.
     caller: Caller,
+    /// Whether the client behind that special identity must not see a plain key at the watched path.
+    only_directory: bool,
     scope: V2KeyOrSubtree,
     /// Position of this watch in the v2 API's sequence of changes. It is the index of the first change that the watch
     /// has not examined yet.
@@ -50,7 +52,7 @@ impl Api {
         scope: V2KeyOrSubtree,
         index: Option<u64>,
     ) -> Result<(V2Watch, V2ResponseHeaderValues), V2Error> {
-        let (caller, view) = self.v2_authorise_read(context, &scope).await?;
+        let (caller, view, only_directory) = self.v2_authorise_read(context, &scope).await?;
         let view = match context.auth {
             V2PermissionCheckMode::Apply => view,
             V2PermissionCheckMode::Receiver => self.node.view(),
@@ -65,6 +67,7 @@ impl Api {
         let watch = V2Watch {
             node: self.node.clone(),
             caller,
+            only_directory,
             scope,
             next,
             closing: self.closing.clone(),
@@ -102,7 +105,9 @@ impl V2Watch {
             {
                 Some((index, event)) => {
                     self.next = index + 1;
-                    return Some(event.clone());
+                    if !(self.only_directory && event.is_of_plain_key(&self.scope.path)) {
+                        return Some(event.clone());
+                    }
                 }
                 None => self.next = v2.index() + 1,
             }
