@@ -110,6 +110,12 @@ impl DatabaseCommitAndSyncPosition {
         self.journaled >= self.generation.max(1)
     }
 
+    /// Returns whether the store tracks its side files, but has no witness yet. Its rows can still refer to large values:
+    /// those that were written after the last sync of a closed store, or that a replay has found in the file.
+    pub(super) fn lacks_witness(self) -> bool {
+        self.tracks_side_files() && self.last_synced_blob.is_none()
+    }
+
     /// Returns whether a write-ahead log (journal) can belong to this store. Two conditions must hold:
     ///
     /// - `has_generation` is true: the journal has a record or marker that belongs to the store's latest sync.

@@ -52,6 +52,7 @@ pub(crate) use transaction::{CommitDurability, StoreTransaction, TransactionTabl
 
 use crate::planted::{Bug, planted};
 use crate::state::PersistedStateRecords;
+use crate::tuning;
 use blobs::{BlobFile, BlobFileSyncGuard};
 use changed_rows::RowChangeTracker;
 use commit_counter::RecoveredStore;
@@ -143,6 +144,11 @@ impl Storage {
         // Nothing has been written yet, so the start can be repeated with the right files.
         if !planted(Bug::RefusedStartWrites) {
             check_counter()?;
+        }
+        // The replay would make a large entry the witness, even in the wrong file.
+        let mut entries = records.iter().flat_map(|record| &record.entries);
+        if position.lacks_witness() && entries.any(|entry| entry.len() >= tuning::blob_bytes()) {
+            blobs.verify_length(&load::load(&store_file.database, false)?.1)?;
         }
         let storage = Storage {
             _close_guard: Arc::new(BlobFileSyncGuard {

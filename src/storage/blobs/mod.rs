@@ -140,19 +140,22 @@ impl BlobFile {
         }
     }
 
-    /// Marks the blobs in `used` as allocated and the rest of the file as free.
-    ///
-    /// # Errors
-    /// Returns [`StorageError::Corrupt`] if a blob extends beyond the end of the file.
-    pub(super) fn init_allocator(&self, used: &[BlobRef]) -> Result<(), StorageError> {
-        let mut state = self.state();
-        let len = state.len;
-        if let Some(lost) = used.iter().find(|blob| blob.end() > len) {
-            return Err(StorageError::corrupt(format!(
+    /// Returns [`StorageError::Corrupt`] if one of `used` extends beyond the end of the file.
+    pub(super) fn verify_length(&self, used: &[BlobRef]) -> Result<(), StorageError> {
+        let len = self.size_bytes();
+        match used.iter().find(|blob| blob.end() > len) {
+            Some(lost) => Err(StorageError::corrupt(format!(
                 "a row refers to byte {} of the file of large values, which has only {len} bytes",
                 lost.end()
-            )));
+            ))),
+            None => Ok(()),
         }
+    }
+
+    /// Marks the blobs in `used` as allocated and the rest of the file as free.
+    pub(super) fn init_allocator(&self, used: &[BlobRef]) -> Result<(), StorageError> {
+        self.verify_length(used)?;
+        let mut state = self.state();
         // Blobs released while the store was being opened are not in `used`, so they must not be freed again.
         (state.freed, state.retired) = (Vec::new(), VecDeque::new());
         state.entry_locations = LogEntryBlobOffsets::default();
