@@ -48,7 +48,7 @@ pub(crate) enum DatabaseCommitCounterReadResult {
     NewerFormat(u32),
 }
 
-/// What a start has found in the store and its journal, before it writes to them.
+/// The identity and latest transaction of a store, as read before the journal is replayed.
 #[derive(Clone, Copy)]
 pub(super) struct RecoveredStore {
     pub(super) store_id: u64,
