@@ -110,8 +110,8 @@ impl DatabaseCommitAndSyncPosition {
         self.journaled >= self.generation.max(1)
     }
 
-    /// Returns whether the store tracks its side files, but has no witness yet. Its rows can still refer to large values:
-    /// those that were written after the last sync of a closed store, or that a replay has found in the file.
+    /// Returns whether the store tracks its side files, but has no witness yet. Its rows can still refer to large values,
+    /// such as those that were written after the last sync of a closed store.
     pub(super) fn lacks_witness(self) -> bool {
         self.tracks_side_files() && self.last_synced_blob.is_none()
     }

@@ -148,7 +148,7 @@ impl Storage {
         // The replay would make a large entry the witness, even in the wrong file.
         let mut entries = records.iter().flat_map(|record| &record.entries);
         if position.lacks_witness() && entries.any(|entry| entry.len() >= tuning::blob_bytes()) {
-            blobs.verify_length(&load::load(&store_file.database, false)?.1)?;
+            blobs.verify_last(&load::load(&store_file.database, false)?.1)?;
         }
         let storage = Storage {
             _close_guard: Arc::new(BlobFileSyncGuard {

@@ -75,23 +75,21 @@ impl BlobChangeSet {
     /// `value` is a slice of a log entry that is already in the blob file, the reference points into that entry's blob.
     /// Otherwise `value` is written as a new blob.
     pub(in crate::storage) fn share_or_write(&mut self, value: &Bytes) -> io::Result<BlobRef> {
-        let state = self.blobs.state();
+        // One lock covers the lookup and the new reference, because the task that truncates the file also frees space.
+        let mut state = self.blobs.state();
         let known = state.entry_locations.find(value);
-        drop(state);
         if let Some(blob) = known.and_then(|offset| BlobRef::new(offset, value)) {
-            self.add_reference(blob);
+            state.share(blob);
+            self.acquired.push(blob);
             return Ok(blob);
         }
+        drop(state);
         self.write(value)
     }
 
     /// Records that one more row refers to the bytes of `blob`.
     pub(super) fn add_reference(&mut self, blob: BlobRef) {
-        if cfg!(simulated) {
-            let is_held = self.blobs.state().space.holds(blob);
-            assert!(is_held, "a row must not share a blob whose space is free");
-        }
-        self.blobs.state().space.add_reference(blob);
+        self.blobs.state().share(blob);
         self.acquired.push(blob);
     }
 
@@ -171,8 +169,7 @@ impl Drop for BlobChangeSet {
             return;
         }
         let mut state = self.blobs.state();
-        // Some known entry locations may point to the blobs that are freed here. It is unknown which ones, so drop them
-        // all.
+        // The buffered bytes of these blobs may not be in the file, even where another blob keeps their block in use.
         state.entry_locations.release_applied(u64::MAX);
         for blob in self.acquired.drain(..) {
             state.space.release(blob);

@@ -2,7 +2,7 @@
 //! writes are slices of the entry's buffer. A value's offset in the blob file can therefore be computed from its memory
 //! address.
 
-use super::BlobRef;
+use super::{BlobAllocator, BlobRef};
 use crate::tuning;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -23,8 +23,7 @@ pub(super) struct LogEntryBlobOffsets {
 #[derive(Debug)]
 struct LogEntryInBlobFile {
     bytes: Bytes,
-    /// Offset of the entry's data in the blob file.
-    offset: u64,
+    blob: BlobRef,
     index: u64,
 }
 
@@ -34,7 +33,7 @@ impl LogEntryBlobOffsets {
     pub(super) fn add(&mut self, index: u64, bytes: &Bytes, blob: BlobRef) {
         let source = LogEntryInBlobFile {
             bytes: bytes.clone(),
-            offset: blob.offset,
+            blob,
             index,
         };
         self.bytes += bytes.len();
@@ -50,7 +49,7 @@ impl LogEntryBlobOffsets {
         let (start, source) = self.entries.range(..=address).next_back()?;
         let within = address - start;
         let fits = within + slice.len() <= source.bytes.len();
-        fits.then_some(source.offset + within as u64)
+        fits.then_some(source.blob.offset + within as u64)
     }
 
     /// Stops tracking the log entries up to and including index `applied`, because their writes are in the store.
@@ -59,8 +58,17 @@ impl LogEntryBlobOffsets {
     /// memory use.
     pub(super) fn release_applied(&mut self, applied: u64) {
         let too_many = self.bytes > tuning::blob_tracked_bytes();
-        self.entries
-            .retain(|_, source| source.index > applied && !too_many);
+        self.retain(|source| source.index > applied && !too_many);
+    }
+
+    /// Stops tracking the entries whose space is free. Such an entry was removed from the log, but its proposal may be
+    /// appended again from the same memory.
+    pub(super) fn release_freed(&mut self, space: &BlobAllocator) {
+        self.retain(|source| space.holds(source.blob));
+    }
+
+    fn retain(&mut self, keeps: impl Fn(&LogEntryInBlobFile) -> bool) {
+        self.entries.retain(|_, source| keeps(source));
         self.bytes = self.entries.values().map(|source| source.bytes.len()).sum();
     }
 }

@@ -141,7 +141,7 @@ impl BlobFile {
     }
 
     /// Returns [`StorageError::Corrupt`] if one of `used` extends beyond the end of the file.
-    pub(super) fn verify_length(&self, used: &[BlobRef]) -> Result<(), StorageError> {
+    fn verify_length(&self, used: &[BlobRef]) -> Result<(), StorageError> {
         let len = self.size_bytes();
         match used.iter().find(|blob| blob.end() > len) {
             Some(lost) => Err(StorageError::corrupt(format!(
@@ -150,6 +150,13 @@ impl BlobFile {
             ))),
             None => Ok(()),
         }
+    }
+
+    /// Checks that this is the file to which `used` refers, for a store that has no witness.
+    pub(super) fn verify_last(&self, used: &[BlobRef]) -> Result<(), StorageError> {
+        self.verify_length(used)?;
+        let last = used.iter().max_by_key(|blob| blob.end());
+        last.map_or(Ok(()), |blob| self.read(*blob, &mut Vec::new()))
     }
 
     /// Marks the blobs in `used` as allocated and the rest of the file as free.
@@ -175,9 +182,11 @@ impl BlobFile {
     }
 
     /// Records that the data of the log entry at `index` is stored in the blob file at `blob`. `bytes` is the in-memory
-    /// copy of that data.
+    /// copy of that data. The blob becomes the witness at the next sync, like one that has just been written.
     pub(super) fn register_entry(&self, index: u64, bytes: &Bytes, blob: BlobRef) {
-        self.state().entry_locations.add(index, bytes, blob);
+        let mut state = self.state();
+        state.entry_locations.add(index, bytes, blob);
+        state.last = Some(blob);
     }
 
     /// Returns an empty change set for one store transaction. The change set records which blobs the transaction writes
@@ -283,6 +292,15 @@ impl BlobFile {
 }
 
 impl BlobFileState {
+    /// Records that one more row refers to `blob`.
+    fn share(&mut self, blob: BlobRef) {
+        if cfg!(simulated) {
+            let is_held = self.space.holds(blob);
+            assert!(is_held, "a row must not share a blob whose space is free");
+        }
+        self.space.add_reference(blob);
+    }
+
     /// Updates the blob file's in-memory state after the store has been synced. The sync has made the removal of some
     /// blobs durable. The space of those blobs can be reused as soon as no reader can access them.
     fn on_store_synced(&mut self) {
@@ -301,6 +319,7 @@ impl BlobFileState {
             .pop_front_if(|(readers, _)| readers.strong_count() == 0)
         {
             freed.iter().for_each(|blob| self.space.release(*blob));
+            self.entry_locations.release_freed(&self.space);
         }
     }
 }

@@ -334,3 +334,36 @@ fn journal_stores_large_entry_batches_as_references_into_the_blob_file() {
         assert_eq!(used(&files), (large_bytes() + 10) * entries.len());
     }
 }
+
+#[test]
+fn blob_file_from_before_a_replayed_reference_is_rejected() {
+    let files = InMemoryMemberFiles::default();
+    let (storage, _) = files.open();
+    append_put(&storage, 1);
+    sync(&storage);
+    let older = files.crashed().blobs;
+    let count = (tuning::blob_reference_bytes() / large_bytes() + 1) as u64;
+    let entries: Vec<_> = (2..2 + count).map(|index| put(index, 7).0).collect();
+    let journaled = storage.journal(&entries, &HardState::default());
+    journaled.unwrap().unwrap();
+    let replayed = files.crashed();
+    let _running = replayed.open();
+    let mut files = replayed.crashed();
+    older.set_len(files.blobs.len().unwrap()).unwrap();
+    files.blobs = older;
+    assert!(matches!(files.try_open(), Err(StorageError::OtherBlobs)));
+}
+
+#[test]
+fn entry_that_is_appended_again_does_not_refer_to_its_freed_blob() {
+    let files = InMemoryMemberFiles::default();
+    let (storage, _) = files.open();
+    let (first, _) = put(1, 7);
+    append(&storage, std::slice::from_ref(&first), 0, 0);
+    append(&storage, &[put(1, 8).0], 1, 0);
+    sync(&storage);
+    files.blobs.write(0, &vec![9; large_bytes()]).unwrap();
+    let again = [Entry { index: 2, ..first }];
+    append(&storage, &again, 1, 0);
+    assert_eq!(storage.entries(2, 3, u64::MAX).unwrap(), again);
+}
