@@ -298,7 +298,8 @@ pub(crate) mod state {
 
 pub(crate) mod state_v2 {
     use crate::state::v2::{
-        Caller, V2CallerRoleNames, V2EventAction, V2KeyEvent, V2KeyOrSubtree, V2Rejection, V2State,
+        Caller, V2AccessLevel, V2CallerRoleNames, V2EventAction, V2KeyEvent, V2KeyOrSubtree,
+        V2Rejection, V2State,
     };
 
     #[deprecated(note = "renamed to `V2CallerRoleNames`")]
@@ -350,6 +351,14 @@ pub(crate) mod state_v2 {
         #[deprecated(note = "renamed to `next_expiry`")]
         pub fn next_end(&self) -> Option<i64> {
             self.next_expiry()
+        }
+
+        #[deprecated(note = "the server no longer uses it")]
+        pub fn lets_read(&self, roles: &V2CallerRoleNames, scope: &V2KeyOrSubtree) -> bool {
+            match self.read_level_of(roles, scope) {
+                V2AccessLevel::Directory => !self.is_plain_key(&scope.path),
+                level => level == V2AccessLevel::Anything,
+            }
         }
 
         #[deprecated(note = "renamed to `caller_roles`")]

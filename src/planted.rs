@@ -454,6 +454,10 @@ bugs! {
     DamagedValueIgnored = "damaged-value-ignored" [P34],
     /// Blocks of the blob file that are freed behind the search for gaps count as too small, so the file keeps growing.
     FreedBlocksNotReused = "freed-blocks-not-reused" [P34],
+    /// The response to a v2 refresh shows the key's value to a client that may not read it.
+    V2RefreshRevealsValue = "v2-refresh-reveals-value" [P34],
+    /// With `--v2-auth=receiver`, a read of a directory returns a plain key that was created after the permission check.
+    V2ReadRevealsPlainKey = "v2-read-reveals-plain-key" [P34],
 }
 
 impl Bug {

@@ -17,7 +17,7 @@ pub(super) enum V2KeyAccess<'a> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum V2AccessLevel {
+pub(crate) enum V2AccessLevel {
     Nothing,
     /// The caller may access the path only if it is a directory or does not exist yet. For example, the pattern `/a/*`
     /// gives this level to a request for `/a/`. That pattern covers the contents of a directory `/a`, but not a key
@@ -162,20 +162,18 @@ impl V2State {
         })
     }
 
-    /// Whether a caller who holds `caller_roles` may read the v2 keys in `scope`. This is the check for
-    /// `--v2-auth=receiver`, where the caller's role names were looked up earlier. The key patterns of the roles come
-    /// from this state.
-    pub fn lets_read(&self, caller_roles: &V2CallerRoleNames, scope: &V2KeyOrSubtree) -> bool {
-        self.may_read(&self.access_of(caller_roles), scope)
-    }
-
-    /// Whether `caller_roles` cover the path of `scope` only as a directory, and not as a plain key.
-    pub(crate) fn reads_only_directory(
+    /// Returns how far the patterns of `caller_roles` cover `scope`, whatever is stored at its path. This is the check of
+    /// a read for `--v2-auth=receiver`.
+    pub(crate) fn read_level_of(
         &self,
         caller_roles: &V2CallerRoleNames,
         scope: &V2KeyOrSubtree,
-    ) -> bool {
-        self.access_of(caller_roles).read_level(scope) == V2AccessLevel::Directory
+    ) -> V2AccessLevel {
+        self.access_of(caller_roles).read_level(scope)
+    }
+
+    pub(crate) fn is_plain_key(&self, path: &super::Path) -> bool {
+        self.tree.has_value(path)
     }
 
     /// Whether a caller who holds `caller_roles` may make the v2 write `write`. This is the check for

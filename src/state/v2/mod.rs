@@ -22,6 +22,7 @@ mod write;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use access::V2AccessLevel;
 pub use access::V2CallerRoleNames;
 pub use auth::{AuthChangeResponse, V2AuthWritesAndResponse};
 pub use command::*;

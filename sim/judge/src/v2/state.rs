@@ -24,9 +24,7 @@ impl V2State {
     /// Returns whether the user who makes `call` has the permission for it.
     pub(super) fn permits(&self, call: &V2Call) -> bool {
         match &call.request {
-            V2Request::Get(scope) | V2Request::Watch(scope) | V2Request::Delete(scope)
-                if self.keys.is_key(&scope.path) =>
-            {
+            V2Request::Get(scope) | V2Request::Delete(scope) if self.keys.is_key(&scope.path) => {
                 let access = self.auth.access_of(call);
                 self.auth
                     .path_access(&access, scope, call.request.is_read())

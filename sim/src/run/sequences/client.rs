@@ -61,9 +61,24 @@ pub(super) async fn read_due<T>(stream: &mut Streaming<T>) -> (Vec<T>, Option<Ch
 impl Session {
     /// Sends an HTTP request without a body. Returns the status code, and as much of the response's body as is due.
     pub(super) async fn http(&self, method: &str, path: &str) -> Checked<(u16, String)> {
+        self.send(method, path, Body::empty()).await
+    }
+
+    /// Sends `json` with PUT, which must succeed.
+    pub(super) async fn put_json(&self, path: &str, json: &serde_json::Value) -> Checked {
+        let body = Body::new(http_body_util::Full::new(bytes::Bytes::from(
+            json.to_string(),
+        )));
+        match self.send("PUT", path, body).await? {
+            (200 | 201, _) => Ok(()),
+            (status, body) => Err(format!("PUT {path} fails with {status}: {body}")),
+        }
+    }
+
+    async fn send(&self, method: &str, path: &str, body: Body) -> Checked<(u16, String)> {
         let request = http::Request::builder().method(method);
         let request = request.uri(format!("http://member{path}"));
-        let request = request.body(Body::empty()).expect("the request is valid");
+        let request = request.body(body).expect("the request is valid");
         let sent = timeout(CALL_TIMEOUT, self.channel.clone().call(request)).await;
         let response = sent.map_err(|_| "no response")?;
         let (head, mut body) = response.map_err(|error| error.to_string())?.into_parts();

@@ -1,18 +1,22 @@
 //! The sequence of the v2 API: writes with every condition, directories, TTLs, listings, and watches from the past.
+//! It ends with a guest who tries to learn values without the permission to read them.
 
-use super::checked::{Checked, expect};
+use super::checked::{Checked, dump, expect};
 use super::cluster::SequenceCluster;
 use super::random::random_text;
 use super::v2_model::{EVENTS_MAX, KeyError, KeyWrite, SHORT_TTL, V2Model};
 use crate::run::plain_session::Session;
 use gatehouse::config::V2PermissionCheckMode;
 use gatehouse_clients::rng::Rng;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::sleep;
 
 /// `docs/v2.md`: "A path may have 128 segments."
 const SEGMENTS_MAX: usize = 128;
+
+/// etcd's error code.
+const COMPARE_FAILED: u64 = 101;
 
 /// The responses of the member, or its error.
 type Responses = Result<Vec<Value>, KeyError>;
@@ -23,9 +27,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     member.config.snapshot_count = rng.one_of(&[5, 10_000]);
     let mut session = member.start().await?;
     let mut model = V2Model::default();
-    let (_, missing) = session.http("GET", "/v2/keys/a").await?;
-    let missing: Value = serde_json::from_str(&missing).unwrap_or_default();
-    model.index = missing["index"].as_u64().unwrap_or_default();
+    model.index = current_index(&session).await?;
     let first_index = model.index + 1;
     if rng.chance(0.05) {
         cluster.step("fill the history of changes");
@@ -91,6 +93,86 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         };
         cluster.step(format_args!("{method} {target}"));
         compare(&session, (method, &target), expected).await?;
+    }
+    write_without_read_permission(cluster, &session, &mut model, rng).await?;
+    read_directory_or_plain_key(cluster, rng).await
+}
+
+async fn current_index(session: &Session) -> Checked<u64> {
+    let (_, missing) = session.http("GET", "/v2/keys/secret/").await?;
+    let missing: Value = serde_json::from_str(&missing).unwrap_or_default();
+    Ok(missing["index"].as_u64().unwrap_or_default())
+}
+
+/// `docs/differences.md`: "A user without read permission must not learn the value."
+async fn write_without_read_permission(
+    cluster: &mut SequenceCluster,
+    session: &Session,
+    model: &mut V2Model,
+    rng: &mut Rng,
+) -> Checked {
+    cluster.step("let guests write everything, and read only /secret/*");
+    let root = json!({ "user": "root", "password": "root" });
+    session.put_json("/v2/auth/users/root", &root).await?;
+    let patterns = json!({ "read": ["/secret/*"], "write": ["*"] });
+    let guest = json!({ "role": "guest", "permissions": { "kv": patterns } });
+    session.put_json("/v2/auth/roles/guest", &guest).await?;
+    session.put_json("/v2/auth/enable", &json!({})).await?;
+    model.index = current_index(session).await?;
+    for _ in 0..30 {
+        let write = random_write(random_path(rng), model, rng);
+        let expected = match model.write(&write) {
+            Ok(mut event) => {
+                remove_field(&mut event, "prevNode");
+                if write.is_refresh {
+                    remove_field(&mut event["node"], "value");
+                }
+                Ok(vec![event])
+            }
+            Err((COMPARE_FAILED, _)) => Err((COMPARE_FAILED, write.path.clone())),
+            Err(error) => Err(error),
+        };
+        cluster.step(format_args!("{} {}", write.method, query(&write)));
+        compare(session, (write.method, &query(&write)), expected).await?;
+    }
+    Ok(())
+}
+
+fn remove_field(object: &mut Value, name: &str) {
+    object.as_object_mut().map(|fields| fields.remove(name));
+}
+
+/// `docs/v2.md`: the pattern `/app/*` allows a read of `/app/` "only if `/app` is not a plain key. It always allows a
+/// watch".
+async fn read_directory_or_plain_key(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+    let mode = rng.one_of(&[
+        V2PermissionCheckMode::Apply,
+        V2PermissionCheckMode::Receiver,
+    ]);
+    cluster.step(format_args!(
+        "read /secret/ while /secret is created, with {}",
+        dump(mode)
+    ));
+    let member = &mut cluster.members[0];
+    member.end(true).await?;
+    member.extras.http.v2 = Some(mode);
+    let session = member.start().await?;
+    for _ in 0..5 {
+        let delay = Duration::from_millis(rng.between(0, 10));
+        let read = async {
+            sleep(delay).await;
+            session.http("GET", "/v2/keys/secret/?quorum=true").await
+        };
+        let write = session.http("PUT", "/v2/keys/secret?value=1");
+        let (read, written) = futures_util::future::join(read, write).await;
+        expect("the status of the write", written?.0, 201)?;
+        let (status, body) = read?;
+        if ![401, 404].contains(&status) {
+            return Err(format!("the read returns {status}: {body}"));
+        }
+        let watch = session.http("GET", "/v2/keys/secret/?wait=true").await?;
+        expect("the response to a watch", watch, (200, String::new()))?;
+        session.http("DELETE", "/v2/keys/secret").await?;
     }
     Ok(())
 }

@@ -15,15 +15,23 @@ pub(super) fn json_line_response(status: StatusCode, value: &Value) -> Response 
     (status, headers, format!("{value}\n")).into_response()
 }
 
-/// Encodes a v2 change event as JSON. `previous` says whether the client may see the key's state before the change
-/// (`prevNode`).
-pub(super) fn event(api: &Api, event: &V2KeyEvent, previous: bool) -> Value {
-    let is_removal = event.action.is_removal();
+/// The part of a change event that a client may see.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Visible {
+    Everything,
+    /// Not the key's state before the change (`prevNode`).
+    NewNode,
+    /// Neither `prevNode` nor the value, which a refresh keeps.
+    NoValues,
+}
+
+pub(super) fn event(api: &Api, event: &V2KeyEvent, visible: Visible) -> Value {
+    let omits_value = event.action.is_removal() || visible == Visible::NoValues;
     let mut encoded = json!({
         "action": action_name(event.action),
-        "node": node(api, &event.path, &event.node, is_removal),
+        "node": node(api, &event.path, &event.node, omits_value),
     });
-    if let Some(before) = event.previous.as_ref().filter(|_| previous) {
+    if let (Some(before), Visible::Everything) = (&event.previous, visible) {
         encoded["prevNode"] = node(api, &event.path, before, false);
     }
     encoded
@@ -55,14 +63,14 @@ fn listing(api: &Api, tree: &V2KeyOrDirectoryListing) -> Value {
     listed
 }
 
-fn node(api: &Api, path: &Path, node: &V2TreeNode, is_gone: bool) -> Value {
+fn node(api: &Api, path: &Path, node: &V2TreeNode, omits_value: bool) -> Value {
     let mut encoded = Map::new();
     if !path.is_root() {
         encoded.insert("key".to_owned(), path.to_string().into());
     }
     match &node.content {
         V2NodeContent::Directory => drop(encoded.insert("dir".to_owned(), true.into())),
-        V2NodeContent::Value(_) if is_gone => {}
+        V2NodeContent::Value(_) if omits_value => {}
         V2NodeContent::Value(value) => drop(encoded.insert("value".to_owned(), text(value).into())),
     }
     if let Some(end) = node.expires {

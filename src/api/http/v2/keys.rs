@@ -5,7 +5,7 @@ use super::error::{
     VALUE_ON_REFRESH,
 };
 use super::form::{FormParams, invalid_value, parse_unsigned};
-use super::json::{action_name, event, get_result, json_line_response};
+use super::json::{Visible, action_name, event, get_result, json_line_response};
 use super::request::{V2HandlerState, decoded_path_suffix, not_allowed};
 use crate::api::service::v2::V2ResponseHeaderValues;
 use crate::api::service::v2::watch::V2Watch;
@@ -156,9 +156,14 @@ impl V2HandlerState {
         } else {
             StatusCode::OK
         };
+        let visible = match (may_read_previous, params.refresh) {
+            (true, _) => Visible::Everything,
+            (false, true) if !planted(Bug::V2RefreshRevealsValue) => Visible::NoValues,
+            (false, _) => Visible::NewNode,
+        };
         let body = match params.no_value && !change.action.is_removal() {
             true => json!({ "action": action_name(change.action) }),
-            false => event(&self.api, &change, may_read_previous),
+            false => event(&self.api, &change, visible),
         };
         Ok(with_index_headers(
             json_line_response(status, &body),
@@ -199,7 +204,7 @@ impl V2HandlerState {
         let changes = stream::unfold((Some(watch), api), move |(watch, api)| async move {
             let mut watch = watch?;
             let change = watch.next().await?;
-            let text = format!("{}\n", event(&api, &change, true));
+            let text = format!("{}\n", event(&api, &change, Visible::Everything));
             Some((
                 Ok::<_, Infallible>(text),
                 (Some(watch).filter(|_| is_streaming), api),

@@ -6,9 +6,18 @@ use crate::api::service::Api;
 use crate::node::ReadView;
 use crate::state::v2::V2PermissionCheckMode;
 use crate::state::v2::{
-    AuthChange, AuthChangeResponse, Caller, Command, Op, V2KeyOrSubtree, V2Rejection,
+    AuthChange, AuthChangeResponse, Caller, Command, Op, V2AccessLevel, V2KeyOrSubtree, V2Rejection,
 };
 use std::sync::Arc;
+
+pub(super) struct AuthorisedRead {
+    /// With `--v2-auth=receiver`, this is [`Caller::Decided`], which passes all later checks.
+    pub(super) caller: Caller,
+    /// The state from which the keys must be read with `--v2-auth=apply`.
+    pub(super) view: Arc<ReadView>,
+    /// Whether the client behind [`Caller::Decided`] must not see a plain key at the path.
+    pub(super) only_directory: bool,
+}
 
 impl Api {
     /// Checks the permission for a v2 write before the write is proposed. This is how `--v2-auth=receiver` works: the
@@ -55,28 +64,30 @@ impl Api {
         Ok((preauthorised(Op::Store(plan.writes)), Some(plan.answer)))
     }
 
-    /// Checks that the client may read the v2 keys in `scope`. Returns the client's identity, and the state from which
-    /// the keys must be read.
-    ///
-    /// With `--v2-auth=receiver`, a request is checked only once, here. The method then returns a special identity that
-    /// passes all later checks, instead of the client's real identity. The third result then says whether the client may
-    /// read the path only as a directory.
+    /// Checks that the client may read or watch the v2 keys in `scope`.
     pub(super) async fn v2_authorise_read(
         &self,
         context: &V2RequestContext,
         scope: &V2KeyOrSubtree,
-    ) -> Result<(Caller, Arc<ReadView>, bool), V2Error> {
+    ) -> Result<AuthorisedRead, V2Error> {
         let view = self.v2_view(context).await?;
-        let caller = self.v2_identify(context, &view).await?;
+        let mut caller = self.v2_identify(context, &view).await?;
+        let mut only_directory = false;
         if context.auth == V2PermissionCheckMode::Apply {
             view.state.v2().check_watch(&caller, scope)?;
-            return Ok((caller, view, false));
+        } else {
+            let roles = view.state.v2().caller_roles(&caller)?;
+            only_directory = match self.node.view().state.v2().read_level_of(&roles, scope) {
+                V2AccessLevel::Nothing => return Err(V2Rejection::Denied.into()),
+                V2AccessLevel::Directory => true,
+                V2AccessLevel::Anything => false,
+            };
+            caller = Caller::Decided;
         }
-        let status = view.state.v2().caller_roles(&caller)?;
-        let newest = self.node.view();
-        let allowed = newest.state.v2().lets_read(&status, scope);
-        allowed.then_some(()).ok_or(V2Rejection::Denied)?;
-        let only_directory = newest.state.v2().reads_only_directory(&status, scope);
-        Ok((Caller::Decided, view, only_directory))
+        Ok(AuthorisedRead {
+            caller,
+            view,
+            only_directory,
+        })
     }
 }

@@ -131,16 +131,25 @@ impl Api {
         scope: &V2KeyOrSubtree,
         quorum: bool,
     ) -> Result<(V2KeyOrDirectoryListing, V2ResponseHeaderValues), V2Error> {
-        let (caller, mut view, _) = self.v2_authorise_read(context, scope).await?;
-        if context.auth == V2PermissionCheckMode::Receiver {
-            view = match quorum {
-                true => self.node.barrier(context.deadline).await?,
-                false => self.node.view(),
-            };
+        let read = self.v2_authorise_read(context, scope).await?;
+        let view = match context.auth {
+            V2PermissionCheckMode::Apply => Arc::clone(&read.view),
+            V2PermissionCheckMode::Receiver if quorum => {
+                self.node.barrier(context.deadline).await?
+            }
+            V2PermissionCheckMode::Receiver => self.node.view(),
+        };
+        let checked = match planted(Bug::V2ReadRevealsPlainKey) {
+            true => &read.view,
+            false => &view,
+        };
+        if read.only_directory && checked.state.v2().is_plain_key(&scope.path) {
+            context.audit.decided_in(&view.state);
+            return Err(V2Rejection::Denied.into());
         }
         view.state.check_not_corrupt()?;
         self.v2_report_served(context, &view);
-        let tree = view.state.v2().read(&caller, scope);
+        let tree = view.state.v2().read(&read.caller, scope);
         self.node.metrics().entries.v2.reads.count(tree.is_ok());
         Ok((tree?, V2ResponseHeaderValues::of(&view)))
     }

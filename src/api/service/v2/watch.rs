@@ -52,9 +52,9 @@ impl Api {
         scope: V2KeyOrSubtree,
         index: Option<u64>,
     ) -> Result<(V2Watch, V2ResponseHeaderValues), V2Error> {
-        let (caller, view, only_directory) = self.v2_authorise_read(context, &scope).await?;
+        let read = self.v2_authorise_read(context, &scope).await?;
         let view = match context.auth {
-            V2PermissionCheckMode::Apply => view,
+            V2PermissionCheckMode::Apply => read.view,
             V2PermissionCheckMode::Receiver => self.node.view(),
         };
         view.state.check_not_corrupt()?;
@@ -62,12 +62,12 @@ impl Api {
         let indexes = V2ResponseHeaderValues::of(&view);
         let next = index.unwrap_or(indexes.index + 1);
         // Fail immediately if the requested index is no longer in the event history.
-        view.state.v2().next_event(&caller, &scope, next)?;
+        view.state.v2().next_event(&read.caller, &scope, next)?;
         self.node.metrics().entries.v2.watch_opened();
         let watch = V2Watch {
             node: self.node.clone(),
-            caller,
-            only_directory,
+            caller: read.caller,
+            only_directory: read.only_directory,
             scope,
             next,
             closing: self.closing.clone(),
