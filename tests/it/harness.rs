@@ -2,10 +2,11 @@
 //! killed when the test ends, even if it panics.
 
 use std::fs::{self, File};
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -36,16 +37,28 @@ pub(crate) fn eventually<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> 
 }
 
 /// Returns an unused loopback port. The port is below the ephemeral range, so an outgoing connection cannot take it
-/// before the test binds it.
+/// before the test binds it. Nor can another test process: a UDP socket on the first port of a block reserves the block.
 pub(crate) fn free_port() -> u16 {
-    const FIRST: u16 = 12_000;
-    const COUNT: u16 = 18_000;
-    static NEXT: AtomicU16 = AtomicU16::new(0);
+    const PORTS: Range<u16> = 12_000..30_000;
+    const BLOCK_PORTS: u16 = 100;
+    const RESERVED_BLOCKS_MAX: usize = 20;
+    static STATE: Mutex<(u16, Vec<UdpSocket>)> = Mutex::new((PORTS.start, Vec::new()));
+    let (next, reserved) = &mut *STATE.lock().unwrap();
     loop {
-        // The process id makes concurrent test runs start at different ports.
-        let start = u16::try_from(std::process::id() % u32::from(COUNT)).unwrap();
-        let step = NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = FIRST + start.wrapping_add(step) % COUNT;
+        let port = if PORTS.contains(next) {
+            *next
+        } else {
+            PORTS.start
+        };
+        *next = port + 1;
+        if port % BLOCK_PORTS == 0 {
+            let Ok(reservation) = UdpSocket::bind((Ipv4Addr::LOCALHOST, port)) else {
+                *next = port + BLOCK_PORTS;
+                continue;
+            };
+            reserved.insert(0, reservation);
+            reserved.truncate(RESERVED_BLOCKS_MAX);
+        }
         if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
             return port;
         }
