@@ -13,6 +13,7 @@ use crate::config::AutoCompactionRetention;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::{ApplyError, Caller, Command, Op};
+use futures_util::future::{BoxFuture, FutureExt as _, pending};
 use log_age::RaftLogAgeTracker;
 use schedule::CompactionSchedule;
 use std::time::Duration;
@@ -43,6 +44,7 @@ impl AutoCompactor {
             return;
         };
         let mut log_age = RaftLogAgeTracker::new(retention);
+        let mut running: Option<(i64, BoxFuture<'_, Result<(), AutoCompactionError>>)> = None;
         loop {
             schedule.record_revision(self.revision());
             let applied = self.node.view().applied_index();
@@ -50,19 +52,31 @@ impl AutoCompactor {
                 // If the event queue is full, a later request truncates these entries too.
                 let _ = self.node.submit(EventLoopInput::TruncateLog(index));
             }
-            self.wait(schedule.sample_interval()).await;
-            if self.node.check_leads().is_err() || planted(Bug::AutoCompactionB) {
-                continue;
-            }
-            let Some(revision) = schedule.due(self.clock.mono(), self.revision()) else {
-                continue;
-            };
-            match self.compact(revision).await {
-                Ok(()) => schedule.record_compaction(self.clock.mono(), revision),
-                Err(reason) => {
-                    let retry = schedule.sample_interval();
-                    tracing::warn!(revision, %reason, ?retry, "automatic compaction failed; will retry");
+            // Sampling continues during a compaction. Otherwise, a slow one would lengthen the retention.
+            let interval = schedule.sample_interval();
+            let finish_compaction = async {
+                if let Some((revision, compaction)) = &mut running {
+                    match compaction.await {
+                        Ok(()) => schedule.record_compaction(self.clock.mono(), *revision),
+                        Err(reason) => {
+                            tracing::warn!(revision, %reason, retry = ?interval, "automatic compaction failed; will retry");
+                        }
+                    }
+                    running = None;
                 }
+                pending().await
+            };
+            tokio::select! {
+                biased;
+                () = finish_compaction => {}
+                () = self.wait(interval) => {}
+            }
+            if running.is_none()
+                && self.node.check_leads().is_ok()
+                && !planted(Bug::AutoCompactionB)
+            {
+                let due = schedule.due(self.clock.mono(), self.revision());
+                running = due.map(|revision| (revision, self.compact(revision).boxed()));
             }
         }
     }
