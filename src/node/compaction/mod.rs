@@ -32,6 +32,12 @@ pub struct AutoCompactor {
     clock: Clock,
 }
 
+struct RunningCompaction<'a> {
+    started: Duration,
+    revision: i64,
+    result: BoxFuture<'a, Result<(), AutoCompactionError>>,
+}
+
 impl AutoCompactor {
     pub(super) fn new(node: Node, clock: Clock) -> AutoCompactor {
         AutoCompactor { node, clock }
@@ -44,7 +50,7 @@ impl AutoCompactor {
             return;
         };
         let mut log_age = RaftLogAgeTracker::new(retention);
-        let mut running: Option<(i64, BoxFuture<'_, Result<(), AutoCompactionError>>)> = None;
+        let mut running: Option<RunningCompaction<'_>> = None;
         loop {
             schedule.record_revision(self.revision());
             let applied = self.node.view().applied_index();
@@ -55,11 +61,16 @@ impl AutoCompactor {
             // Sampling continues during a compaction. Otherwise, a slow one would lengthen the retention.
             let interval = schedule.sample_interval();
             let finish_compaction = async {
-                if let Some((revision, compaction)) = &mut running {
-                    match compaction.await {
-                        Ok(()) => schedule.record_compaction(self.clock.mono(), *revision),
+                if let Some(RunningCompaction {
+                    started,
+                    revision,
+                    result,
+                }) = &mut running
+                {
+                    match result.await {
+                        Ok(()) => schedule.record_compaction(*started, *revision),
                         Err(reason) => {
-                            tracing::warn!(revision, %reason, retry = ?interval, "automatic compaction failed; will retry");
+                            tracing::warn!(revision, %reason, "automatic compaction failed; will retry");
                         }
                     }
                     running = None;
@@ -75,8 +86,15 @@ impl AutoCompactor {
                 && self.node.check_leads().is_ok()
                 && !planted(Bug::AutoCompactionB)
             {
-                let due = schedule.due(self.clock.mono(), self.revision());
-                running = due.map(|revision| (revision, self.compact(revision).boxed()));
+                let started = self.clock.mono();
+                running =
+                    schedule
+                        .due(started, self.revision())
+                        .map(|revision| RunningCompaction {
+                            started,
+                            revision,
+                            result: self.compact(revision).boxed(),
+                        });
             }
         }
     }

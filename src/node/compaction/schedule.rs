@@ -22,7 +22,7 @@ const REVISION_MODE_INTERVAL: Duration = Duration::from_secs(300);
 ///
 /// 1. It records the current revision with [`CompactionSchedule::record_revision`].
 /// 2. It sleeps for [`CompactionSchedule::sample_interval`].
-/// 3. It calls [`CompactionSchedule::due`] to find out whether a compaction is due.
+/// 3. Unless a compaction is running, it calls [`CompactionSchedule::due`].
 #[derive(Debug)]
 pub(super) struct CompactionSchedule {
     mode: CompactionRetentionMode,
@@ -39,7 +39,7 @@ enum CompactionRetentionMode {
         /// Values that the current revision had in the past, sampled at regular intervals. The oldest sample comes
         /// first. Together, the samples span the retention period.
         samples: VecDeque<i64>,
-        /// Time of the last compaction. Before the first compaction, it is the time at which the schedule was created.
+        /// Start of the last compaction. Before the first compaction, it is the time at which the schedule was created.
         since: Duration,
         /// Delay from the time in the field `since` until the next compaction is due. For the first compaction, the
         /// delay is the whole retention period.
@@ -70,7 +70,7 @@ impl CompactionSchedule {
     }
 
     /// Returns the interval at which the compaction task records the current revision. A failed compaction is also
-    /// retried after this interval.
+    /// retried within this interval.
     pub(super) fn sample_interval(&self) -> Duration {
         match &self.mode {
             CompactionRetentionMode::Time { retention, .. } => {
@@ -99,7 +99,7 @@ impl CompactionSchedule {
     }
 
     /// Returns the revision to compact to, or `None` if no compaction is due. `newest` is the current revision. The
-    /// leader calls this method each time that the sampling interval has passed.
+    /// leader calls this method after a sampling interval.
     pub(super) fn due(&mut self, now: Duration, newest: i64) -> Option<i64> {
         let revision = match &mut self.mode {
             CompactionRetentionMode::Time {
@@ -127,10 +127,10 @@ impl CompactionSchedule {
 
     /// Records that the key history below `revision` has been compacted. Call it when an automatic compaction has
     /// succeeded, and also when another request had already compacted that history.
-    pub(super) fn record_compaction(&mut self, now: Duration, revision: i64) {
+    pub(super) fn record_compaction(&mut self, started: Duration, revision: i64) {
         self.compacted = revision;
         if let CompactionRetentionMode::Time { since, .. } = &mut self.mode {
-            *since = now;
+            *since = started;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Tests that automatic compaction keeps the store's size bounded under continuous writes.
+//! Tests that automatic compaction runs on time, and keeps the store's size bounded under continuous writes.
 
 use super::cluster::{NodeTestCluster, put, simulate};
 use crate::config::{AutoCompactionRetention, Config, SNAPSHOT_COUNT};
@@ -59,4 +59,29 @@ fn auto_compaction_keeps_store_size_bounded_over_an_hour_of_writes() {
         );
         assert!(2 * at_end > 3 * after_ten, "{writes} × {bytes}");
     }
+}
+
+#[test]
+fn auto_compaction_runs_once_in_each_retention_period() {
+    let compacted = simulate(151, 0.0, || async {
+        let cluster = NodeTestCluster::start_with_config(3, 151, |config| config);
+        for id in 1..=3 {
+            cluster.node(id).await;
+            cluster.start_auto_compaction(id, AutoCompactionRetention::Time(MINUTE / 6));
+        }
+        let (node, end) = (
+            cluster.node(1).await,
+            Instant::now() + 5 * MINUTE + MINUTE / 12,
+        );
+        let mut compacted = Vec::new();
+        while Instant::now() < end {
+            let written = node.propose(put(&node, "k", "v"), Instant::now() + MINUTE);
+            written.await.unwrap();
+            compacted.push(node.view().state.meta().compact_revision);
+            sleep(Duration::from_secs(1)).await;
+        }
+        compacted.dedup();
+        compacted
+    });
+    assert_eq!(compacted.len() - 1, 30, "{compacted:?}");
 }

@@ -54,6 +54,13 @@ fn denied() -> Outcome {
     }
 }
 
+fn still_waiting() -> Outcome {
+    Outcome::Unknown {
+        code: "DeadlineExceeded".into(),
+        message: "".into(),
+    }
+}
+
 /// Checks `calls`, which run one after another, followed by the audit log `lines`. The caller `certificate` sends no
 /// password, and has the certificate of `bob`.
 fn verdict(calls: Vec<(&str, &Value, &Outcome)>, lines: Vec<String>) -> Verdict {
@@ -135,7 +142,8 @@ fn v2_patterns_cover_directories_only_as_the_manual_says() {
         ("bob", key("get", "/b"), names(&["/b/"]), b()),
         ("bob", key("get-recursive", "/b"), denied(), names(&["/b/"])),
         ("bob", key("get", "/k/"), denied(), value("3")),
-        ("bob", key("watch", "/k/"), denied(), value("3")),
+        ("bob", key("watch", "/k/"), still_waiting(), value("3")),
+        ("bob", key("watch", "/k/"), still_waiting(), denied()),
         ("bob", key("watch-recursive", "/a/"), value("1"), value("2")),
         ("bob", key("watch", "/b/y"), denied(), value("2")),
         ("certificate", key("get", "/a/x"), value("1"), denied()),
