@@ -264,7 +264,9 @@ impl EventLoop {
             self.raft.read_index(context);
         }
         self.lease_keeper.append_checkpoint(&mut self.raft);
-        let tokens = self.token_keeper.tick(&self.applier.state);
+        let tokens = self
+            .token_keeper
+            .tick(&self.applier.state, self.raft.raft.term);
         let leases = self.lease_keeper.tick(&self.applier.state);
         for proposal in tokens.chain(leases) {
             let required_version =

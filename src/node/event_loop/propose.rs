@@ -22,7 +22,8 @@ impl EventLoop {
             let _ = answer.send(ProposalAppendOutcome::Dropped);
         }
         let leader = self.raft.raft.leader_id;
-        if leader != INVALID_ID {
+        // A member that lags behind may hear from a leader before it knows that leader's address.
+        if leader != INVALID_ID && self.peers.has_link(leader) {
             self.peers.forward(leader, term, self.proposals.send(term));
         }
     }

@@ -434,7 +434,13 @@ impl PeerTransport {
             .for_each(PeerConnectionState::end_transfer);
     }
 
-    /// Forwards `proposals` to `leader`. The leader may append them to its log only if its current term is `term`.
+    /// Whether this member knows the address of `peer`.
+    pub(in crate::node) fn has_link(&self, peer: u64) -> bool {
+        self.links.contains_key(&peer)
+    }
+
+    /// Forwards `proposals` to `leader`, to which there must be a link. The leader may append them to its log only if
+    /// its current term is `term`.
     ///
     /// The event loop receives an [`EventLoopInput::NotAppended`] for each proposal that the leader has definitely not
     /// appended. It receives no event for the other proposals, even if the leader's response is lost. Their outcome
@@ -464,10 +470,7 @@ impl PeerTransport {
     /// Forwards all `proposals` to the leader in a single RPC. The proposals are batched because the overhead of one
     /// RPC is higher than the cost of executing one write.
     fn forward_batch(&self, leader: u64, term: u64, proposals: Vec<OutgoingProposal>) {
-        let Some(link) = self.links.get(&leader) else {
-            return;
-        };
-        let mut client = PeerClient::new(link.main.channel.clone());
+        let mut client = PeerClient::new(self.links[&leader].main.channel.clone());
         let events = self.events.clone();
         let cluster_id = self.cluster_id;
         let fate = message_hooks::fate(self.member_id, leader);
@@ -484,10 +487,15 @@ impl PeerTransport {
             message_id.sent_as_rpc(leader, RaftMessageRpcId::Proposal(first.request_id));
         }
         tokio::spawn(async move {
+            let fail = || {
+                for proposal in &proposals {
+                    proposal.stage.mark_forward_failed();
+                }
+            };
             match fate {
                 // An RPC is sent once and cannot be duplicated.
                 MessageDeliveryDecision::Sent | MessageDeliveryDecision::Twice(_) => {}
-                MessageDeliveryDecision::Lost => return,
+                MessageDeliveryDecision::Lost => return fail(),
                 MessageDeliveryDecision::Late(delay) => tokio::time::sleep(delay).await,
             }
             let entries = proposals
@@ -514,7 +522,7 @@ impl PeerTransport {
                 Err(status) if is_unsent(&status) => {
                     vec![ProposalAppendOutcome::Dropped; proposals.len()]
                 }
-                Err(_) => return,
+                Err(_) => return fail(),
             };
             for (proposal, appended) in proposals.iter().zip(appended) {
                 let rejection = match appended {

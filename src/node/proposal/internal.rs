@@ -86,6 +86,11 @@ impl InternalProposalHandle {
             Err(TryRecvError::Closed) => InternalProposalStatus::Lost,
         }
     }
+
+    /// Whether the leader may not have received the proposal.
+    pub(in crate::node) fn has_forward_failed(&self) -> bool {
+        self.stage.has_forward_failed()
+    }
 }
 
 impl Drop for InternalProposalHandle {

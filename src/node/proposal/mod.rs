@@ -86,6 +86,7 @@ pub(in crate::node) struct OutgoingProposal {
     pub(in crate::node) is_conf_change: bool,
     pub(in crate::node) required_version: Version,
     pub(in crate::node) deadline: Instant,
+    pub(in crate::node) stage: Arc<ProposalSendState>,
 }
 
 struct UnansweredProposal {
@@ -136,6 +137,7 @@ impl ProposalTracker {
                     is_conf_change: proposal.is_conf_change,
                     required_version: proposal.required_version,
                     deadline: proposal.deadline,
+                    stage: Arc::clone(&proposal.stage),
                 });
             } else {
                 self.waiting.remove(&request_id);

@@ -2,7 +2,7 @@
 //! loop may still send the proposal. The caller and the event loop update the same atomic value, so a proposal reported
 //! as "definitely not proposed" is never sent afterwards.
 
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 /// Send state of a proposal that has not been sent to a leader yet.
 const WAITING: u8 = 0;
@@ -17,13 +17,18 @@ const ABANDONED: u8 = 3;
 const OUTCOME_UNKNOWN: u8 = 4;
 
 #[derive(Debug, Default)]
-pub(in crate::node) struct ProposalSendState(AtomicU8);
+pub(in crate::node) struct ProposalSendState {
+    stage: AtomicU8,
+    /// Whether the RPC that forwarded the proposal to the leader has failed since the proposal was last sent.
+    has_forward_failed: AtomicBool,
+}
 
 impl ProposalSendState {
     /// Marks the proposal as sent and returns true, or returns false if it must not be sent now.
     pub(in crate::node) fn try_mark_sent(&self) -> bool {
         let send = |stage| matches!(stage, WAITING | RETRYABLE).then_some(SENT);
-        self.0
+        self.has_forward_failed.store(false, Ordering::SeqCst);
+        self.stage
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, send)
             .is_ok()
     }
@@ -33,28 +38,37 @@ impl ProposalSendState {
         let update = |stage| (stage == SENT).then_some(RETRYABLE);
         // An abandoned proposal stays abandoned.
         let _ = self
-            .0
+            .stage
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, update);
+    }
+
+    /// Records that the leader may not have received the proposal. Unlike a retryable proposal, it may be applied.
+    pub(in crate::node) fn mark_forward_failed(&self) {
+        self.has_forward_failed.store(true, Ordering::SeqCst);
+    }
+
+    pub(in crate::node) fn has_forward_failed(&self) -> bool {
+        self.has_forward_failed.load(Ordering::SeqCst)
     }
 
     /// Records that this member will never learn whether the proposal was applied. The proposal is not sent again.
     pub(in crate::node) fn mark_outcome_unknown(&self) {
         let update = |stage| (stage != ABANDONED).then_some(OUTCOME_UNKNOWN);
         let _ = self
-            .0
+            .stage
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, update);
     }
 
     /// Whether the proposal's outcome is unknown because this member installed a snapshot that may include its log
     /// entry.
     pub(in crate::node) fn is_outcome_unknown(&self) -> bool {
-        self.0.load(Ordering::SeqCst) == OUTCOME_UNKNOWN
+        self.stage.load(Ordering::SeqCst) == OUTCOME_UNKNOWN
     }
 
     /// Records that the caller has stopped waiting, so that the proposal is not sent from now on. Returns true if the
     /// proposal has never been sent.
     pub(in crate::node) fn abandon(&self) -> bool {
-        self.0.swap(ABANDONED, Ordering::SeqCst) == WAITING
+        self.stage.swap(ABANDONED, Ordering::SeqCst) == WAITING
     }
 }
 

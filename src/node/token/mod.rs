@@ -35,6 +35,8 @@ pub(in crate::node) struct TokenLifetimeManager {
     reports: TokenUseReporter,
     deadlines: TokenDeadlines,
     report: Option<InternalProposalHandle>,
+    /// Raft term in which `report` was proposed.
+    report_term: u64,
     expiry: Option<InternalProposalHandle>,
     /// Queue of the logins that this member has applied. It is used only when the simulator switches on the planted bug
     /// `TokenKeeperLockCycle`.
@@ -55,6 +57,7 @@ impl TokenLifetimeManager {
             reports: TokenUseReporter::new(config.token_ttl),
             deadlines: TokenDeadlines::new(config.token_ttl),
             report: None,
+            report_term: 0,
             expiry: None,
             planted_login_queue: PlantedBugLoginQueue::new(),
         }
@@ -98,11 +101,12 @@ impl TokenLifetimeManager {
     pub(in crate::node) fn tick(
         &mut self,
         state: &State,
+        term: u64,
     ) -> impl Iterator<Item = Proposal> + use<> {
         let now = self.clock.mono();
         self.planted_login_queue.drain();
         self.applied(state);
-        let report = self.report(now, state);
+        let report = self.report(now, state, term);
         report.into_iter().chain(self.expire(now, state))
     }
 
@@ -110,20 +114,25 @@ impl TokenLifetimeManager {
         self.report.is_none() && self.expiry.is_none() && self.reports.is_idle()
     }
 
-    fn report(&mut self, now: Duration, state: &State) -> Option<Proposal> {
+    fn report(&mut self, now: Duration, state: &State, term: u64) -> Option<Proposal> {
         self.reports.used(now, self.uses.take());
-        match self.report.as_mut().map(InternalProposalHandle::status) {
-            None => {}
-            Some(InternalProposalStatus::Applied) => self.reports.mark_applied(),
-            Some(InternalProposalStatus::Pending) if !self.reports.is_overdue(now) => return None,
-            Some(InternalProposalStatus::Pending | InternalProposalStatus::Lost) => {
-                self.reports.mark_lost()
+        if let Some(report) = &mut self.report {
+            // Repeating a report that is merely slow would add to the backlog that delays it.
+            let may_be_lost = report.has_forward_failed() || self.report_term < term;
+            let is_needed = may_be_lost || self.reports.has_unreported();
+            let must_replace = is_needed && self.reports.is_overdue(now);
+            match report.status() {
+                InternalProposalStatus::Applied => self.reports.mark_applied(),
+                InternalProposalStatus::Pending if !must_replace => return None,
+                InternalProposalStatus::Pending | InternalProposalStatus::Lost => {
+                    self.reports.mark_lost()
+                }
             }
         }
         self.report = None;
         let tokens = self.reports.next(now, |key| state.token(key).is_some())?;
         let (pending, proposal) = self.proposer.begin(Op::TokenRefresh(tokens));
-        self.report = Some(pending);
+        (self.report, self.report_term) = (Some(pending), term);
         Some(proposal)
     }
 

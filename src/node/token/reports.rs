@@ -20,7 +20,7 @@ pub(in crate::node) struct TokenUseReporter {
     /// Minimum time between two refreshes of the same token. If the token is used again within this time after a
     /// refresh, no new refresh is proposed.
     refresh_interval: Duration,
-    /// Time after which a token refresh proposal that has not been applied is repeated.
+    /// Time after which a token refresh proposal that has not been applied may be replaced.
     retry_timeout: Duration,
     /// Tokens that clients have used, but for which this member has not yet proposed a log entry that extends their
     /// lifetime.
@@ -107,10 +107,14 @@ impl TokenUseReporter {
         Some(tokens)
     }
 
-    /// Returns whether the pending token refresh proposal has waited so long that it should be treated as lost.
+    /// Returns whether the pending token refresh proposal has waited so long that another may replace it.
     pub(in crate::node) fn is_overdue(&self, now: Duration) -> bool {
         let report = self.in_flight.as_ref();
         report.is_some_and(|report| report.sent + self.retry_timeout <= now)
+    }
+
+    pub(in crate::node) fn has_unreported(&self) -> bool {
+        !self.unreported.is_empty()
     }
 
     pub(in crate::node) fn is_idle(&self) -> bool {
