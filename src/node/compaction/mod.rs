@@ -38,6 +38,24 @@ struct RunningCompaction<'a> {
     result: BoxFuture<'a, Result<(), AutoCompactionError>>,
 }
 
+impl RunningCompaction<'_> {
+    /// Drives the `running` compaction, if any, and records its result. Never returns, so that the end of a compaction
+    /// does not shorten the sampling interval.
+    async fn finish(running: &mut Option<Self>, schedule: &mut CompactionSchedule) {
+        if let Some(compaction) = running {
+            let revision = compaction.revision;
+            match (&mut compaction.result).await {
+                Ok(()) => schedule.record_compaction(compaction.started, revision),
+                Err(reason) => {
+                    tracing::warn!(revision, %reason, "automatic compaction failed; will retry");
+                }
+            }
+            *running = None;
+        }
+        pending().await
+    }
+}
+
 impl AutoCompactor {
     pub(super) fn new(node: Node, clock: Clock) -> AutoCompactor {
         AutoCompactor { node, clock }
@@ -60,43 +78,26 @@ impl AutoCompactor {
             }
             // Sampling continues during a compaction. Otherwise, a slow one would lengthen the retention.
             let interval = schedule.sample_interval();
-            let finish_compaction = async {
-                if let Some(RunningCompaction {
-                    started,
-                    revision,
-                    result,
-                }) = &mut running
-                {
-                    match result.await {
-                        Ok(()) => schedule.record_compaction(*started, *revision),
-                        Err(reason) => {
-                            tracing::warn!(revision, %reason, "automatic compaction failed; will retry");
-                        }
-                    }
-                    running = None;
-                }
-                pending().await
-            };
             tokio::select! {
                 biased;
-                () = finish_compaction => {}
+                () = RunningCompaction::finish(&mut running, &mut schedule) => {}
                 () = self.wait(interval) => {}
             }
-            if running.is_none()
-                && self.node.check_leads().is_ok()
-                && !planted(Bug::AutoCompactionB)
-            {
-                let started = self.clock.mono();
-                running =
-                    schedule
-                        .due(started, self.revision())
-                        .map(|revision| RunningCompaction {
-                            started,
-                            revision,
-                            result: self.compact(revision).boxed(),
-                        });
+            let leads = self.node.check_leads().is_ok();
+            if running.is_none() && leads && !planted(Bug::AutoCompactionB) {
+                running = self.start_if_due(&mut schedule);
             }
         }
+    }
+
+    fn start_if_due(&self, schedule: &mut CompactionSchedule) -> Option<RunningCompaction<'_>> {
+        let started = self.clock.mono();
+        let revision = schedule.due(started, self.revision())?;
+        Some(RunningCompaction {
+            started,
+            revision,
+            result: self.compact(revision).boxed(),
+        })
     }
 
     /// Returns the newest revision that this member has applied.

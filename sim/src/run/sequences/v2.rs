@@ -104,7 +104,7 @@ async fn current_index(session: &Session) -> Checked<u64> {
     Ok(missing["index"].as_u64().unwrap_or_default())
 }
 
-/// `docs/differences.md`: "A user without read permission must not learn the value."
+/// `docs/differences.md`: "A user without read permission must not learn the value, even by a refresh."
 async fn write_without_read_permission(
     cluster: &mut SequenceCluster,
     session: &Session,
