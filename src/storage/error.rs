@@ -112,10 +112,10 @@ pub enum StorageError {
         /// Words that the error message inserts between "the journal" and "the store", such as "is older than".
         how: &'static str,
     },
-    /// The blob file, which holds large values, is damaged or older than the store.
+    /// The blob file, which holds large values, is missing, damaged or older than the store.
     #[error(
-        "the file of large values, member.blobs, is damaged or older than the store, member.redb: the last large \
-         value that was written is missing from member.blobs. Restore both files from the same point in time, or \
+        "the file of large values, member.blobs, is missing, damaged or older than the store, member.redb: it lacks \
+         the last large value that was written. Restore both files from the same point in time, or \
          {REPLACE}"
     )]
     OtherBlobs,

@@ -76,7 +76,7 @@ fn directory_without_a_store_is_not_checked() {
     let directory = scratch_dir();
     let path = directory.path();
     assert_check(path, 2, "it contains no member's store");
-    assert_check(&path.join("absent"), 2, "it contains no member's store");
+    assert_check(&path.join("absent"), 2, "No such file or directory");
     fs::create_dir(path.join("member.redb")).unwrap();
     assert_check(path, 2, "member.redb: not a regular file");
 }

@@ -39,7 +39,7 @@ pub enum DataDirCheckError {
     /// The directory has none of a member's files.
     #[error("it contains no member's store")]
     NoStore,
-    /// A file cannot be opened.
+    /// The directory or a file cannot be opened.
     #[error(transparent)]
     Open(io::Error),
     /// The store has a format that this version does not read.
@@ -67,6 +67,7 @@ impl From<StorageError> for DataDirCheckError {
 /// # Errors
 /// Returns [`DataDirCheckError::Damaged`] with the first damage. Any other error means that nothing was checked.
 pub fn check_data_dir(data_dir: &Path) -> Result<DataDirSummary, DataDirCheckError> {
+    data_dir.metadata().map_err(DataDirCheckError::Open)?;
     let path = |file: DataFile| data_dir.join(file.name());
     let open = |file| {
         OverlayFile::open(&path(file)).map_err(|error| match error.kind() {

@@ -113,9 +113,27 @@ fn blob_file_older_than_the_store_is_rejected() {
         let rejected = mixed.try_open().map(drop).unwrap_err();
         assert!(matches!(rejected, StorageError::OtherBlobs), "{rejected}");
         let text = rejected.to_string();
-        assert!(text.contains("member.blobs, is damaged or older than the store, member.redb"));
+        assert!(text.contains("member.blobs, is missing, damaged or older than the store"));
     }
     drop(files.open());
+}
+
+#[test]
+fn other_blob_file_is_rejected_by_a_store_that_has_no_witness_yet() {
+    let files = InMemoryMemberFiles::default();
+    let (storage, _) = files.open();
+    let write = append_put(&storage, 1);
+    apply(&storage, &[write], 1);
+    storage.flush_write_buffer().unwrap();
+    drop(storage);
+    let files = files.crashed();
+    let (storage, _) = files.open();
+    append_put(&storage, 2);
+    let (intact, mixed) = (files.crashed(), files.crashed());
+    mixed.blobs.write(100, &[0xee; 8]).unwrap();
+    let text = open_error(&mixed);
+    assert!(text.contains("does not match its checksum"), "{text}");
+    assert_eq!(intact.open().1.last_index, 2);
 }
 
 /// Startup accepts a journal (write-ahead log) only if it can tell which store the journal belongs to. A marker in the
