@@ -19,7 +19,7 @@ fn at(main: i64) -> KvRevision {
 
 /// Builds a log entry that imitates the put of a large value. The value consists of `fill` bytes, and starts at byte 10
 /// of the entry's data. Returns the entry, and the store write that applying it would produce.
-fn put(index: u64, fill: u8) -> (Entry, StoreWrite) {
+pub(super) fn put(index: u64, fill: u8) -> (Entry, StoreWrite) {
     let mut data = vec![fill; large_bytes() + 20];
     data[..10].fill(0);
     let data = Bytes::from(data);

@@ -1,6 +1,6 @@
 //! Tests that a member rejects a mix of files that were copied at different times.
 
-use super::blobs::{append_put, apply, sync};
+use super::blobs::{append_put, apply, put, sync};
 use super::entries;
 use super::journal::{InMemoryMemberFiles, PowerCutTestFile, journaled};
 use crate::storage::{CommitDurability, StorageError};
@@ -122,13 +122,19 @@ fn blob_file_older_than_the_store_is_rejected() {
 fn other_blob_file_is_rejected_by_a_store_that_has_no_witness_yet() {
     let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
-    let write = append_put(&storage, 1);
-    apply(&storage, &[write], 1);
+    // Only a sync chooses a witness, and the replay of a small entry writes no blob.
+    journaled(&storage, &entries(1..=1, 1), 1);
+    apply(&storage, &[put(1, 1).1], 1);
     storage.flush_write_buffer().unwrap();
     drop(storage);
     let files = files.crashed();
     let (storage, _) = files.open();
-    append_put(&storage, 2);
+    let hard_state = HardState {
+        term: 1,
+        commit: 1,
+        ..HardState::default()
+    };
+    storage.journal(&[put(2, 2).0], &hard_state).unwrap();
     let (intact, mixed) = (files.crashed(), files.crashed());
     mixed.blobs.write(100, &[0xee; 8]).unwrap();
     let text = open_error(&mixed);
