@@ -60,7 +60,7 @@ impl Server {
     }
 
     fn pid(&self) -> u32 {
-        self.cluster.children[self.leader].id()
+        self.cluster.members()[self.leader].pid()
     }
 
     async fn anonymous_renewals(&self, streams: usize) -> String {

@@ -58,8 +58,8 @@ fn main() {
     type Program = fn() -> Command;
 
     let mut servers: Vec<(&str, Program)> = vec![("gatehouse", harness::gatehouse)];
-    match Command::new("etcd").arg("--version").output() {
-        Ok(_) => servers.push(("etcd", || Command::new("etcd"))),
+    match harness::etcd().arg("--version").output() {
+        Ok(_) => servers.push(("etcd", harness::etcd)),
         Err(_) => println!("no etcd is installed (Debian: etcd-server)"),
     }
     let rows = [

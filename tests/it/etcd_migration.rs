@@ -175,9 +175,9 @@ pub(crate) fn restore_etcd(backup: &Path) -> EtcdCluster {
     let peer = format!("http://127.0.0.1:{}", free_port());
     let mut restore = Command::new(offline_tool());
     restore.args(["snapshot", "restore"]).arg(backup);
-    restore.args(["--name=etcd0", "--data-dir"]);
-    restore.arg(directory.path().join("etcd0.data"));
-    restore.arg(format!("--initial-cluster=etcd0={peer}"));
+    restore.args(["--name=m0", "--data-dir"]);
+    restore.arg(directory.path().join("m0.data"));
+    restore.arg(format!("--initial-cluster=m0={peer}"));
     restore.arg(format!("--initial-advertise-peer-urls={peer}"));
     let output = run_to_exit(restore);
     assert!(output.status.success(), "{output:?}");

@@ -79,7 +79,16 @@ pub(crate) fn scratch_dir() -> TempDir {
 
 /// Returns a command for the server binary, with all `ETCD*` variables removed from its environment.
 pub(crate) fn gatehouse() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_gatehouse"));
+    server_command(env!("CARGO_BIN_EXE_gatehouse"))
+}
+
+/// Like [`gatehouse`], for the `etcd` on `PATH`.
+pub(crate) fn etcd() -> Command {
+    server_command("etcd")
+}
+
+fn server_command(program: &str) -> Command {
+    let mut command = Command::new(program);
     for (name, _) in std::env::vars() {
         if name.starts_with("ETCD") {
             command.env_remove(name);
@@ -133,13 +142,17 @@ impl ChildProcessWaiter<'_> {
     }
 }
 
-/// Gatehouse member that runs as a child process and can be stopped and restarted.
+/// Member that runs as a child process and can be stopped and restarted.
 pub(crate) struct GatehouseMember {
     name: String,
-    /// Scheme of the member's URLs: `http` or `https`.
-    scheme: &'static str,
+    /// Server that the next start runs: [`gatehouse`] by default, or [`etcd`], which takes the same flags.
+    pub(crate) program: fn() -> Command,
+    client_scheme: &'static str,
+    pub(crate) peer_scheme: &'static str,
     client_port: u16,
-    peer_port: u16,
+    pub(crate) peer_port: u16,
+    /// Port to which the other members connect. It differs from `peer_port` if there is a relay in between.
+    pub(crate) advertised_peer_port: u16,
     pub(crate) flags: Vec<String>,
     /// Environment variables that the member gets in addition to those of the test process.
     pub(crate) environment: Vec<(&'static str, String)>,
@@ -157,7 +170,7 @@ impl GatehouseMember {
 
     /// Returns the URL on which the member serves clients.
     pub(crate) fn client_url(&self) -> String {
-        format!("{}://{}", self.scheme, self.address())
+        format!("{}://{}", self.client_scheme, self.address())
     }
 
     /// Returns the member's name.
@@ -165,9 +178,12 @@ impl GatehouseMember {
         &self.name
     }
 
-    /// Returns the URL on which the member serves its peers.
+    /// Returns the URL that the member advertises to its peers.
     pub(crate) fn peer_url(&self) -> String {
-        format!("{}://127.0.0.1:{}", self.scheme, self.peer_port)
+        format!(
+            "{}://127.0.0.1:{}",
+            self.peer_scheme, self.advertised_peer_port
+        )
     }
 
     /// Returns the process id of the running member.
@@ -192,17 +208,16 @@ impl GatehouseMember {
 
     /// Returns the command that starts this member, with all its flags.
     pub(crate) fn command(&self) -> Command {
-        let mut command = gatehouse();
-        let scheme = self.scheme;
-        let client = format!("{scheme}://{}", self.address());
-        let peer = self.peer_url();
+        let mut command = (self.program)();
+        let (client, peer) = (self.client_url(), self.peer_url());
+        let listen_peer = format!("{}://127.0.0.1:{}", self.peer_scheme, self.peer_port);
         command
             .arg(format!("--name={}", self.name))
             .arg("--data-dir")
             .arg(&self.data_dir);
         command.arg(format!("--listen-client-urls={client}"));
         command.arg(format!("--advertise-client-urls={client}"));
-        command.arg(format!("--listen-peer-urls={peer}"));
+        command.arg(format!("--listen-peer-urls={listen_peer}"));
         command.arg(format!("--initial-advertise-peer-urls={peer}"));
         command.args(&self.flags);
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
@@ -252,15 +267,17 @@ impl GatehouseMember {
     /// started so far: 1 after the first start, 2 after the first restart, and so on. The function waits for that many
     /// ready messages, because the member's log file is kept across restarts.
     pub(crate) fn wait_until_ready(&mut self, starts: usize) {
-        let child = self.child.as_mut().expect("the member is running");
-        let log = self.directory.join(format!("{}.log", self.name));
         eventually("the member to become ready", || {
-            let text = fs::read_to_string(&log).unwrap_or_default();
-            if let Some(status) = child.try_wait().unwrap() {
-                panic!("the member exited with {status}:\n{text}");
-            }
-            (text.matches(READY_LOG_LINE).count() >= starts).then_some(())
+            self.assert_running();
+            (self.log().matches(READY_LOG_LINE).count() >= starts).then_some(())
         });
+    }
+
+    pub(crate) fn assert_running(&mut self) {
+        let child = self.child.as_mut().expect("the member is running");
+        if let Some(status) = child.try_wait().unwrap() {
+            panic!("{} exited with {status}", self.name);
+        }
     }
 
     /// Kills the member with SIGKILL to simulate a crash.
@@ -308,22 +325,20 @@ pub(crate) struct GatehouseCluster {
 impl GatehouseCluster {
     /// Starts `size` members, each with `flags`, and waits until all are ready.
     pub(crate) fn start(size: usize, flags: &[&str]) -> GatehouseCluster {
-        let mut cluster = GatehouseCluster::prepare(size, flags);
-        for member in &mut cluster.members {
-            member.start();
-        }
-        for member in &mut cluster.members {
+        GatehouseCluster::prepare(size, flags).started()
+    }
+
+    fn started(mut self) -> GatehouseCluster {
+        self.members.iter_mut().for_each(GatehouseMember::start);
+        for member in &mut self.members {
             member.wait_until_ready(1);
         }
-        cluster
+        self
     }
 
     /// Starts one member with its data in [`scratch_dir`], and waits until it is ready.
     pub(crate) fn start_in_memory(flags: &[&str]) -> GatehouseCluster {
-        let mut cluster = GatehouseCluster::prepare_in(scratch_dir(), 1, flags);
-        cluster.members[0].start();
-        cluster.members[0].wait_until_ready(1);
-        cluster
+        GatehouseCluster::prepare_in(scratch_dir(), 1, flags).started()
     }
 
     /// Configures `size` members, each with `flags`, without starting them.
@@ -335,7 +350,7 @@ impl GatehouseCluster {
     pub(crate) fn prepare_tls(size: usize, flags: &[&str]) -> GatehouseCluster {
         let mut cluster = GatehouseCluster::prepare(size, flags);
         for member in &mut cluster.members {
-            member.scheme = "https";
+            (member.client_scheme, member.peer_scheme) = ("https", "https");
             for flag in &mut member.flags {
                 *flag = flag.replace("=http://", "=https://");
             }
@@ -346,14 +361,7 @@ impl GatehouseCluster {
     /// Starts `size` members with `https` client and peer URLs, and waits until all are ready.
     pub(crate) fn start_tls(size: usize, flags: &[String]) -> GatehouseCluster {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-        let mut cluster = GatehouseCluster::prepare_tls(size, &flags);
-        for member in &mut cluster.members {
-            member.start();
-        }
-        for member in &mut cluster.members {
-            member.wait_until_ready(1);
-        }
-        cluster
+        GatehouseCluster::prepare_tls(size, &flags).started()
     }
 
     /// Returns the client URLs of all members, separated by commas.
@@ -366,7 +374,8 @@ impl GatehouseCluster {
         urls.join(",")
     }
 
-    fn prepare_in(directory: TempDir, size: usize, flags: &[&str]) -> GatehouseCluster {
+    /// Like [`GatehouseCluster::prepare`], with the data and logs in `directory`.
+    pub(crate) fn prepare_in(directory: TempDir, size: usize, flags: &[&str]) -> GatehouseCluster {
         let ports: Vec<(u16, u16)> = (0..size).map(|_| (free_port(), free_port())).collect();
         let listed: Vec<String> = ports
             .iter()
@@ -377,9 +386,12 @@ impl GatehouseCluster {
         all.push(format!("--initial-cluster={}", listed.join(",")));
         let member = |(at, (client_port, peer_port)): (usize, (u16, u16))| GatehouseMember {
             name: format!("m{at}"),
-            scheme: "http",
+            program: gatehouse,
+            client_scheme: "http",
+            peer_scheme: "http",
             client_port,
             peer_port,
+            advertised_peer_port: peer_port,
             flags: all.clone(),
             environment: Vec::new(),
             directory: directory.path().to_owned(),

@@ -1,12 +1,10 @@
 //! Tests of converting an etcd data directory: which directories Gatehouse converts, which it rejects, and which files
 //! they contain afterwards.
 
-use super::node::{
-    copy_directory, etcd_command, prepare, start_etcd, start_gatehouse, wait_until_serving,
-};
+use super::node::{copy_directory, etcd_command, prepare, start_etcd, start_gatehouse};
 use crate::backup::{assert_failed, restore_command};
 use crate::client::{GrpcTestClient, block_on};
-use crate::etcd::EtcdVersion;
+use crate::etcd::{EtcdVersion, wait_until_serving};
 use crate::etcd_migration::{offline_tool, testdata_path};
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseMember, gatehouse, run_to_exit};
@@ -190,7 +188,7 @@ fn data_directory_of_multi_member_etcd_is_rejected_with_migration_instructions()
         etcd.arg("--snapshot-count=2");
         member.start_with(etcd);
     }
-    cluster.members.iter().for_each(wait_until_serving);
+    cluster.members.iter_mut().for_each(wait_until_serving);
     let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
     etcdctl.run("put k v").assert_stdout("OK\n");
     let directory = cluster.directory().to_owned();
@@ -216,7 +214,7 @@ fn data_directory_of_multi_member_etcd_is_rejected_with_migration_instructions()
         member.data_dir = steps.split_whitespace().last().unwrap().into();
         member.start();
     }
-    cluster.members.iter().for_each(wait_until_serving);
+    cluster.members.iter_mut().for_each(wait_until_serving);
     etcdctl.run("get k").assert_stdout("k\nv\n");
 }
 
@@ -239,7 +237,7 @@ fn member_starts_on_a_data_directory_created_by_etcd_snapshot_restore() {
             assert!(output.status.success(), "{output:?}");
             member.start();
         }
-        cluster.members.iter().for_each(wait_until_serving);
+        cluster.members.iter_mut().for_each(wait_until_serving);
         let root = EtcdctlRunner::user(&cluster.addresses(), "root:rootpw");
         root.run("get gone").assert_stdout("gone\n4\n");
         assert_eq!(root.run("member list").stdout.lines().count(), size);

@@ -4,10 +4,10 @@
 
 use super::load::write_until_killed;
 use super::members::{MemberChangeGenerator, add_member, remove_members};
-use super::node::{etcd_command, prepare, start_etcd, wait_until_serving};
+use super::node::{etcd_command, prepare, start_etcd};
 use super::workload::{EtcdWorkloadGenerator, enable_auth};
 use crate::client::GrpcTestClient;
-use crate::etcd::EtcdVersion;
+use crate::etcd::{EtcdVersion, wait_until_serving};
 use crate::harness::{GatehouseCluster, eventually};
 use crate::rng::Rng;
 use gatehouse::pb::etcdserverpb as pb;
@@ -181,7 +181,7 @@ impl GeneratedDirectory {
             });
             self.spawn_etcd(1);
         }
-        wait_until_serving(&self.cluster.members[0]);
+        wait_until_serving(&mut self.cluster.members[0]);
     }
 
     fn spawn_etcd(&mut self, at: usize) {

@@ -1,7 +1,7 @@
 //! Runs etcd and Gatehouse in turn, with the same flags and the same data directory.
 
-use crate::client::{GrpcTestClient, block_on, grpc_error};
-use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
+use crate::etcd::wait_until_serving;
+use crate::harness::{GatehouseCluster, GatehouseMember, etcd};
 use std::path::Path;
 use std::process::Command;
 
@@ -17,11 +17,8 @@ pub(super) fn prepare(size: usize, flags: &[&str]) -> GatehouseCluster {
 
 /// Returns the command that runs etcd with the flags of `member`.
 pub(super) fn etcd_command(member: &GatehouseMember) -> Command {
-    let mut etcd = Command::new("etcd");
+    let mut etcd = etcd();
     etcd.args(member.command().get_args());
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("ETCD")) {
-        etcd.env_remove(name);
-    }
     etcd
 }
 
@@ -38,18 +35,6 @@ pub(super) fn start_etcd(member: &mut GatehouseMember, extra: &[&str]) {
 pub(super) fn start_gatehouse(member: &mut GatehouseMember) {
     member.start();
     wait_until_serving(member);
-}
-
-/// Waits until the server (etcd or Gatehouse) responds to a linearizable read. Waiting for a "ready" log line would not
-/// work, because both servers write to the same log file.
-pub(super) fn wait_until_serving(member: &GatehouseMember) {
-    eventually("the member to serve requests", || {
-        let answer = block_on(GrpcTestClient::anonymous(&member.address()).get("any"));
-        // gRPC code 3 (`InvalidArgument`) means that the server is up, but requires a login.
-        grpc_error(answer)
-            .is_none_or(|(code, _)| code == 3)
-            .then_some(())
-    });
 }
 
 /// Copies a directory, and keeps its files sparse. The space that etcd preallocates for its write-ahead log therefore

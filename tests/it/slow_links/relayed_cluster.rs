@@ -3,13 +3,11 @@
 
 use super::relay::{NetworkLinkConfig, TcpRelay};
 use crate::client::GrpcTestClient;
-use crate::harness::{WAIT_TIMEOUT, free_port};
+use crate::harness::{GatehouseCluster, GatehouseMember, WAIT_TIMEOUT};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
-use std::fs::{self, File};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
-use tempfile::TempDir;
 
 const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/tls");
 
@@ -39,11 +37,8 @@ impl SlowNetworkClusterConfig {
 /// Running test cluster whose members reach each other through TCP relays that emulate slow network links. Dropping it
 /// kills the members.
 pub(crate) struct SlowNetworkCluster {
-    /// Client address (`host:port`) of each member.
-    addresses: Vec<String>,
-    pub(crate) children: Vec<Child>,
+    cluster: GatehouseCluster,
     _relays: Vec<TcpRelay>,
-    directory: TempDir,
 }
 
 impl SlowNetworkCluster {
@@ -53,48 +48,37 @@ impl SlowNetworkCluster {
         program: fn() -> Command,
         setup: SlowNetworkClusterConfig,
     ) -> SlowNetworkCluster {
-        let directory = TempDir::new().unwrap();
-        let scheme = if setup.peer_tls { "https" } else { "http" };
-        let url = |port: u16| format!("{scheme}://127.0.0.1:{port}");
-        let ports: Vec<u16> = (0..setup.members).map(|_| free_port()).collect();
-        let relays = ports.iter().map(|port| TcpRelay::start(*port, setup.link));
-        let relays: Vec<TcpRelay> = relays.collect();
-        let all = relays.iter().enumerate();
-        let all: Vec<String> = all
-            .map(|(at, relay)| format!("m{at}={}", url(relay.port)))
-            .collect();
-        let addresses = ports.iter().map(|_| format!("127.0.0.1:{}", free_port()));
-        let addresses: Vec<String> = addresses.collect();
-        let start_member = |at: usize| {
-            let mut command = program();
-            command.current_dir(directory.path()).args([
-                format!("--name=m{at}"),
-                format!("--data-dir=m{at}.data"),
-                format!("--listen-client-urls=http://{}", addresses[at]),
-                format!("--advertise-client-urls=http://{}", addresses[at]),
-                format!("--listen-peer-urls={}", url(ports[at])),
-                format!("--initial-advertise-peer-urls={}", url(relays[at].port)),
-                format!("--initial-cluster={}", all.join(",")),
-                format!("--election-timeout={}", setup.election_ms),
-                format!("--heartbeat-interval={}", setup.election_ms / 10),
-                "--quota-backend-bytes=8000000000".to_owned(),
-            ]);
+        let election = format!("--election-timeout={}", setup.election_ms);
+        let heartbeat = format!("--heartbeat-interval={}", setup.election_ms / 10);
+        let flags = [&election, &heartbeat, "--quota-backend-bytes=8000000000"];
+        let mut cluster = GatehouseCluster::prepare(setup.members, &flags);
+        let (mut relays, mut peers) = (Vec::new(), Vec::new());
+        for member in &mut cluster.members {
+            let relay = TcpRelay::start(member.peer_port, setup.link);
+            (member.program, member.advertised_peer_port) = (program, relay.port);
             if setup.peer_tls {
-                command.args([
+                member.peer_scheme = "https";
+                member.flags.extend([
                     format!("--peer-cert-file={CERTIFICATES}/member.crt"),
                     format!("--peer-key-file={CERTIFICATES}/member.key"),
                     format!("--peer-trusted-ca-file={CERTIFICATES}/ca.crt"),
                 ]);
             }
-            let log = File::create(directory.path().join(format!("m{at}.log"))).unwrap();
-            command.stdout(Stdio::null()).stderr(log).spawn().unwrap()
-        };
-        SlowNetworkCluster {
-            children: (0..setup.members).map(start_member).collect(),
-            addresses,
-            _relays: relays,
-            directory,
+            peers.push(format!("{}={}", member.name(), member.peer_url()));
+            relays.push(relay);
         }
+        for member in &mut cluster.members {
+            member.set_initial_cluster("new", &peers.join(","));
+            member.start();
+        }
+        SlowNetworkCluster {
+            cluster,
+            _relays: relays,
+        }
+    }
+
+    pub(crate) fn members(&self) -> &[GatehouseMember] {
+        &self.cluster.members
     }
 
     pub(crate) fn client(&self, member: usize) -> GrpcTestClient {
@@ -108,7 +92,7 @@ impl SlowNetworkCluster {
             keepalive: None,
             ..ChannelOptions::default()
         };
-        Channel::new(&self.addresses[member], options)
+        Channel::new(self.members()[member].address(), options)
     }
 
     /// Waits until every member can serve a linearizable read, and returns the leader's position in the list of
@@ -126,7 +110,7 @@ impl SlowNetworkCluster {
 
     async fn leader_if_all_serve(&self) -> Option<usize> {
         let mut leader = None;
-        for member in 0..self.addresses.len() {
+        for member in 0..self.members().len() {
             let client = self.client(member);
             client.get("any").await.ok()?;
             let status = client.status(pb::StatusRequest {}).await.ok()?;
@@ -135,19 +119,5 @@ impl SlowNetworkCluster {
             }
         }
         leader
-    }
-}
-
-impl Drop for SlowNetworkCluster {
-    fn drop(&mut self) {
-        for (at, child) in self.children.iter_mut().enumerate() {
-            // Errors are ignored because the process may have exited already.
-            let _ = child.kill();
-            let _ = child.wait();
-            if std::thread::panicking() {
-                let log = fs::read_to_string(self.directory.path().join(format!("m{at}.log")));
-                eprintln!("---- log of m{at}\n{}", log.unwrap_or_default());
-            }
-        }
     }
 }
