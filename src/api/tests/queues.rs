@@ -1,11 +1,12 @@
 //! Tests of the Lock service: long waits, cancellation, retries and loss of permission.
 
-use super::test_cluster::{TestClient, TestCluster, error_code_and_text, simulate_with};
+use super::test_cluster::{TestClient, TestCluster, error_code_and_text, simulate, simulate_with};
 use crate::pb::authpb::{Permission, permission};
 use crate::pb::etcdserverpb as pb;
 use crate::pb::v3lockpb::{LockRequest, LockResponse, UnlockRequest, lock_client::LockClient};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
+use pb::maintenance_client::MaintenanceClient;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -122,6 +123,34 @@ fn lock_call_can_wait_longer_than_the_token_ttl_and_the_lease_ttl() {
         let next = timeout(90 * SECOND, next).await.unwrap().unwrap().unwrap();
         assert_ne!(acquired.key, next.key);
         assert_eq!(queue_length(&log_in_root(&cluster).await).await, 1);
+    });
+}
+
+#[test]
+fn key_of_a_waiter_that_cancels_during_a_corrupt_alarm_is_deleted_afterwards() {
+    use pb::alarm_request::AlarmAction;
+    simulate(1, None, |cluster: TestCluster| async move {
+        let (admin, bob) = set_up_users(&cluster).await;
+        for lease in [7, 8] {
+            grant(&admin, lease).await;
+        }
+        let member_id = lock(&admin, 7).await.unwrap().header.unwrap().member_id;
+        let waiter = spawn_waiter(&bob, 8).await;
+        let set_alarm = async |action: AlarmAction| {
+            let request = admin.build_request(pb::AlarmRequest {
+                action: action.into(),
+                member_id,
+                alarm: pb::AlarmType::Corrupt.into(),
+            });
+            let mut service = MaintenanceClient::new(admin.channel.clone());
+            service.alarm(request).await.unwrap();
+            sleep(SECOND).await;
+        };
+        set_alarm(AlarmAction::Activate).await;
+        waiter.abort();
+        sleep(SECOND).await;
+        set_alarm(AlarmAction::Deactivate).await;
+        assert_eq!(queue_length(&admin).await, 1);
     });
 }
 

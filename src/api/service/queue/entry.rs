@@ -7,8 +7,9 @@ use crate::node::{NodeError, ProposalOutcome, ReadView};
 use crate::pb::etcdserverpb::ResponseHeader;
 use crate::planted::{Bug, planted};
 use crate::state::{
-    ApplyResponse, Caller, Command, Compare, CompareOperand, CompareOperator, DeleteRange,
-    KeyAndRangeEnd, KeyValue, Op, Put, Range, SortOrder, SortTarget, Txn, TxnOp, TxnOpResponse,
+    ApplyError, ApplyResponse, Caller, Command, Compare, CompareOperand, CompareOperator,
+    DeleteRange, KeyAndRangeEnd, KeyValue, Op, Put, Range, SortOrder, SortTarget, Txn, TxnOp,
+    TxnOpResponse,
 };
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
@@ -195,7 +196,7 @@ impl Api {
     }
 
     /// Proposes `op` on behalf of `caller`, and retries until it is applied, it is definitely rejected, or the member
-    /// stops.
+    /// stops. A CORRUPT alarm only postpones it.
     ///
     /// `call` is the client call that the proposal belongs to, if any. It is used only to report the proposal to the
     /// observer (the simulator's event hook).
@@ -210,6 +211,10 @@ impl Api {
                 .propose_detached(call, caller.clone(), op.clone())
                 .await
             {
+                Ok(outcome) if outcome.result == Err(ApplyError::Corrupt) => {
+                    let is_disarmed = |view: &ReadView| view.state.check_not_corrupt().is_ok();
+                    self.node.wait_for_view(is_disarmed).await;
+                }
                 Ok(_) | Err(NodeError::Stopped) => return,
                 Err(_) => sleep(self.node.config().election).await,
             }
