@@ -129,6 +129,8 @@ impl EventLoop {
                 }
                 self.handle_event(event)?;
             }
+            // A leader that has just stepped down drops its expiries here, instead of forwarding them.
+            self.observe_role();
             self.propose();
             self.begin_read_index();
             if self.raft.has_ready() {
@@ -300,10 +302,8 @@ impl EventLoop {
                         .into();
                 }
             }
-            if message.get_msg_type() == MessageType::MsgAppend
-                && message.commit > self.raft.raft.raft_log.last_index()
-            {
-                self.lease_keeper.lags_behind(message.commit);
+            if message.get_msg_type() == MessageType::MsgAppend {
+                self.lease_keeper.append_received(&message, &self.raft);
             }
             // Raft rejects stale or unexpected messages, which are normal on a network.
             if let Err(reason) = self.raft.step(message) {
@@ -332,7 +332,6 @@ impl EventLoop {
                 self.deferred.retry_read_index = true;
             }
         }
-        self.observe_role();
         for read in ready.take_read_states() {
             self.barriers.handle_response(&read.request_ctx, read.index);
         }

@@ -18,6 +18,10 @@ impl EventLoop {
             self.append(term);
             return;
         }
+        assert_eq!(
+            self.leader_term, None,
+            "a former leader must drop its expiries before it forwards proposals"
+        );
         for ForwardedProposal { answer, .. } in self.forwarded.drain(..) {
             let _ = answer.send(ProposalAppendOutcome::Dropped);
         }

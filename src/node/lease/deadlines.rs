@@ -63,7 +63,7 @@ impl LeaseDeadlines {
     }
 
     /// Moves the deadline of lease `id` forward to the remaining time of its last checkpoint, which has been applied at
-    /// `now`. That time is rounded down to seconds, and must not shorten a deadline that is right or postponed.
+    /// `now`. Earlier releases round that time down, and it must not shorten a deadline that is right or postponed.
     ///
     /// Only a renewal up to `late_index` is corrected. The deadline of a later one is right, whereas a leader of an
     /// earlier release can append a checkpoint that it computed before the renewal.
@@ -133,7 +133,8 @@ impl LeaseDeadlines {
     ) -> impl Iterator<Item = (i64, i64)> {
         self.leases.iter().filter_map(move |(id, time)| {
             let left = time.deadline.saturating_sub(now);
-            let seconds = i64::try_from(left.as_secs())
+            // Round up, so that a restart cannot shorten the lease.
+            let seconds = i64::try_from(left.as_secs() + u64::from(left.subsec_nanos() > 0))
                 .ok()
                 .filter(|left| *left > 0)?;
             (left + interval <= recorded_remaining_time(&time.record)).then_some((*id, seconds))

@@ -21,7 +21,7 @@ use crate::state::{LeaseGrant, LeaseRecord, Op, State};
 use crate::wire::entry;
 use deadlines::{ExpiredLease, LeaseDeadlines};
 use grace::BusyPeriods;
-use raft::eraftpb::Entry;
+use raft::eraftpb::{Entry, Message};
 use raft::{GetEntriesContext, RawNode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -92,6 +92,7 @@ pub(in crate::node) struct LeaseExpirer {
     v2_expiry: Option<InternalProposalHandle>,
     busy_periods: BusyPeriods,
     last_tick: Duration,
+    skipped_last_tick: bool,
 }
 
 impl LeaseExpirer {
@@ -118,6 +119,7 @@ impl LeaseExpirer {
                 config.request_timeout(),
             ),
             last_tick: Duration::ZERO,
+            skipped_last_tick: false,
         }
     }
 
@@ -187,10 +189,18 @@ impl LeaseExpirer {
         }
     }
 
-    /// Records that the leader has committed entries up to `commit`, some of which this member has not received yet.
-    pub(in crate::node) fn lags_behind(&mut self, commit: u64) {
-        if !planted(Bug::LeaseCheckpointC) {
-            self.late_index = self.late_index.max(commit);
+    /// Records whether the leader, by its `append` message, has committed entries that this member has not received.
+    pub(in crate::node) fn append_received(
+        &mut self,
+        append: &Message,
+        raft: &RawNode<RaftLogStore>,
+    ) {
+        let log = &raft.raft.raft_log;
+        // Entries of an earlier term after `append.index` may be about to be overwritten.
+        let lags = append.commit > log.last_index()
+            || (append.commit > append.index && log.last_term() < append.term);
+        if lags && !planted(Bug::LeaseCheckpointC) {
+            self.late_index = self.late_index.max(append.commit);
         }
     }
 
@@ -199,6 +209,7 @@ impl LeaseExpirer {
     pub(in crate::node) fn installed(&mut self, state: &State) {
         let now = self.clock.clock.mono();
         *self.clock.deadlines() = LeaseDeadlines::restore(now, state.leases());
+        self.late_index = self.late_index.max(state.meta().applied_index);
     }
 
     /// Records that this member or a follower has been unable to process renewals for the last `duration`. Leases and
@@ -212,9 +223,10 @@ impl LeaseExpirer {
     /// Returns the proposals that are due now. They expire leases, or keys of the v2 API.
     pub(in crate::node) fn tick(&mut self, state: &State) -> Vec<Proposal> {
         let now = self.clock.clock.mono();
-        // After a process pause, skip one tick to first handle the renewals that arrived meanwhile.
-        let was_paused = self.last_tick + self.election_timeout < now;
-        self.last_tick = now;
+        // After a process pause, skip one tick to first handle the renewals that arrived meanwhile. Never skip two
+        // in a row, because all ticks are late on a very slow disk.
+        let was_paused = self.last_tick + self.election_timeout < now && !self.skipped_last_tick;
+        (self.last_tick, self.skipped_last_tick) = (now, was_paused);
         let cutoff = self.busy_periods.expiry_cutoff(now);
         if self.leader_term.is_none() || was_paused {
             return Vec::new();

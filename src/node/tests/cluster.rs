@@ -7,6 +7,7 @@ use crate::config::{
 };
 use crate::node::{
     AutoCompactor, MemberError, Node, NodeError, ProposalOutcome, ReadView, RunningMember,
+    StartOptions,
 };
 use crate::observer::{ObservedEvent, Observer};
 use crate::platform::{
@@ -130,7 +131,7 @@ pub(super) struct TestMember {
     pub(super) disk: SimDisk,
     pub(super) machine: NodeHandle,
     run_state: Arc<Mutex<TestMemberRunState>>,
-    version_config: Arc<Mutex<RollingUpgradeConfig>>,
+    start_options: Arc<Mutex<StartOptions>>,
 }
 
 pub(super) struct NodeTestCluster {
@@ -199,9 +200,18 @@ impl NodeTestCluster {
         cluster
     }
 
+    /// Starts a cluster whose members use lease checkpoints.
+    pub(super) fn start_with_checkpoints(size: u64, seed: u64) -> NodeTestCluster {
+        let cluster = NodeTestCluster::start(size, seed);
+        for member in &cluster.members {
+            member.start_options.lock().unwrap().lease_checkpoints = true;
+        }
+        cluster
+    }
+
     /// Makes member `id` report `version` as its Gatehouse version, starting with its next restart.
     pub(super) fn set_version(&self, id: u64, version: Version) {
-        *self.member(id).version_config.lock().unwrap() = RollingUpgradeConfig {
+        self.member(id).start_options.lock().unwrap().version_config = RollingUpgradeConfig {
             version,
             beside_others: true,
         };
@@ -374,14 +384,14 @@ fn boot(
 ) -> TestMember {
     let disk = SimDisk::new(seed * 100 + id);
     let run_state = Arc::new(Mutex::new(TestMemberRunState::default()));
-    let version_config = Arc::new(Mutex::new(RollingUpgradeConfig::default()));
+    let start_options = Arc::new(Mutex::new(StartOptions::default()));
     let machine = {
         let (disk, run_state, observer) =
             (disk.clone(), Arc::clone(&run_state), Arc::clone(observer));
-        let version_config = Arc::clone(&version_config);
+        let start_options = Arc::clone(&start_options);
         let init = move || {
             run_member(
-                Arc::clone(&version_config),
+                Arc::clone(&start_options),
                 config.clone(),
                 disk.clone(),
                 Arc::clone(&run_state),
@@ -399,12 +409,12 @@ fn boot(
         disk,
         machine,
         run_state,
-        version_config,
+        start_options,
     }
 }
 
 async fn run_member(
-    version_config: Arc<Mutex<RollingUpgradeConfig>>,
+    start_options: Arc<Mutex<StartOptions>>,
     config: Config,
     disk: SimDisk,
     run_state: Arc<Mutex<TestMemberRunState>>,
@@ -414,7 +424,7 @@ async fn run_member(
     let (_stop, stopped) = watch::channel(false);
     let disk = Disk::simulated(disk);
     let comparisons = config.comparisons;
-    let start_options = (*version_config.lock().unwrap(), false);
+    let start_options = *start_options.lock().unwrap();
     let failure = match RunningMember::start_as(
         start_options,
         config,

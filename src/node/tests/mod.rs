@@ -16,6 +16,8 @@ mod large_deletion;
 #[cfg(simulated)]
 mod leadership;
 #[cfg(simulated)]
+mod leases;
+#[cfg(simulated)]
 mod members;
 #[cfg(simulated)]
 mod peers;

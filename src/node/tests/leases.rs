@@ -1,0 +1,114 @@
+//! Tests of lease deadlines on members that lag, restart or have a slow disk.
+
+use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, TIMEOUT, simulate, write};
+use crate::node::Node;
+use crate::state::{Caller, Command, LeaseGrant, Op};
+use futures_util::future::join_all;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until};
+
+const SECOND: Duration = Duration::from_secs(1);
+const LEASE: i64 = 7;
+const LONG_TTL: i64 = 1000;
+
+/// Time after a grant by which its first checkpoint has been committed.
+const FIRST_CHECKPOINT: Duration = Duration::from_secs(301);
+
+async fn grant(node: &Node, ttl: i64) {
+    let command = Command {
+        request_id: node.next_request_id(),
+        caller: Caller::ANONYMOUS,
+        op: Op::LeaseGrant(LeaseGrant { id: LEASE, ttl }),
+    };
+    let outcome = node.propose(command, Instant::now() + TIMEOUT).await;
+    outcome.unwrap().result.unwrap();
+}
+
+fn assert_same_deadline(leader: &Node, follower: &Node) {
+    let [exact, followed] = [leader, follower].map(|node| node.lease_time_left(LEASE).unwrap());
+    assert!(
+        followed.abs_diff(exact) < 10 * SECOND,
+        "{followed:?} instead of {exact:?}"
+    );
+}
+
+#[test]
+fn former_leader_with_uncommitted_entries_follows_checkpoints() {
+    simulate(1, 0.0, || async {
+        let cluster = NodeTestCluster::start_with_checkpoints(3, 1);
+        let former = cluster.leader().await;
+        cluster.converge().await;
+        cluster.isolate(former);
+        let former_node = cluster.node(former).await;
+        join_all((0..20).map(|_| write(&former_node, "lost", ""))).await;
+        let others: Vec<u64> = cluster.ids().filter(|id| *id != former).collect();
+        let leader = cluster.node(cluster.leader_among(&others).await).await;
+        grant(&leader, LONG_TTL).await;
+        sleep(FIRST_CHECKPOINT).await;
+        cluster.heal(former);
+        cluster.converge().await;
+        assert_same_deadline(&leader, &former_node);
+    });
+}
+
+#[test]
+fn member_follows_checkpoints_after_a_snapshot() {
+    simulate(2, 0.0, || async {
+        let cluster = NodeTestCluster::start_with_checkpoints(3, 2);
+        let leader = cluster.leader().await;
+        let follower = leader % 3 + 1;
+        let leader = cluster.node(leader).await;
+        cluster.converge().await;
+        // A partition would hold back appends, from which the follower could tell that it lags.
+        cluster.crash(follower);
+        for _ in 0..3 * SNAPSHOT_COUNT {
+            write(&leader, "key", "").await.unwrap();
+        }
+        grant(&leader, LONG_TTL).await;
+        let granted = Instant::now();
+        sleep(100 * SECOND).await;
+        cluster.restart(follower);
+        cluster.converge().await;
+        assert_eq!(cluster.observer.installed(), 1);
+        sleep_until(granted + FIRST_CHECKPOINT).await;
+        assert_same_deadline(&leader, &cluster.node(follower).await);
+    });
+}
+
+#[test]
+fn restart_right_after_a_checkpoint_does_not_shorten_a_lease() {
+    simulate(3, 0.0, || async {
+        let cluster = NodeTestCluster::start_with_checkpoints(1, 3);
+        let node = cluster.node(cluster.leader().await).await;
+        grant(&node, LONG_TTL).await;
+        let deadline = Instant::now() + node.lease_time_left(LEASE).unwrap();
+        sleep(FIRST_CHECKPOINT - SECOND * 3 / 4).await;
+        drop(node);
+        cluster.crash(1);
+        cluster.restart(1);
+        cluster.converge().await;
+        let left = cluster.node(1).await.lease_time_left(LEASE).unwrap();
+        assert!(
+            (deadline..deadline + 2 * SECOND).contains(&(Instant::now() + left)),
+            "{left:?}"
+        );
+    });
+}
+
+#[test]
+fn lease_expires_although_every_sync_takes_longer_than_an_election_timeout() {
+    simulate(4, 0.0, || async {
+        let cluster = NodeTestCluster::start(1, 4);
+        let node = cluster.node(cluster.leader().await).await;
+        grant(&node, 3).await;
+        cluster.members[0]
+            .disk
+            .set_latency(SECOND * 3 / 2..2 * SECOND);
+        for _ in 0..60 {
+            let node = node.clone();
+            tokio::spawn(async move { write(&node, "key", "").await });
+            sleep(SECOND / 2).await;
+        }
+        assert_eq!(node.lease_time_left(LEASE), None);
+    });
+}
