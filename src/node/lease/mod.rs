@@ -92,7 +92,6 @@ pub(in crate::node) struct LeaseExpirer {
     v2_expiry: Option<InternalProposalHandle>,
     busy_periods: BusyPeriods,
     last_tick: Duration,
-    skipped_last_tick: bool,
 }
 
 impl LeaseExpirer {
@@ -119,7 +118,6 @@ impl LeaseExpirer {
                 config.request_timeout(),
             ),
             last_tick: Duration::ZERO,
-            skipped_last_tick: false,
         }
     }
 
@@ -223,12 +221,13 @@ impl LeaseExpirer {
     /// Returns the proposals that are due now. They expire leases, or keys of the v2 API.
     pub(in crate::node) fn tick(&mut self, state: &State) -> Vec<Proposal> {
         let now = self.clock.clock.mono();
-        // After a process pause, skip one tick to first handle the renewals that arrived meanwhile. Never skip two
-        // in a row, because all ticks are late on a very slow disk.
-        let was_paused = self.last_tick + self.election_timeout < now && !self.skipped_last_tick;
-        (self.last_tick, self.skipped_last_tick) = (now, was_paused);
-        let cutoff = self.busy_periods.expiry_cutoff(now);
-        if self.leader_term.is_none() || was_paused {
+        let last_tick = std::mem::replace(&mut self.last_tick, now);
+        let mut cutoff = self.busy_periods.expiry_cutoff(now);
+        // Renewals that arrived during a process pause or a slow sync are still in the queue.
+        if last_tick + self.election_timeout < now {
+            cutoff = cutoff.min(last_tick);
+        }
+        if self.leader_term.is_none() {
             return Vec::new();
         }
         let mut proposals = self.expire(cutoff);
