@@ -15,11 +15,6 @@ use super::token_lifetimes::{ROUNDING_US, drift_bounds};
 use crate::record::{History, HistoryEventKind, Op, Outcome, SimpleTokenSettings};
 use std::collections::BTreeMap;
 
-/// Lease TTL, in seconds, above which the server may write lease checkpoints. A checkpoint stores the lease's remaining
-/// time in the raft log, rounded to whole seconds. Because of this rounding, the checker allows a larger tolerance for
-/// leases with a longer TTL.
-const CHECKPOINT_MIN_TTL_SECS: i64 = 300;
-
 const SECOND_US: u64 = 1_000_000;
 
 /// A renewal must keep its lease alive if the client sends it at least this long before the lease would expire. The
@@ -95,12 +90,7 @@ impl TrackedLease<'_, '_> {
     fn lifetime_bounds(&self, rules: SimpleTokenSettings) -> (u64, u64) {
         let own_us = u128::from(self.ttl.unsigned_abs()) * u128::from(SECOND_US);
         let (least, most) = drift_bounds(own_us, rules);
-        let rounding = if self.ttl > CHECKPOINT_MIN_TTL_SECS {
-            SECOND_US
-        } else {
-            ROUNDING_US
-        };
-        (least.saturating_sub(rounding), most)
+        (least.saturating_sub(ROUNDING_US), most)
     }
 }
 
