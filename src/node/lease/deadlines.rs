@@ -259,6 +259,14 @@ mod tests {
     }
 
     #[test]
+    fn checkpoint_is_rounded_up() {
+        let mut deadlines = LeaseDeadlines::default();
+        deadlines.applied(seconds(0), 7, record(1000, 0, 1));
+        let now = Duration::from_millis(300_050);
+        assert!(deadlines.checkpoints(now, seconds(300)).eq([(7, 700)]));
+    }
+
+    #[test]
     fn remaining_lease_ttl_is_checkpointed_once_per_interval() {
         let mut deadlines = LeaseDeadlines::default();
         deadlines.applied(seconds(0), 7, record(1000, 0, 1));

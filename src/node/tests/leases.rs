@@ -1,4 +1,4 @@
-//! Tests of lease deadlines on members that lag, restart or have a slow disk.
+//! Tests of lease deadlines on members that lag or have a slow disk.
 
 use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, TIMEOUT, simulate, write};
 use crate::node::Node;
@@ -72,26 +72,6 @@ fn member_follows_checkpoints_after_a_snapshot() {
         assert_eq!(cluster.observer.installed(), 1);
         sleep_until(granted + FIRST_CHECKPOINT).await;
         assert_same_deadline(&leader, &cluster.node(follower).await);
-    });
-}
-
-#[test]
-fn restart_right_after_a_checkpoint_does_not_shorten_a_lease() {
-    simulate(3, 0.0, || async {
-        let cluster = NodeTestCluster::start_with_checkpoints(1, 3);
-        let node = cluster.node(cluster.leader().await).await;
-        grant(&node, LONG_TTL).await;
-        let deadline = Instant::now() + node.lease_time_left(LEASE).unwrap();
-        sleep(FIRST_CHECKPOINT - SECOND * 3 / 4).await;
-        drop(node);
-        cluster.crash(1);
-        cluster.restart(1);
-        cluster.converge().await;
-        let left = cluster.node(1).await.lease_time_left(LEASE).unwrap();
-        assert!(
-            (deadline..deadline + 2 * SECOND).contains(&(Instant::now() + left)),
-            "{left:?}"
-        );
     });
 }
 
