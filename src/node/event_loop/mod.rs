@@ -169,10 +169,11 @@ impl EventLoop {
             _ = self.queue.recv_many(events, tuning::events_per_wake()) => {}
             () = tokio::task::yield_now(), if busy => {}
         }
-        if has_maintenance {
-            // If a step takes longer than a heartbeat interval, a tick is always due and would starve the queue.
+        if busy {
+            // If each iteration takes longer than a heartbeat interval, a tick is always due and would starve the queue.
             let waiting = std::iter::from_fn(|| self.queue.try_recv().ok());
-            events.extend(waiting.take(tuning::events_per_wake().saturating_sub(events.len())));
+            let room = tuning::events_per_wake().saturating_sub(events.len());
+            events.extend(waiting.take(room.max(1)));
         }
     }
 
