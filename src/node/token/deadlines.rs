@@ -26,8 +26,8 @@ pub(in crate::node) struct TokenDeadlines {
     /// have expired.
     spacing: Duration,
     /// Longest normal gap between two calls of `poll`. After a longer gap, the leader assumes that its process was
-    /// paused, and that call of `poll` expires no tokens. The reason is that token refreshes from the time of the pause
-    /// may still be waiting to be processed.
+    /// paused, and that call of `poll` expires only the tokens that were due before, because refreshes from the time
+    /// of the pause may still be waiting to be processed.
     pause_threshold: Duration,
     /// Term in which this member is the leader; `None` if it is not.
     leader_term: Option<u64>,
@@ -87,13 +87,13 @@ impl TokenDeadlines {
     /// Returns the log index up to which auth tokens have expired. A token has expired if its latest log entry (its
     /// login or its last refresh) is at or before that index.
     ///
-    /// Returns `None` in three cases:
-    /// - No token has expired.
-    /// - This member is not the leader.
-    /// - The member's process has just resumed after a pause.
+    /// Returns `None` if no token has expired, or if this member is not the leader.
     pub(in crate::node) fn poll(&mut self, now: Duration) -> Option<u64> {
+        let last_poll = std::mem::replace(&mut self.last_poll, now);
+        let was_paused = last_poll + self.pause_threshold < now;
+        let cutoff = if was_paused { last_poll } else { now };
         while let Some((when, index)) = self.samples.front().copied()
-            && when + self.expiry_delay <= now
+            && when + self.expiry_delay <= cutoff
         {
             self.samples.pop_front();
             assert!(self.leader_term.is_some(), "only a leader expires tokens");
@@ -103,9 +103,7 @@ impl TokenDeadlines {
             );
             self.expired_up_to_index = index;
         }
-        let was_paused = self.last_poll + self.pause_threshold < now;
-        self.last_poll = now;
-        (self.expired_up_to_index > 0 && !was_paused).then_some(self.expired_up_to_index)
+        (self.expired_up_to_index > 0).then_some(self.expired_up_to_index)
     }
 }
 
@@ -182,6 +180,15 @@ mod tests {
         assert_eq!(poll_until(&mut deadlines, 9_000), None);
         assert_eq!(deadlines.poll(Duration::from_millis(12_000)), None);
         assert_eq!(deadlines.poll(Duration::from_millis(12_100)), Some(7));
+    }
+
+    #[test]
+    fn token_expires_although_every_poll_is_late() {
+        let mut deadlines = TokenDeadlines::new(LIFETIME);
+        deadlines.set_leader_term(Some(2));
+        applied(&mut deadlines, 0, 7);
+        let polls = [9, 12, 15].map(|seconds| deadlines.poll(Duration::from_secs(seconds)));
+        assert_eq!(polls, [None, None, Some(7)]);
     }
 
     #[test]
