@@ -118,8 +118,10 @@ impl EventLoop {
             self.raft.campaign()?;
         }
         let mut events = Vec::with_capacity(tuning::events_per_wake());
+        let mut has_ticked = false;
         loop {
-            self.wait(&mut events).await;
+            self.wait(&mut events, has_ticked).await;
+            has_ticked = matches!(events.first(), Some(EventLoopInput::Tick));
             wait_for_reads(self.raft.raft.id).await;
             self.check_readers()?;
             for event in events.drain(..) {
@@ -154,8 +156,9 @@ impl EventLoop {
     }
 
     /// Waits for the next events and adds them to `events`. Does not wait if raft has work to do, or if a
-    /// compaction or a defragmentation has another step to take.
-    async fn wait(&mut self, events: &mut Vec<EventLoopInput>) {
+    /// compaction or a defragmentation has another step to take. `has_ticked` says whether the previous iteration
+    /// began with a tick.
+    async fn wait(&mut self, events: &mut Vec<EventLoopInput>, has_ticked: bool) {
         let has_maintenance = self.is_sweeping() || self.deferred.defragmentation.has_step();
         let busy = self.raft.has_ready() || has_maintenance;
         tokio::select! {
@@ -169,7 +172,8 @@ impl EventLoop {
             _ = self.queue.recv_many(events, tuning::events_per_wake()) => {}
             () = tokio::task::yield_now(), if busy => {}
         }
-        if busy {
+        let ticks_again = has_ticked && matches!(events.first(), Some(EventLoopInput::Tick));
+        if busy || ticks_again {
             // If each iteration takes longer than a heartbeat interval, a tick is always due and would starve the queue.
             let waiting = std::iter::from_fn(|| self.queue.try_recv().ok());
             let room = tuning::events_per_wake().saturating_sub(events.len());

@@ -1,6 +1,6 @@
 //! Tests of lease deadlines on members that lag or have a slow disk.
 
-use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, TIMEOUT, simulate, write};
+use super::cluster::{HEARTBEAT, NodeTestCluster, SNAPSHOT_COUNT, TIMEOUT, simulate, write};
 use crate::node::Node;
 use crate::state::{Caller, Command, LeaseGrant, Op};
 use futures_util::future::join_all;
@@ -14,11 +14,11 @@ const LONG_TTL: i64 = 1000;
 /// Time after a grant by which its first checkpoint has been committed.
 const FIRST_CHECKPOINT: Duration = Duration::from_secs(301);
 
-async fn grant(node: &Node, ttl: i64) {
+async fn grant(node: &Node, id: i64, ttl: i64) {
     let command = Command {
         request_id: node.next_request_id(),
         caller: Caller::ANONYMOUS,
-        op: Op::LeaseGrant(LeaseGrant { id: LEASE, ttl }),
+        op: Op::LeaseGrant(LeaseGrant { id, ttl }),
     };
     let outcome = node.propose(command, Instant::now() + TIMEOUT).await;
     outcome.unwrap().result.unwrap();
@@ -43,7 +43,7 @@ fn former_leader_with_uncommitted_entries_follows_checkpoints() {
         join_all((0..20).map(|_| write(&former_node, "lost", ""))).await;
         let others: Vec<u64> = cluster.ids().filter(|id| *id != former).collect();
         let leader = cluster.node(cluster.leader_among(&others).await).await;
-        grant(&leader, LONG_TTL).await;
+        grant(&leader, LEASE, LONG_TTL).await;
         sleep(FIRST_CHECKPOINT).await;
         cluster.heal(former);
         cluster.converge().await;
@@ -64,7 +64,7 @@ fn member_follows_checkpoints_after_a_snapshot() {
         for _ in 0..3 * SNAPSHOT_COUNT {
             write(&leader, "key", "").await.unwrap();
         }
-        grant(&leader, LONG_TTL).await;
+        grant(&leader, LEASE, LONG_TTL).await;
         let granted = Instant::now();
         sleep(100 * SECOND).await;
         cluster.restart(follower);
@@ -80,7 +80,7 @@ fn lease_expires_although_every_sync_takes_longer_than_an_election_timeout() {
     simulate(4, 0.0, || async {
         let cluster = NodeTestCluster::start(1, 4);
         let node = cluster.node(cluster.leader().await).await;
-        grant(&node, 3).await;
+        grant(&node, LEASE, 3).await;
         cluster.members[0]
             .disk
             .set_latency(SECOND * 3 / 2..2 * SECOND);
@@ -90,5 +90,24 @@ fn lease_expires_although_every_sync_takes_longer_than_an_election_timeout() {
             sleep(SECOND / 2).await;
         }
         assert_eq!(node.lease_time_left(LEASE), None);
+    });
+}
+
+#[test]
+fn writes_proceed_while_every_tick_expires_a_lease_on_a_slow_disk() {
+    simulate(5, 0.0, || async {
+        let cluster = NodeTestCluster::start(1, 5);
+        let node = cluster.node(cluster.leader().await).await;
+        let first_expiry = Instant::now() + 10 * SECOND;
+        for id in 1..=80 {
+            grant(&node, id, 10).await;
+            sleep(HEARTBEAT).await;
+        }
+        let disk = &cluster.members[0].disk;
+        disk.set_latency(2 * HEARTBEAT..3 * HEARTBEAT);
+        sleep_until(first_expiry + SECOND).await;
+        let start = Instant::now();
+        write(&node, "key", "").await.unwrap();
+        assert!(start.elapsed() < 2 * SECOND, "{:?}", start.elapsed());
     });
 }
