@@ -113,7 +113,8 @@ fn blob_file_older_than_the_store_is_rejected() {
         let rejected = mixed.try_open().map(drop).unwrap_err();
         assert!(matches!(rejected, StorageError::OtherBlobs), "{rejected}");
         let text = rejected.to_string();
-        assert!(text.contains("member.blobs, is missing, damaged or older than the store"));
+        let files = "member.blobs, is missing, damaged or older than the store, member.redb";
+        assert!(text.contains(files), "{text}");
     }
     drop(files.open());
 }
