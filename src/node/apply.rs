@@ -110,7 +110,8 @@ impl LogEntryApplier {
         observer: &dyn Observer,
     ) -> Result<AppliedBatchResults, MemberError> {
         let mut hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
-        hard_state.commit = hard_state.commit.max(snapshot.index);
+        // A higher commit index is stored later, together with its entries.
+        hard_state.commit = snapshot.index;
         self.audit
             .skipping(self.state.meta().applied_index + 1, snapshot.index);
         self.audit.sync_changes().await;

@@ -168,9 +168,14 @@ impl DatabaseCommitCounterReadResult {
                 found,
                 known: FORMAT,
             }),
-            Self::Missing if store.has_orphaned_journal => Err(StorageError::corrupt(
-                "a journal exists but its store is missing",
-            )),
+            // Releases up to 0.5.0 leave the counter of a restored store at 1.
+            Self::Missing | Self::Intact(DatabaseCommitCounterRecord { number: 1, .. })
+                if store.has_orphaned_journal =>
+            {
+                Err(StorageError::corrupt(
+                    "a journal exists but its store is missing",
+                ))
+            }
             // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
             Self::Missing | Self::Intact(DatabaseCommitCounterRecord { number: 1, .. })
                 if store.created =>

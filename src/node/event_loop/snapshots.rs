@@ -101,10 +101,12 @@ impl EventLoop {
     }
 
     pub(super) fn tick_snapshots(&mut self) -> Result<(), MemberError> {
-        self.raft
-            .mut_store()
-            .offers()
-            .tick(self.peers.election_ticks());
+        let (raft, election_ticks) = (&self.raft.raft, self.peers.election_ticks());
+        let matched = raft.prs().iter().map(|(id, peer)| (*id, peer.matched));
+        let (matched, committed) = (matched.collect(), raft.raft_log.committed);
+        let offers = self.raft.mut_store().offers();
+        offers.tick(election_ticks);
+        offers.track_catch_ups(&matched, committed, election_ticks);
         self.inbox.keep_if_sent_by(self.raft.raft.leader_id);
         let receiver_state = self.receiver_state();
         Ok(self.inbox.tick(receiver_state, &self.applier.storage)?)

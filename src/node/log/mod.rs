@@ -245,7 +245,7 @@ impl RaftLogStore {
     /// Returns the index of the first log entry that a truncation keeps. Normally this is `wanted`. The result is lower
     /// in two cases:
     /// - One truncation may remove at most `TRUNCATED_ENTRIES_MAX` entries.
-    /// - If the leader holds a snapshot for a follower, all entries after that snapshot must be kept.
+    /// - The receiver of a snapshot needs all entries after it.
     fn first_to_keep(&self, wanted: u64) -> u64 {
         let offered = self.offers.borrow().lowest_index().unwrap_or(u64::MAX);
         wanted

@@ -7,7 +7,9 @@ use crate::platform::blocking;
 use crate::storage::part::{CHECKSUM_START, checksum, rows_from_pb};
 use crate::storage::{Storage, StorageError, TransactionTables};
 use protobuf::Message as _;
-use raft::eraftpb::{Message, MessageType, SnapshotMetadata};
+use raft::INVALID_ID;
+use raft::eraftpb::{ConfState, Message, MessageType, SnapshotMetadata};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Number of ticks after which a partly received snapshot is discarded if no further part has arrived. A snapshot from
@@ -197,15 +199,20 @@ impl SnapshotInbox {
         let message = Message::parse_from_carllerche_bytes(&part.message).ok()?;
         let snapshot = message.get_snapshot();
         let members = snapshot.get_metadata().get_conf_state();
+        let ids: BTreeSet<_> = members.voters.iter().chain(&members.learners).collect();
+        // Raft panics on a membership that it cannot restore exactly. Members never use a joint one.
+        let is_restorable = !members.voters.is_empty()
+            && !ids.contains(&INVALID_ID)
+            && ids.len() == members.voters.len() + members.learners.len()
+            && *members == ConfState::from((members.voters.clone(), members.learners.clone()));
         let is_valid = message.get_msg_type() == MessageType::MsgSnapshot
-            && message.term > 0
             && message.to == self.member_id
             && message.from == part.sender
             && message.from != self.member_id
             && snapshot.data == part.snapshot_id.to_be_bytes()[..]
-            && snapshot.get_metadata().term <= message.term
-            && (members.voters.contains(&self.member_id)
-                || members.learners.contains(&self.member_id));
+            && (1..=message.term).contains(&snapshot.get_metadata().term)
+            && is_restorable
+            && ids.contains(&self.member_id);
         is_valid.then_some(message)
     }
 

@@ -1,8 +1,8 @@
 //! Snapshots that the leader keeps for sending to followers that need truncated log entries. Such a snapshot is called
 //! an offer.
 //!
-//! An offer is kept for a while after a failed transfer, so that the next transfer can resume. While an offer is kept,
-//! the log retains the entries after it; otherwise the receiver would immediately need another snapshot.
+//! An offer is kept for a while after a failed transfer, so that the next transfer can resume. The log retains the
+//! entries after an offer until the receiver has caught up; otherwise it would immediately need another snapshot.
 
 use crate::pb::gatehousepb as pb;
 use crate::storage::part::{CHECKSUM_START, checksum, rows_to_pb};
@@ -112,6 +112,19 @@ struct SnapshotHeldForFollower {
     /// Whether the snapshot is currently being sent to the follower.
     sending: bool,
     idle_ticks: u32,
+    sending_ticks: u32,
+}
+
+/// A follower that has received its snapshot, and still has to install it and to fetch the later entries.
+struct CatchUp {
+    /// The log retains the entries after this index.
+    index: u64,
+    /// Lowest number of committed entries that the follower has lacked since it received the snapshot.
+    lowest_lag: u64,
+    /// Ticks since `lowest_lag` has fallen.
+    stalled_ticks: u32,
+    /// Duration of the transfer. The installation may take as long.
+    sending_ticks: u32,
 }
 
 /// The snapshots that the leader holds in order to send them to followers, by follower id. Several followers may share
@@ -120,6 +133,7 @@ pub(in crate::node) struct OutgoingSnapshots {
     next_id: u64,
     part_bytes: usize,
     held: BTreeMap<u64, SnapshotHeldForFollower>,
+    catch_ups: BTreeMap<u64, CatchUp>,
 }
 
 impl OutgoingSnapshots {
@@ -131,6 +145,7 @@ impl OutgoingSnapshots {
             next_id: boot_nonce,
             part_bytes,
             held: BTreeMap::new(),
+            catch_ups: BTreeMap::new(),
         }
     }
 
@@ -164,7 +179,9 @@ impl OutgoingSnapshots {
             offer,
             sending: false,
             idle_ticks: 0,
+            sending_ticks: 0,
         };
+        self.catch_ups.remove(&to);
         self.held.insert(to, held);
         Ok(announcement)
     }
@@ -186,14 +203,23 @@ impl OutgoingSnapshots {
             return None;
         }
         let index = held.offer.index();
+        let catch_up = CatchUp {
+            index,
+            lowest_lag: u64::MAX,
+            stalled_ticks: 0,
+            sending_ticks: held.sending_ticks,
+        };
+        self.catch_ups.insert(to, catch_up);
         self.held.remove(&to);
         Some(index)
     }
 
-    /// Returns the log index of the oldest snapshot that the leader holds for a follower, or `None` if it holds no
-    /// snapshot. The log must keep all entries after the returned index.
+    /// Returns the index after which the log must keep all entries for the receivers of snapshots, if there are any.
     pub(in crate::node) fn lowest_index(&self) -> Option<u64> {
-        self.held.values().map(|held| held.offer.index()).min()
+        let offered = self.held.values().map(|held| held.offer.index());
+        offered
+            .chain(self.catch_ups.values().map(|catch_up| catch_up.index))
+            .min()
     }
 
     /// Adds one tick to the idle time of each snapshot that is not currently being sent. Drops the snapshots that have
@@ -203,8 +229,34 @@ impl OutgoingSnapshots {
             held.idle_ticks += 1;
             if held.sending {
                 held.idle_ticks = 0;
+                held.sending_ticks = held.sending_ticks.saturating_add(1);
             }
             held.idle_ticks < election_ticks.saturating_mul(IDLE_ELECTION_TIMEOUTS_MAX)
+        });
+    }
+
+    /// Stops retaining entries for the followers that have caught up with the commit index `committed`, and for those
+    /// that come no closer to it, for which the log would grow without limit. Call it on every tick. `matched` has the
+    /// last index that each follower has acknowledged.
+    pub(in crate::node) fn track_catch_ups(
+        &mut self,
+        matched: &BTreeMap<u64, u64>,
+        committed: u64,
+        election_ticks: u32,
+    ) {
+        let idle_ticks_max = election_ticks.saturating_mul(IDLE_ELECTION_TIMEOUTS_MAX);
+        self.catch_ups.retain(|id, catch_up| {
+            let Some(&matched) = matched.get(id) else {
+                return false;
+            };
+            let lag = committed.saturating_sub(matched);
+            catch_up.stalled_ticks += 1;
+            if matched >= catch_up.index && lag < catch_up.lowest_lag {
+                (catch_up.lowest_lag, catch_up.stalled_ticks) = (lag, 0);
+            }
+            catch_up.index = catch_up.index.max(matched);
+            lag > 0
+                && catch_up.stalled_ticks < idle_ticks_max.saturating_add(catch_up.sending_ticks)
         });
     }
 
@@ -216,5 +268,6 @@ impl OutgoingSnapshots {
     /// Drops all snapshots kept for followers. Called when this member loses leadership.
     pub(in crate::node) fn withdraw(&mut self) {
         self.held.clear();
+        self.catch_ups.clear();
     }
 }

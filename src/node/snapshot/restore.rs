@@ -5,7 +5,7 @@ use crate::node::failure::MemberError;
 use crate::node::open_store::{initial_members, open_as};
 use crate::platform::{Disk, blocking};
 use crate::state::{MemberRecord, Version};
-use crate::storage::{BackupFile, EtcdMembership};
+use crate::storage::{BackupFile, DatabaseCommitCounter, EtcdMembership};
 use std::io::{Read, Seek};
 
 /// Configuration of a member that is restored from a backup: its member id, and the id and the initial members of its
@@ -70,6 +70,9 @@ async fn restore_as(
         loaded.created,
         "the caller must ensure that the disk is empty before a restore"
     );
-    blocking(|| storage.restore(backup, members))?;
-    disk.barrier().await.map_err(MemberError::Disk)
+    let commit = blocking(|| storage.restore(backup, members))?;
+    disk.barrier().await.map_err(MemberError::Disk)?;
+    // With the counter still at 1, a member that lacks the store would take the directory for an unfinished new one.
+    blocking(|| DatabaseCommitCounter::open(disk.register(), loaded.store_id, commit))?;
+    Ok(())
 }

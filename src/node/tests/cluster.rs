@@ -132,6 +132,8 @@ pub(super) struct TestMember {
     pub(super) machine: NodeHandle,
     run_state: Arc<Mutex<TestMemberRunState>>,
     start_options: Arc<Mutex<StartOptions>>,
+    /// The configuration of the member's next start.
+    pub(super) config: Arc<Mutex<Config>>,
 }
 
 pub(super) struct NodeTestCluster {
@@ -238,7 +240,21 @@ impl NodeTestCluster {
         id
     }
 
-    fn member(&self, id: u64) -> &TestMember {
+    /// Crashes member `id` and starts the only member of a new cluster at its address.
+    pub(super) fn replace_with_other_cluster(&self, id: u64) {
+        self.crash(id);
+        self.observer.let_members_differ();
+        let member = self.member(id);
+        member.disk.wipe();
+        *member.start_options.lock().unwrap() = StartOptions::default();
+        let mut config = member.config.lock().unwrap();
+        config.cluster_id += 1;
+        config.members.retain(|member| member.id == id);
+        drop(config);
+        self.restart(id);
+    }
+
+    pub(super) fn member(&self, id: u64) -> &TestMember {
         &self.members[usize::try_from(id).unwrap() - 1]
     }
 
@@ -281,6 +297,18 @@ impl NodeTestCluster {
             .failure
             .as_ref()
             .map(ToString::to_string)
+    }
+
+    /// Waits until member `id` stops, and returns its error.
+    pub(super) async fn wait_for_failure(&self, id: u64) -> String {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            if let Some(failure) = self.failure(id) {
+                return failure;
+            }
+            assert!(Instant::now() < deadline, "member {id} did not stop");
+            sleep(Duration::from_millis(20)).await;
+        }
     }
 
     /// Waits until all members in `ids` agree on a leader among them, and returns its id.
@@ -385,14 +413,16 @@ fn boot(
     let disk = SimDisk::new(seed * 100 + id);
     let run_state = Arc::new(Mutex::new(TestMemberRunState::default()));
     let start_options = Arc::new(Mutex::new(StartOptions::default()));
+    let config = Arc::new(Mutex::new(config));
     let machine = {
+        let config = Arc::clone(&config);
         let (disk, run_state, observer) =
             (disk.clone(), Arc::clone(&run_state), Arc::clone(observer));
         let start_options = Arc::clone(&start_options);
         let init = move || {
             run_member(
                 Arc::clone(&start_options),
-                config.clone(),
+                config.lock().unwrap().clone(),
                 disk.clone(),
                 Arc::clone(&run_state),
                 Arc::clone(&observer),
@@ -410,6 +440,7 @@ fn boot(
         machine,
         run_state,
         start_options,
+        config,
     }
 }
 

@@ -1,6 +1,13 @@
 //! Tests of followers that need a snapshot, and of faults while they catch up.
 
-use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, TIMEOUT, read, simulate, write};
+use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, TIMEOUT, config, read, simulate, write};
+use super::transfer::populated_store;
+use crate::node::open_store::open_as;
+use crate::node::{RestoredMemberConfig, restore};
+use crate::platform::{Disk, SimDataFile, SimDisk};
+use crate::state::Version;
+use crate::storage::{BackupFile, BackupStream};
+use std::io::Cursor;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -121,4 +128,84 @@ fn snapshot_install_is_atomic_under_power_cuts() {
     }
     let installed = installed.load(std::sync::atomic::Ordering::SeqCst);
     assert!(installed > 40, "only {installed} snapshots were installed");
+}
+
+#[test]
+fn follower_catches_up_from_one_snapshot_under_steady_writes() {
+    for seed in 50..53 {
+        simulate(seed, 0.0, move || async move {
+            let (cluster, follower) = cluster_with_lagging_follower(seed, 4 * SNAPSHOT_COUNT).await;
+            let leader = cluster
+                .node(
+                    cluster
+                        .leader_among(&[follower % 3 + 1, (follower + 1) % 3 + 1])
+                        .await,
+                )
+                .await;
+            // The installation takes several of the leader's commits.
+            let sync = Duration::from_millis(100);
+            cluster.member(follower).disk.set_latency(sync..2 * sync);
+            cluster.heal(follower);
+            let start = Instant::now();
+            while start.elapsed() < TIMEOUT {
+                write(&leader, "k", "v").await.unwrap();
+            }
+            assert_eq!(cluster.observer.installed(), 1, "seed {seed}");
+            let applied = cluster.node(follower).await.view().applied_index();
+            assert!(leader.view().applied_index() - applied < SNAPSHOT_COUNT);
+        });
+    }
+}
+
+#[test]
+fn restored_member_does_not_start_without_its_store() {
+    simulate(54, 0.0, || async {
+        let source = populated_store();
+        let mut stream = BackupStream::new(source.snapshot().unwrap()).unwrap();
+        let backup: Vec<u8> = std::iter::from_fn(|| stream.read().unwrap())
+            .flatten()
+            .collect();
+        let restored = RestoredMemberConfig {
+            cluster_id: 77,
+            member_id: 1,
+            members: config(1, 1).members,
+            secured: false,
+        };
+        // The commit counter of a store that was created and never written, as earlier releases restore it.
+        let unused = SimDisk::new(1);
+        drop(
+            open_as(
+                (77, 1),
+                (&[], Version::OLDEST),
+                true,
+                &Disk::simulated(unused.clone()),
+            )
+            .await
+            .unwrap(),
+        );
+        unused.crash();
+        let empty = SimDisk::new(2);
+        for (file, from) in [
+            (SimDataFile::Journal, &empty),
+            (SimDataFile::Counter, &unused),
+        ] {
+            let disk = SimDisk::new(3);
+            let backup = BackupFile::open(Cursor::new(&backup)).unwrap();
+            restore(&restored, &Disk::simulated(disk.clone()), backup)
+                .await
+                .unwrap();
+            disk.crash();
+            disk.copy_file(SimDataFile::Store, &empty);
+            disk.copy_file(file, from);
+            let opened = open_as(
+                (77, 1),
+                (&[], Version::OLDEST),
+                true,
+                &Disk::simulated(disk),
+            )
+            .await;
+            let error = opened.map(drop).unwrap_err().to_string();
+            assert!(error.contains("missing"), "{error}");
+        }
+    });
 }

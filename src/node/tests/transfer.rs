@@ -13,7 +13,7 @@ use crate::state::{
 use crate::storage::{CommitDurability, LoadedStore, Storage, StoreOpenOrCreateOptions};
 use bytes::Bytes;
 use protobuf::Message as _;
-use raft::eraftpb::{Entry, HardState, Message, MessageType};
+use raft::eraftpb::{Entry, HardState, Message, MessageType, SnapshotMetadata};
 use redb::backends::InMemoryBackend;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +47,7 @@ fn open(member_id: u64) -> (Storage, LoadedStore) {
 
 /// Returns the store from which the tests send a snapshot. It contains users, a role, one key of etcd's v2 API and
 /// several ordinary keys.
-fn populated_store() -> Storage {
+pub(super) fn populated_store() -> Storage {
     let (storage, loaded) = open(SENDER);
     let mut state = State::restore(loaded.image);
     let put = |number: u64| {
@@ -333,6 +333,45 @@ fn receiver_rejects_invalid_snapshot_parts() {
     };
     assert!(take(&mut pair.inbox, up_to_date).complete);
     assert!(take(&mut pair.inbox, busy).refused);
+}
+
+#[test]
+fn snapshot_metadata_that_would_make_raft_panic_is_refused() {
+    let mut pair = SnapshotTransferFixture::new();
+    let (announcement, _) = announce(&mut pair.offers, &pair.from, 5);
+    let changes: [fn(&mut SnapshotMetadata); 6] = [
+        |metadata| metadata.term = 0,
+        |metadata| metadata.mut_conf_state().learners.push(SENDER),
+        |metadata| metadata.mut_conf_state().voters.push(0),
+        |metadata| metadata.mut_conf_state().auto_leave = true,
+        |metadata| metadata.mut_conf_state().learners_next.push(9),
+        |metadata| metadata.set_conf_state(([], [RECEIVER]).into()),
+    ];
+    for change in changes {
+        let mut message = Message::parse_from_bytes(&announcement.message).unwrap();
+        change(message.mut_snapshot().mut_metadata());
+        let changed = pb::SnapshotPart {
+            message: message.write_to_bytes().unwrap().into(),
+            ..announcement.clone()
+        };
+        assert!(pair.receive(changed).progress.refused, "{message:?}");
+    }
+}
+
+#[test]
+fn entries_are_retained_only_for_a_follower_that_gets_closer() {
+    for (step, is_retained) in [(2, true), (1, false), (0, false)] {
+        let mut pair = SnapshotTransferFixture::new();
+        let (_, offer) = announce(&mut pair.offers, &pair.from, 5);
+        pair.offers.ended(RECEIVER, offer.id, true);
+        let mut matched = offer.index();
+        for committed in 1_000..1_150 {
+            matched += step;
+            pair.offers
+                .track_catch_ups(&[(RECEIVER, matched)].into(), committed, 10);
+        }
+        assert_eq!(pair.offers.lowest_index(), is_retained.then_some(matched));
+    }
 }
 
 #[test]

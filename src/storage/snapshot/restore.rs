@@ -24,7 +24,7 @@ pub enum RestoreError {
 
 impl Storage {
     /// Replaces the state of this store with the contents of `backup`. The store then holds the initial state of a new
-    /// cluster that consists of `members`.
+    /// cluster that consists of `members`. Returns the number of the last transaction.
     ///
     /// The caller must await `Disk::barrier` before it starts a member from the store. On the simulated disk, the
     /// restored state becomes durable only during that call.
@@ -32,7 +32,7 @@ impl Storage {
         &self,
         mut backup: BackupFile<impl Read + Seek + Send>,
         members: &[(u64, MemberRecord)],
-    ) -> Result<(), RestoreError> {
+    ) -> Result<u64, RestoreError> {
         self.write_deferred(|tables| {
             tables.begin_staging()?;
             let rows: Vec<EncodedSnapshotRow> = members.iter().map(member_row).collect();
@@ -59,8 +59,7 @@ impl Storage {
         let meta = restored.ok_or(BackupError::Damaged(
             "the row with the state machine's metadata is missing",
         ))?;
-        self.install_restored(meta, members)?;
-        Ok(())
+        Ok(self.install_restored(meta, members)?)
     }
 
     /// Runs `change` in its own transaction, and commits that transaction without a disk sync.
@@ -85,7 +84,7 @@ impl Storage {
         &self,
         meta: StateMeta,
         members: &[(u64, MemberRecord)],
-    ) -> Result<(), StorageError> {
+    ) -> Result<u64, StorageError> {
         let mut snapshot = SnapshotMetadata::default();
         (snapshot.index, snapshot.term) = (meta.applied_index, meta.applied_term);
         snapshot.set_conf_state(conf_state(&members.iter().cloned().collect()));
@@ -97,7 +96,7 @@ impl Storage {
         let transaction = self.begin(CommitDurability::Synced)?;
         transaction.tables().swap_in_staged(&snapshot)?;
         transaction.tables().put_hard_state(&hard_state)?;
-        transaction.commit().map(drop)
+        transaction.commit()
     }
 }
 

@@ -156,7 +156,9 @@ impl TransactionTables<'_> {
     /// Writes the key versions of an incoming snapshot to the temporary table that will replace the `kv` table. Large
     /// values are written to the blob file instead of into the rows.
     fn stage_versions(&self, rows: &[EncodedSnapshotRow]) -> Result<(), StorageError> {
-        let is_small = |row: &EncodedSnapshotRow| row.value.len() < tuning::blob_bytes();
+        let is_small = |row: &EncodedSnapshotRow| {
+            row.value.len() < tuning::blob_bytes() && matches!(split(&row.value), Ok((None, _)))
+        };
         if rows.iter().all(is_small) {
             return self.stage_in(KV_STAGED, KV, rows);
         }

@@ -15,7 +15,7 @@ use prost::Message as _;
 use std::collections::BTreeMap;
 use std::io::Cursor;
 
-fn new_store() -> (Storage, PersistedStateRecords) {
+pub(super) fn new_store() -> (Storage, PersistedStateRecords) {
     let (store, journal) = (
         SharedMemoryBackend::default(),
         SharedMemoryBackend::default(),

@@ -3,6 +3,9 @@
 use super::journal::InMemoryMemberFiles;
 use super::{append, entries};
 use crate::state::{KvRecord, KvRevision, KvValueSource as _, StateMeta, StoreWrite};
+use crate::storage::row_checksum::append_checksum;
+use crate::storage::snapshot::{EncodedSnapshotRow, SnapshotRowKey as _, SnapshotRowTable};
+use crate::storage::tables::KV;
 use crate::storage::{CommitDurability, SnapshotCursor as SnapshotPlace, Storage, StorageError};
 use crate::tuning;
 use bytes::Bytes;
@@ -366,4 +369,23 @@ fn entry_that_is_appended_again_does_not_refer_to_its_freed_blob() {
     let again = [Entry { index: 2, ..first }];
     append(&storage, &again, 1, 0);
     assert_eq!(storage.entries(2, 3, u64::MAX).unwrap(), again);
+}
+
+#[test]
+fn snapshot_row_with_a_blob_reference_is_refused() {
+    #[cfg(simulated)]
+    crate::tuning::set("blob_bytes", 1 << 10);
+    let (storage, _) = super::backup::new_store();
+    // The tag of a reference is 0, and its fields take 20 bytes.
+    let reference = vec![0; 21];
+    let row = EncodedSnapshotRow {
+        table: SnapshotRowTable::Kv,
+        key: <(i64, i64)>::pack(&(2, 0)),
+        value: append_checksum(KV, &(2, 0), reference).into(),
+    };
+    let staged = storage.write_deferred(|tables| {
+        tables.begin_staging()?;
+        tables.stage(&[row])
+    });
+    assert!(matches!(staged, Err(StorageError::NotARow)), "{staged:?}");
 }
