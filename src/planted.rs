@@ -458,6 +458,8 @@ bugs! {
     V2RefreshRevealsValue = "v2-refresh-reveals-value" [P34],
     /// With `--v2-auth=receiver`, a read of a directory returns a plain key that was created after the permission check.
     V2ReadRevealsPlainKey = "v2-read-reveals-plain-key" [P34],
+    /// A learner that was down or cut off when it was removed never learns of its removal, and keeps serving reads.
+    RemovedLearnerKeepsRunning = "removed-learner-keeps-running" [P17],
 }
 
 impl Bug {

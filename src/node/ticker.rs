@@ -28,14 +28,16 @@ impl RaftTicker {
     }
 
     /// Waits for the next raft tick. If the process was paused, the ticks that it missed are skipped. Delivering them
-    /// in a burst would make raft conclude that the leader has timed out.
+    /// in a burst would make raft conclude that the leader has timed out. The tick after a late one takes a whole
+    /// period, in which the lease renewals and token uses from the time of the pause reach the event loop.
     pub(super) async fn tick(&mut self) {
         loop {
             (&mut self.timer).await;
             let now = self.clock.mono();
             let due = now >= self.next;
             if due {
-                self.next = (self.next + self.period).max(now);
+                let is_late = self.next + self.period <= now;
+                self.next = self.period + if is_late { now } else { self.next };
             }
             // The timer and the member's clock may drift apart, so sleep again for any remaining time.
             let left = self.next.saturating_sub(now).min(self.period);
@@ -45,5 +47,24 @@ impl RaftTicker {
                 return;
             }
         }
+    }
+}
+
+#[cfg(all(test, simulated))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tick_after_a_late_one_takes_a_whole_period() {
+        crate::platform::simulate(1, madsim::Config::default(), None, || async {
+            let period = Duration::from_millis(100);
+            let mut ticker = RaftTicker::new(Clock::system(), period);
+            tokio::time::sleep(10 * period).await;
+            let start = Instant::now();
+            ticker.tick().await;
+            assert!(start.elapsed() < period / 10);
+            ticker.tick().await;
+            assert!(start.elapsed() >= period);
+        });
     }
 }

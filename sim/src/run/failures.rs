@@ -18,7 +18,7 @@ use std::time::Duration;
 /// Value of a verdict's `property` field if the run panicked. That field usually holds the id of the violated
 /// correctness property, such as `P6`. A panic has no such id, because the simulator detects it, not the checker.
 pub(super) const PANIC: &str = "panic";
-const PROGRESS: &str = "P17";
+pub(super) const PROGRESS: &str = "P17";
 const JWT_KEYS: &str = "P7";
 const AGREEMENT: &str = "P9";
 const DERIVED_DATA: &str = "P10";

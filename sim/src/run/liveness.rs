@@ -5,17 +5,19 @@
 //! learners must catch up with that index. The plan's simulated costs (latency, bandwidth, disk sync time and CPU time)
 //! still apply, and the time limits grow with them.
 //!
-//! A member that was removed, or whose data is damaged or lost, is exempt. `docs/server.md`: "A member that was removed
-//! stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its data directory
-//! cannot start again under its old identity".
+//! A member that was removed must stop instead. One whose data is damaged or lost is exempt. `docs/server.md`: "A member
+//! that was removed stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its
+//! data directory cannot start again under its old identity".
 
 use crate::run::cluster::{SimulatedCluster, client_keepalive};
 use crate::run::context::RunContext;
+use crate::run::failures::{PROGRESS, failure_verdict};
 use gatehouse::pb::etcdserverpb::HashKvResponse;
 use gatehouse_clients::calls::{CallParams, CompletedCall, RecordingClient, code_name};
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig, LivenessCheck, Plan, SimpleTokenConfig};
 use gatehouse_clients::token::ClientToken;
 use gatehouse_judge::record::{HistoryEventKind, Op, Outcome};
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::words;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -462,6 +464,30 @@ async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Re
             return Err(format!(
                 "learner n{learner} did not apply log index {index} within {seconds} s after the voters had applied it"
             ));
+        }
+        sleep(RETRY_DELAY).await;
+    }
+    Ok(())
+}
+
+/// Checks that every removed member stops. A spare machine that never managed to join has nothing to stop.
+pub(super) async fn check_removed_members(context: &RunContext) -> Result<(), Verdict> {
+    let (start, limit) = (
+        Instant::now(),
+        LivenessCheckTimeouts::of(&context.plan).service,
+    );
+    let is_running = |member: &u64| {
+        context.recorder.is_removed(*member)
+            && context.recorder.applied_index(*member) > 0
+            && !context.cluster.is_out_of_service(*member)
+    };
+    while let Some(member) = (1..=context.cluster.size()).find(is_running) {
+        if start.elapsed() >= limit {
+            let seconds = limit.as_secs();
+            let sentence = format!(
+                "n{member} was removed, and still runs {seconds} s after the cluster has recovered"
+            );
+            return Err(failure_verdict(VerdictKind::Violation, PROGRESS, sentence));
         }
         sleep(RETRY_DELAY).await;
     }

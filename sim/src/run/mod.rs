@@ -425,13 +425,16 @@ async fn run_phases(
     };
     let (mut extra_checks, mut checks_idle) = (Ok(()), false);
     if setup.is_ok() && liveness.is_ok() {
+        if context.cluster.etcd().is_none() {
+            extra_checks = liveness::check_removed_members(&context).await;
+        }
         let voters = context.cluster.voters();
         context.cluster.record_audit_logs(&context.plan).await;
         if context.plan.has_checks_of_its_cluster() {
             let context = Arc::clone(&context);
             let checks = clients.spawn(async move { extra_checks::run(&context).await });
             // The task is never aborted, and its panic would end the whole simulation.
-            extra_checks = checks.await.unwrap_or(Ok(()));
+            extra_checks = extra_checks.and(checks.await.unwrap_or(Ok(())));
         }
         // The check of backups may stop a member, and proposals stay pending without a quorum.
         checks_idle = context.cluster.etcd().is_none() && context.cluster.voters() == voters;

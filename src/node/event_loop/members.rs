@@ -123,6 +123,14 @@ impl EventLoop {
         Ok(())
     }
 
+    /// Lets a member that cannot campaign, such as a learner, find out whether it has been removed. Its peers tell it
+    /// only in response to a frame, and raft sends none without a leader.
+    pub(super) fn probe_peers_if_idle(&self) {
+        if !self.raft.raft.promotable() && !planted(Bug::RemovedLearnerKeepsRunning) {
+            self.peers.probe_if_all_silent();
+        }
+    }
+
     /// Whether the last remaining voter may still need this member's vote to win an election. Call it only after this
     /// member has been removed from the cluster. The result is true if the cluster had two voters before the removal,
     /// and this member was one of them.
@@ -173,8 +181,10 @@ impl EventLoop {
     /// (`server/etcdserver/server.go`).
     fn rejection_reason(&self, op: &Op) -> Option<ProposalRejection> {
         let Op::Member(op) = op else { return None };
-        if let MemberOp::Promote(id) = op.change() {
-            return self.lags(*id).then_some(ProposalRejection::LearnerLags);
+        if let MemberOp::Promote(id) = op.change()
+            && self.lags(*id)
+        {
+            return Some(ProposalRejection::LearnerLags);
         }
         let is_unreachable = |id: u64| id != self.raft.raft.id && self.peers.is_silent(id);
         let voters = self.applier.state.members();
@@ -186,6 +196,12 @@ impl EventLoop {
             // learner, because the learner will be promoted later. A single-member cluster is exempt, because it could
             // otherwise never grow.
             MemberOp::Add(_) => voters.len() > 1 && active <= voters.len().div_ceil(2),
+            // A learner that has caught up may have failed since. Apply rejects the promotion of any other member.
+            MemberOp::Promote(id) => {
+                let role = self.applier.state.member(*id).map(|member| member.role);
+                let active = active + usize::from(!is_unreachable(*id));
+                role == Some(MemberRole::Learner) && active <= voters.len().div_ceil(2)
+            }
             // Apply rejects the removal of the last voter, regardless of its health.
             MemberOp::Remove(_) if voters.len() == 1 => false,
             // Removing an unreachable member cannot cost the quorum.
@@ -193,7 +209,6 @@ impl EventLoop {
                 voters.contains(id) && !is_unreachable(*id) && active - 1 <= (voters.len() - 1) / 2
             }
             MemberOp::Unchecked(_)
-            | MemberOp::Promote(_)
             | MemberOp::Publish(_)
             | MemberOp::Update(..)
             | MemberOp::Alarm(_) => false,

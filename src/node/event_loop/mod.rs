@@ -118,10 +118,8 @@ impl EventLoop {
             self.raft.campaign()?;
         }
         let mut events = Vec::with_capacity(tuning::events_per_wake());
-        let mut has_ticked = false;
         loop {
-            self.wait(&mut events, has_ticked).await;
-            has_ticked = matches!(events.first(), Some(EventLoopInput::Tick));
+            self.wait(&mut events).await;
             wait_for_reads(self.raft.raft.id).await;
             self.check_readers()?;
             for event in events.drain(..) {
@@ -156,9 +154,8 @@ impl EventLoop {
     }
 
     /// Waits for the next events and adds them to `events`. Does not wait if raft has work to do, or if a
-    /// compaction or a defragmentation has another step to take. `has_ticked` says whether the previous iteration
-    /// began with a tick.
-    async fn wait(&mut self, events: &mut Vec<EventLoopInput>, has_ticked: bool) {
+    /// compaction or a defragmentation has another step to take.
+    async fn wait(&mut self, events: &mut Vec<EventLoopInput>) {
         let has_maintenance = self.is_sweeping() || self.deferred.defragmentation.has_step();
         let busy = self.raft.has_ready() || has_maintenance;
         tokio::select! {
@@ -172,12 +169,10 @@ impl EventLoop {
             _ = self.queue.recv_many(events, tuning::events_per_wake()) => {}
             () = tokio::task::yield_now(), if busy => {}
         }
-        let ticks_again = has_ticked && matches!(events.first(), Some(EventLoopInput::Tick));
-        if busy || ticks_again {
-            // If each iteration takes longer than a heartbeat interval, a tick is always due and would starve the queue.
+        // If each iteration takes longer than a heartbeat interval, a tick is always due. It must not starve the queue.
+        if let [EventLoopInput::Tick] = events[..] {
             let waiting = std::iter::from_fn(|| self.queue.try_recv().ok());
-            let room = tuning::events_per_wake().saturating_sub(events.len());
-            events.extend(waiting.take(room.max(1)));
+            events.extend(waiting.take(tuning::events_per_wake()));
         }
     }
 
@@ -194,7 +189,7 @@ impl EventLoop {
                 self.raft.report_unreachable(peer);
             }
             EventLoopInput::Propose(proposal) => self.proposals.add(proposal),
-            EventLoopInput::PeerDiscovered { id, url } => self.peers.add_unknown_peer(id, &url),
+            EventLoopInput::PeerDiscovered { id, url } => self.peers.url_announced(id, &url),
             EventLoopInput::Removed => return Err(MemberError::Removed),
             EventLoopInput::Outdated(cluster) => {
                 let own = self.applier.version;
@@ -209,7 +204,7 @@ impl EventLoop {
                 rejection,
             } => match rejection {
                 None => self.proposals.mark_dropped(request_id, term),
-                Some(rejection) => self.proposals.reject(request_id, rejection),
+                Some(rejection) => self.proposals.reject(request_id, term, rejection),
             },
             EventLoopInput::Forwarded(forwarded) => self.forwarded.extend(forwarded),
             EventLoopInput::ReadIndex(caller) => self.barriers.join(caller),
@@ -263,6 +258,7 @@ impl EventLoop {
         self.raft.tick();
         self.peers.tick();
         self.stop_if_removed()?;
+        self.probe_peers_if_idle();
         self.tick_snapshots()?;
         self.proposals.prune();
         self.proposals.retry_dropped();

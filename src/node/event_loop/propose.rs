@@ -26,9 +26,8 @@ impl EventLoop {
             let _ = answer.send(ProposalAppendOutcome::Dropped);
         }
         let leader = self.raft.raft.leader_id;
-        // A member that lags behind may hear from a leader before it knows that leader's address.
-        if leader != INVALID_ID && self.peers.has_link(leader) {
-            self.peers.forward(leader, term, self.proposals.send(term));
+        if leader != INVALID_ID {
+            self.peers.forward(leader, term, &mut self.proposals);
         }
     }
 
@@ -138,7 +137,7 @@ impl EventLoop {
                 self.proposals.mark_dropped(request_id, term)
             }
             (ProposalOrigin::Local(request_id), ProposalAppendOutcome::Rejected(hindrance)) => {
-                self.proposals.reject(request_id, hindrance);
+                self.proposals.reject(request_id, term, hindrance);
             }
             (ProposalOrigin::Peer(answer), appended) => {
                 let _ = answer.send(appended);

@@ -55,9 +55,14 @@ fn admit_append(raft: &RawNode<RaftLogStore>, message: &Message) -> Result<bool,
     if message.term < raft.raft.term {
         return Ok(true);
     }
-    let (mut index, mut term) = (message.index, message.log_term);
+    // For raft, an index beyond the end of the log has term 0, so that term would match.
+    if message.log_term == 0 && message.index > raft.raft.raft_log.last_index() {
+        return Ok(false);
+    }
+    let (mut index, mut term) = (message.index, message.log_term.max(1));
     for entry in &message.entries {
-        let follows = entry.index == index + 1 && entry.term >= term && entry.term <= message.term;
+        let follows = index.checked_add(1) == Some(entry.index)
+            && (term..=message.term).contains(&entry.term);
         if !follows {
             return Ok(false);
         }

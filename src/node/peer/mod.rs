@@ -2,11 +2,11 @@
 //! bulk data, heartbeats get a second task and stream ([`lane`]).
 //!
 //! Raft tolerates lost messages, so nothing here blocks. If a peer's send queue (mailbox) is full, messages are dropped
-//! and the peer is reported as unreachable. A broken stream loses the messages in flight and is reopened. Proposals are
-//! forwarded to the leader in batches, as separate RPCs on the same connection.
+//! and the peer is reported as unreachable. A broken stream loses the messages in flight and is reopened.
 
 pub(in crate::node) mod background_heartbeats;
 mod connection_log;
+mod forward;
 pub(in crate::node) mod guard;
 mod lane;
 mod message_info;
@@ -16,20 +16,16 @@ mod stream;
 pub(in crate::node) mod timeouts;
 
 use crate::config::Config;
-use crate::message_hooks::{
-    self, MessageDeliveryDecision, RaftMessageRpcId, RaftMessageSummary, TrackedRaftMessageId,
-};
+use crate::message_hooks::{self, MessageDeliveryDecision, RaftMessageRpcId, TrackedRaftMessageId};
 use crate::metrics::{MemberMetrics, PeerMetrics};
-use crate::node::conf_change::ProposalAppendOutcome;
 use crate::node::event::EventLoopInput;
-use crate::node::proposal::OutgoingProposal;
 use crate::node::shared::SharedNodeState;
 use crate::node::snapshot::offers::OutgoingSnapshot;
 use crate::node::snapshot::sender::SnapshotTransfer;
-use crate::pb::gatehousepb::ForwardRequest;
-use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::planted::{Bug, planted};
-use crate::platform::{Channel, ClientTls, Clock, address_in, addresses_in, is_unsent};
+use crate::platform::{
+    Channel, ClientTls, Clock, WatchChannelSender, address_in, addresses_in, watched,
+};
 use crate::state::{MemberRecord, Version};
 use crate::tuning;
 use background_heartbeats::{BackgroundHeartbeats, SendQueue, heartbeat};
@@ -43,9 +39,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use stream::{NO_VERSION, PeerStreamSender, encode};
 use timeouts::PeerTimeouts;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 
 /// Maximum number of raft messages in the send queue of one connection to a peer. It is twice the number of
 /// unacknowledged append messages that raft allows per follower.
@@ -58,7 +53,7 @@ pub(in crate::node) struct PeerTransport {
     tls: Option<ClientTls>,
     timeouts: PeerTimeouts,
     heartbeat_interval: Duration,
-    own_url: String,
+    own_url: WatchChannelSender<String>,
     links: BTreeMap<u64, PeerConnectionState>,
     events: mpsc::Sender<EventLoopInput>,
     clock: Clock,
@@ -71,6 +66,11 @@ pub(in crate::node) struct PeerTransport {
 struct PeerConnectionState {
     /// Addresses of the peer. Any of them may be used.
     addresses: Vec<String>,
+    /// An address outside `addresses` that the peer has announced since the last failure of the connection. This member
+    /// may have missed the update of the peer's URLs.
+    announced: Option<String>,
+    /// The announced address that is dialled in addition to `addresses`.
+    fallback: Option<String>,
     metrics: Arc<PeerMetrics>,
     main: PeerOutbox,
     /// A second connection to the peer, which keeps heartbeats from queueing behind log entries. It is opened only
@@ -91,6 +91,7 @@ struct PeerConnectionState {
 /// messages to the connection.
 struct PeerOutbox {
     mailbox: SendQueue,
+    probe: Arc<Notify>,
     channel: Channel,
     /// Gatehouse version that the peer reported when this connection was opened, encoded as a number. The value is
     /// [`NO_VERSION`] while the peer is disconnected.
@@ -111,7 +112,7 @@ impl PeerTransport {
             tls,
             timeouts: PeerTimeouts::new(config),
             heartbeat_interval: config.heartbeat,
-            own_url: String::new(),
+            own_url: watched(String::new()).0,
             links: BTreeMap::new(),
             events,
             clock: clock.clone(),
@@ -131,7 +132,8 @@ impl PeerTransport {
         let mut addresses = BTreeMap::new();
         for (id, member) in members {
             if id == self.member_id {
-                self.own_url = member.peer_urls.first().cloned().unwrap_or_default();
+                self.own_url
+                    .set(member.peer_urls.first().cloned().unwrap_or_default());
                 continue;
             }
             let peer_addresses = addresses_in(&member.peer_urls);
@@ -174,13 +176,16 @@ impl PeerTransport {
         versions.try_fold(self.version, |lowest, version| Some(lowest.min(version?)))
     }
 
-    /// Connects to a peer that has sent a message but is not in this member's list of cluster members yet. The
-    /// connection is needed to answer that peer.
-    pub(in crate::node) fn add_unknown_peer(&mut self, id: u64, url: &str) {
-        if id != self.member_id
-            && let Some(address) = address_in(url)
-        {
-            self.connect(id, vec![address.to_owned()]);
+    /// Records that peer `id` has announced a `url` that is not in this member's list of cluster members. Connects to
+    /// the peer if it is unknown, in order to answer it.
+    pub(in crate::node) fn url_announced(&mut self, id: u64, url: &str) {
+        let Some(address) = address_in(url).map(str::to_owned) else {
+            return;
+        };
+        match self.links.get_mut(&id) {
+            Some(link) if link.addresses.contains(&address) => {}
+            Some(link) => link.announced = Some(address),
+            None => self.connect(id, vec![address]),
         }
     }
 
@@ -197,6 +202,8 @@ impl PeerTransport {
             tick_bytes: 0,
             appends: RepeatedMsgAppendFilter::default(),
             addresses,
+            announced: None,
+            fallback: None,
             metrics,
             heartbeat_sent_at: None,
             transfer: None,
@@ -221,7 +228,7 @@ impl PeerTransport {
         {
             return;
         }
-        let (addresses, metrics) = (link.addresses.clone(), Arc::clone(&link.metrics));
+        let (addresses, metrics) = (link.dialled_addresses(), Arc::clone(&link.metrics));
         let outbox = self.spawn_stream(
             id,
             &addresses,
@@ -244,16 +251,18 @@ impl PeerTransport {
         let channel = self.timeouts.channel(addresses.to_vec(), self.tls.clone());
         let (mailbox, outgoing) = mpsc::channel(SEND_QUEUE_MESSAGES_MAX);
         let version = Arc::new(AtomicU32::new(NO_VERSION));
+        let probe = Arc::new(Notify::new());
         let stream = PeerStreamSender {
             cluster_id: self.cluster_id,
             member_id: self.member_id,
-            own_url: self.own_url.clone(),
+            own_url: self.own_url.watched(),
             peer_id: id,
             peer_name,
             lane,
             timeouts: self.timeouts,
             channel: channel.clone(),
             mailbox: outgoing,
+            probe: Arc::clone(&probe),
             events: self.events.clone(),
             metrics: Arc::clone(metrics),
             stream: message_hooks::TrackedRaftMessageStream::default(),
@@ -264,6 +273,7 @@ impl PeerTransport {
         tokio::spawn(stream.run());
         PeerOutbox {
             mailbox,
+            probe,
             channel,
             version,
         }
@@ -299,11 +309,32 @@ impl PeerTransport {
 
     /// Marks peer `id` as unreachable, because the connection to it has failed. The peer counts as reachable again as
     /// soon as a message from it arrives.
+    ///
+    /// If the peer has announced another address, that one is dialled too from now on. It does not replace the known
+    /// addresses, because a peer that lags behind announces its former address.
     pub(in crate::node) fn mark_unreachable(&mut self, id: u64) {
-        if let Some(link) = self.links.get_mut(&id) {
-            link.silent_ticks = u32::MAX;
-            link.appends = RepeatedMsgAppendFilter::default();
-            link.heartbeat_sent_at = None;
+        let Some(mut link) = self.links.remove(&id) else {
+            return;
+        };
+        link.silent_ticks = u32::MAX;
+        link.appends = RepeatedMsgAppendFilter::default();
+        link.heartbeat_sent_at = None;
+        let announced = link.announced.take();
+        if link.fallback != announced {
+            link.fallback = announced;
+            let lane = MainOrHeartbeatConnection::Main;
+            link.main = self.spawn_stream(id, &link.dialled_addresses(), lane, &link.metrics);
+            link.heartbeats = None;
+        }
+        self.links.insert(id, link);
+    }
+
+    /// Sends a frame without messages to every peer, if all of them are silent.
+    pub(in crate::node) fn probe_if_all_silent(&self) {
+        if self.links.keys().all(|id| self.is_silent(*id)) {
+            self.links
+                .values()
+                .for_each(|link| link.main.probe.notify_one());
         }
     }
 
@@ -433,116 +464,17 @@ impl PeerTransport {
             .values_mut()
             .for_each(PeerConnectionState::end_transfer);
     }
-
-    /// Whether this member knows the address of `peer`.
-    pub(in crate::node) fn has_link(&self, peer: u64) -> bool {
-        self.links.contains_key(&peer)
-    }
-
-    /// Forwards `proposals` to `leader`, to which there must be a link. The leader may append them to its log only if
-    /// its current term is `term`.
-    ///
-    /// The event loop receives an [`EventLoopInput::NotAppended`] for each proposal that the leader has definitely not
-    /// appended. It receives no event for the other proposals, even if the leader's response is lost. Their outcome
-    /// shows when this member applies the log.
-    pub(in crate::node) fn forward(
-        &mut self,
-        leader: u64,
-        term: u64,
-        proposals: Vec<OutgoingProposal>,
-    ) {
-        let mut batch = Vec::new();
-        let mut bytes = 0;
-        for proposal in proposals {
-            self.count_bulk(leader, proposal.entry.len());
-            bytes += proposal.entry.len();
-            if bytes > tuning::frame_bytes() && !batch.is_empty() {
-                self.forward_batch(leader, term, std::mem::take(&mut batch));
-                bytes = proposal.entry.len();
-            }
-            batch.push(proposal);
-        }
-        if !batch.is_empty() {
-            self.forward_batch(leader, term, batch);
-        }
-    }
-
-    /// Forwards all `proposals` to the leader in a single RPC. The proposals are batched because the overhead of one
-    /// RPC is higher than the cost of executing one write.
-    fn forward_batch(&self, leader: u64, term: u64, proposals: Vec<OutgoingProposal>) {
-        let mut client = PeerClient::new(self.links[&leader].main.channel.clone());
-        let events = self.events.clone();
-        let cluster_id = self.cluster_id;
-        let fate = message_hooks::fate(self.member_id, leader);
-        let message_id = message_hooks::sent(fate, || RaftMessageSummary {
-            from: self.member_id,
-            to: leader,
-            kind: "prop",
-            term,
-            index: 0,
-            entries: proposals.len() as u64,
-            commit: 0,
-        });
-        if let Some(first) = proposals.first() {
-            message_id.sent_as_rpc(leader, RaftMessageRpcId::Proposal(first.request_id));
-        }
-        tokio::spawn(async move {
-            let fail = || {
-                for proposal in &proposals {
-                    proposal.stage.mark_forward_failed();
-                }
-            };
-            match fate {
-                // An RPC is sent once and cannot be duplicated.
-                MessageDeliveryDecision::Sent | MessageDeliveryDecision::Twice(_) => {}
-                MessageDeliveryDecision::Lost => return fail(),
-                MessageDeliveryDecision::Late(delay) => tokio::time::sleep(delay).await,
-            }
-            let entries = proposals
-                .iter()
-                .map(|queued| queued.entry.clone())
-                .collect();
-            let mut request = tonic::Request::new(ForwardRequest {
-                cluster_id,
-                term,
-                entries,
-            });
-            // Use the latest deadline. Callers with an earlier one time out without waiting for the leader's response.
-            if let Some(last) = proposals.iter().map(|queued| queued.deadline).max() {
-                request.set_timeout(last.saturating_duration_since(Instant::now()));
-            }
-            let appended: Vec<ProposalAppendOutcome> = match client.propose(request).await {
-                Ok(response) => {
-                    let entries = response.into_inner().entries;
-                    entries
-                        .into_iter()
-                        .map(ProposalAppendOutcome::from)
-                        .collect()
-                }
-                Err(status) if is_unsent(&status) => {
-                    vec![ProposalAppendOutcome::Dropped; proposals.len()]
-                }
-                Err(_) => return fail(),
-            };
-            for (proposal, appended) in proposals.iter().zip(appended) {
-                let rejection = match appended {
-                    ProposalAppendOutcome::Accepted => continue,
-                    ProposalAppendOutcome::Dropped => None,
-                    ProposalAppendOutcome::Rejected(rejection) => Some(rejection),
-                };
-                let event = EventLoopInput::NotAppended {
-                    request_id: proposal.request_id,
-                    term,
-                    rejection,
-                };
-                // Fails only when the member has stopped.
-                let _ = events.send(event).await;
-            }
-        });
-    }
 }
 
 impl PeerConnectionState {
+    fn dialled_addresses(&self) -> Vec<String> {
+        self.addresses
+            .iter()
+            .chain(&self.fallback)
+            .cloned()
+            .collect()
+    }
+
     /// Returns the send queue into which `message` must be put. The heartbeat connection and the main connection each
     /// have their own queue. While the heartbeat connection is down, all messages go to the queue of the main
     /// connection.

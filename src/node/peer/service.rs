@@ -18,7 +18,7 @@ use crate::pb::gatehousepb::{
     MembersResponse, RaftFrame, SnapshotPart, SnapshotProgress,
 };
 use crate::platform::{SingleTimerSleep, WatchChannelReceiver};
-use crate::state::Version;
+use crate::state::{MemberRecord, Version};
 use crate::wire::{entry, member_record_to_pb};
 use bytes::Bytes;
 use protobuf::Message as _;
@@ -274,6 +274,7 @@ impl PeerServiceInner {
     fn check_version(&self, metadata: &MetadataMap) -> Result<(), Status> {
         let cluster = self.view.get().state.version();
         handshake::admit(handshake::version_of(metadata), cluster)
+            .map_err(|rejection| handshake::with_cluster_id(rejection, self.cluster_id))
     }
 
     /// Returns an error if `id`, the member id of a message's sender, is this member's own id or the id of a removed
@@ -291,10 +292,12 @@ impl PeerServiceInner {
         Ok(())
     }
 
-    /// Tells the event loop the `url` of the sender `id`, if that sender is not in this member's list of cluster
-    /// members. The event loop needs the URL to answer the sender's messages.
-    fn report_unknown_peer(&self, id: u64, url: &str) {
-        if !url.is_empty() && self.view.get().state.member(id).is_none() {
+    /// Tells the event loop the `url` of the sender `id`, if this member's list of cluster members lacks that sender or
+    /// that URL. The event loop needs the URL to answer the sender's messages.
+    fn report_unknown_url(&self, id: u64, url: &str) {
+        let view = self.view.get();
+        let is_known = |member: &MemberRecord| member.peer_urls.iter().any(|known| known == url);
+        if !url.is_empty() && !view.state.member(id).is_some_and(is_known) {
             let url = url.to_owned();
             // If the queue is full, the next frame repeats the URL.
             let _ = self
@@ -331,7 +334,7 @@ impl PeerServiceInner {
                 self.check_cluster(frame.cluster_id)?;
             }
             self.check_sender(frame.sender)?;
-            self.report_unknown_peer(frame.sender, &frame.sender_url);
+            self.report_unknown_url(frame.sender, &frame.sender_url);
             // All frames of a stream come from the same member.
             sender = sender.or_else(|| self.metrics.peers.get(frame.sender));
             if let Some(sender) = &sender {

@@ -2,7 +2,7 @@
 
 use super::connection_log::{PeerConnectionLogger, error_chain};
 use super::lane::MainOrHeartbeatConnection;
-use super::service::SENDER_REMOVED_MESSAGE;
+use super::service::{SENDER_REMOVED_MESSAGE, cluster_mismatch_message};
 use super::timeouts::PeerTimeouts;
 use crate::message_hooks::{self, TrackedRaftMessageId};
 use crate::metrics::PeerMetrics;
@@ -10,7 +10,7 @@ use crate::node::event::EventLoopInput;
 use crate::node::versions::handshake;
 use crate::pb::gatehousepb::RaftFrame;
 use crate::pb::gatehousepb::peer_client::PeerClient;
-use crate::platform::{Channel, random_u64};
+use crate::platform::{Channel, WatchChannelReceiver, random_u64};
 use crate::state::Version;
 use crate::tuning;
 use bytes::Bytes;
@@ -19,8 +19,8 @@ use raft::eraftpb::Message;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TryRecvError;
+use tokio::sync::{Notify, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
@@ -41,14 +41,16 @@ pub(super) struct PeerStreamSender {
     pub(super) cluster_id: u64,
     pub(super) member_id: u64,
     /// This member's own peer URL. It is sent to the peer, so that the peer can answer even if it does not know this
-    /// member yet.
-    pub(super) own_url: String,
+    /// member or its current URL yet.
+    pub(super) own_url: WatchChannelReceiver<String>,
     pub(super) peer_id: u64,
     pub(super) peer_name: String,
     pub(super) lane: MainOrHeartbeatConnection,
     pub(super) timeouts: PeerTimeouts,
     pub(super) channel: Channel,
     pub(super) mailbox: mpsc::Receiver<(Message, TrackedRaftMessageId)>,
+    /// Requests a frame without messages.
+    pub(super) probe: Arc<Notify>,
     pub(super) events: mpsc::Sender<EventLoopInput>,
     pub(super) metrics: Arc<PeerMetrics>,
     pub(super) stream: message_hooks::TrackedRaftMessageStream,
@@ -131,6 +133,11 @@ impl PeerStreamSender {
                 Ok((frames, response.into_inner()))
             }
             Ok(Err(status)) => {
+                // A member of another cluster may have taken over the peer's address.
+                let other_cluster = handshake::cluster_id_in_error(&status);
+                if let Some(id) = other_cluster.filter(|id| *id != self.cluster_id) {
+                    return Err(cluster_mismatch_message(self.cluster_id, id));
+                }
                 if let Some(cluster) = handshake::cluster_version_in_error(self.version, &status) {
                     // Fails only when the member has stopped.
                     let _ = self.events.send(EventLoopInput::Outdated(cluster)).await;
@@ -152,12 +159,18 @@ impl PeerStreamSender {
         mut responses: Streaming<RaftFrame>,
     ) -> Option<Option<Status>> {
         loop {
-            let first = tokio::select! {
+            let messages = tokio::select! {
                 biased;
                 end = end_of(&mut responses) => return Some(end),
-                first = self.mailbox.recv() => first?,
+                first = self.mailbox.recv() => self.batch(first?),
+                () = self.probe.notified() => Vec::new(),
             };
-            let frame = self.frame(first);
+            let frame = RaftFrame {
+                cluster_id: self.cluster_id,
+                messages,
+                sender: self.member_id,
+                sender_url: self.own_url.get(),
+            };
             let messages = frame.messages.len();
             let bytes = frame.messages.iter().map(Bytes::len).sum::<usize>();
             let end = tokio::select! {
@@ -173,9 +186,9 @@ impl PeerStreamSender {
         }
     }
 
-    /// Builds one frame, which is a batch of raft messages. The frame starts with the message `first`. Further messages
-    /// are taken from the send queue until the queue is empty or the frame is full.
-    fn frame(&mut self, (first, message_id): (Message, TrackedRaftMessageId)) -> RaftFrame {
+    /// Encodes the messages of one frame: `first`, and further messages from the send queue until the queue is empty or
+    /// the frame is full.
+    fn batch(&mut self, (first, message_id): (Message, TrackedRaftMessageId)) -> Vec<Bytes> {
         self.stream.record_sent(message_id);
         let mut messages = vec![encode(&first)];
         let mut bytes = messages[0].len();
@@ -188,12 +201,7 @@ impl PeerStreamSender {
             bytes += message.len();
             messages.push(message);
         }
-        RaftFrame {
-            cluster_id: self.cluster_id,
-            messages,
-            sender: self.member_id,
-            sender_url: self.own_url.clone(),
-        }
+        messages
     }
 }
 

@@ -13,6 +13,7 @@ use crate::node::conf_change::ProposalRejection;
 use crate::node::proposal::send_state::ProposalSendState;
 use crate::state::{ApplyError, ApplyResponse, State, Version};
 use bytes::Bytes;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -158,12 +159,19 @@ impl ProposalTracker {
         }
     }
 
-    /// Fails a proposal that the leader has refused to append to the log. The proposal's caller receives `rejection` as
-    /// the reason, and the proposal is not retried.
-    pub(in crate::node) fn reject(&mut self, request_id: u64, rejection: ProposalRejection) {
-        if let Some(waiting) = self.waiting.remove(&request_id) {
+    /// Fails a proposal that the leader of `term` has refused to append to the log, unless a later copy may be applied.
+    /// The proposal's caller receives `rejection` as the reason, and the proposal is not retried.
+    pub(in crate::node) fn reject(
+        &mut self,
+        request_id: u64,
+        term: u64,
+        rejection: ProposalRejection,
+    ) {
+        if let Entry::Occupied(waiting) = self.waiting.entry(request_id)
+            && waiting.get().sent_in == Some(term)
+        {
             // The caller may have timed out.
-            let _ = waiting.proposal.answer.send(Err(rejection));
+            let _ = waiting.remove().proposal.answer.send(Err(rejection));
         }
     }
 
@@ -281,6 +289,18 @@ mod tests {
         proposals.mark_dropped(7, 2);
         proposals.retry_dropped();
         assert_eq!(sent(&mut proposals, 3), [0_u64; 0]);
+    }
+
+    #[test]
+    fn only_the_latest_copy_of_a_proposal_can_be_rejected() {
+        let mut proposals = ProposalTracker::default();
+        let mut caller = add(&mut proposals, 7);
+        assert_eq!(sent(&mut proposals, 2), [7]);
+        proposals.term_began(3);
+        assert_eq!(sent(&mut proposals, 3), [7]);
+        proposals.reject(7, 2, ProposalRejection::Unhealthy);
+        proposals.reject(7, 3, ProposalRejection::LearnerLags);
+        assert_eq!(caller.try_recv(), Ok(Err(ProposalRejection::LearnerLags)));
     }
 
     #[test]

@@ -110,12 +110,7 @@ fn remaining_member_commits_alone_after_leader_removes_itself() {
             let leader = cluster.leader().await;
             let node = cluster.node(leader).await;
             propose_until_ok(&node, Op::Member(MemberOp::Remove(leader))).await;
-            let deadline = Instant::now() + TIMEOUT;
-            while cluster.failure(leader).is_none() {
-                assert!(Instant::now() < deadline, "the removed leader did not stop");
-                sleep(Duration::from_millis(20)).await;
-            }
-            let failure = cluster.failure(leader).unwrap();
+            let failure = cluster.wait_for_failure(leader).await;
             assert!(failure.contains("has been removed"), "{failure}");
             let other = cluster.node(3 - leader).await;
             cluster.leader_among(&[3 - leader]).await;
@@ -173,11 +168,7 @@ fn unsafe_membership_changes_are_rejected_while_a_member_is_down() {
         propose_until_ok(&node, remove(down)).await;
         // The removed member learns of its removal when it restarts.
         cluster.restart(down);
-        let deadline = Instant::now() + TIMEOUT;
-        while cluster.failure(down).is_none() {
-            assert!(Instant::now() < deadline, "the removed member did not stop");
-            sleep(Duration::from_millis(20)).await;
-        }
+        cluster.wait_for_failure(down).await;
     });
 }
 
@@ -211,4 +202,50 @@ fn member_with_an_outdated_member_list_accepts_a_newly_added_member_as_leader() 
         led_by_new_member > 0,
         "the new member never became leader, so the test did not cover its case"
     );
+}
+
+#[test]
+fn learner_is_not_promoted_if_the_cluster_would_lose_its_quorum() {
+    simulate(133, 0.0, || async {
+        let mut cluster = NodeTestCluster::start(1, 133);
+        let node = cluster.node(1).await;
+        propose_until_ok(&node, add(2, true)).await;
+        cluster.join(133);
+        propose_until_ok(&cluster.node(2).await, publish_op(2)).await;
+        cluster.converge().await;
+        cluster.crash(2);
+        sleep(Duration::from_secs(2)).await;
+        let promote = Op::Member(MemberOp::Promote(2));
+        assert_eq!(
+            propose_as(&node, Caller::INTERNAL, promote.clone()).await,
+            Err(NodeError::Hindered(ProposalRejection::Unhealthy))
+        );
+        write(&node, "k", "1").await.unwrap();
+        cluster.restart(2);
+        propose_until_ok(&node, promote).await;
+    });
+}
+
+#[test]
+fn member_that_missed_a_url_update_catches_up_from_the_moved_member() {
+    for seed in 140..144 {
+        simulate(seed, 0.0, move || async move {
+            let cluster = NodeTestCluster::start(3, seed);
+            cluster.leader().await;
+            cluster.crash(3);
+            let update = MemberOp::Update(2, vec!["http://10.0.0.2:2381".to_owned()]);
+            let moved = cluster.node(2).await;
+            // With two members running, the move interrupts the quorum, so both must know of it first.
+            propose_until_ok(&moved, Op::Member(update)).await;
+            sleep(Duration::from_secs(1)).await;
+            cluster.crash(2);
+            cluster.member(2).config.lock().unwrap().listen_peer[0].set_port(2381);
+            cluster.restart(2);
+            write(&cluster.node(2).await, "k", "1").await.unwrap();
+            cluster.crash(1);
+            cluster.restart(3);
+            assert_eq!(cluster.leader_among(&[2, 3]).await, 2);
+            write(&cluster.node(3).await, "k", "2").await.unwrap();
+        });
+    }
 }

@@ -1,24 +1,26 @@
 //! Tests of how a member handles invalid input on its peer port.
 
 use super::cluster::{NodeTestCluster, TIMEOUT, put, simulate, write};
+use crate::node::NodeStatus;
 use crate::node::versions::handshake::attach_version;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::pb::gatehousepb::{ForwardRequest, RaftFrame};
-use crate::platform::{Channel, ChannelOptions};
+use crate::platform::{Channel, ChannelOptions, random_u64};
 use crate::state::Version;
 use crate::wire::entry;
 use bytes::Bytes;
 use madsim::runtime::Handle;
-use protobuf::Message as _;
+use protobuf::{Message as _, ProtobufEnum as _};
 use raft::eraftpb::{Entry, Message, MessageType};
 use std::pin::Pin;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request};
 
 const CLUSTER: u64 = 77;
+const SEEDS: u64 = 600;
 
 /// Starts a cluster and runs `test` on a separate simulated machine. `test` receives a gRPC client for the protocol
 /// between members. That client is connected to the leader.
@@ -163,6 +165,68 @@ fn peer_messages_that_would_make_raft_panic_are_dropped() {
         assert_eq!(cluster.failure(leader), None);
         write(&cluster.node(leader).await, "k", "w").await.unwrap();
     });
+}
+
+/// Returns a raft message whose indexes and terms are at or near the limits of the receiver's log.
+fn random_message(from: u64, to: u64, status: &NodeStatus) -> Message {
+    fn pick<T: Copy>(values: &[T]) -> T {
+        values[usize::try_from(random_u64() % values.len() as u64).unwrap()]
+    }
+    let (last, current) = (status.last_index, status.term);
+    let index = || pick(&[0, 1, last - 1, last, last + 1, last + 10, u64::MAX]);
+    let term = || pick(&[0, 1, current, current, current + 1]);
+    let kind = pick(&[MessageType::MsgAppend, pick(MessageType::values())]);
+    let mut message = Message {
+        term: term(),
+        index: index(),
+        log_term: term(),
+        commit: index(),
+        commit_term: term(),
+        reject: pick(&[false, true]),
+        reject_hint: index(),
+        request_snapshot: pick(&[0, 0, index()]),
+        ..message(kind, from, to)
+    };
+    for offset in 1..=pick(&[0, 1, 2]) {
+        let (index, term) = (message.index.wrapping_add(offset), term());
+        message.entries.push(Entry {
+            index,
+            term,
+            ..Entry::default()
+        });
+    }
+    message
+}
+
+/// A member may stop with an error, because such messages can prove that its log is damaged.
+#[test]
+fn random_peer_messages_cause_no_panic() {
+    for seed in 0..SEEDS {
+        with_peer_client(seed, move |cluster, leader, _| async move {
+            cluster.observer.let_members_differ();
+            let to = seed % 3 + 1;
+            let from = if to == leader { to % 3 + 1 } else { leader };
+            let node = cluster.node(to).await;
+            cluster.converge().await;
+            // Only the receiver stays, so that a forged response cannot mislead a leader about a real follower.
+            cluster
+                .ids()
+                .filter(|id| *id != to)
+                .for_each(|id| cluster.crash(id));
+            let channel = Channel::new(format!("10.0.0.{to}:2380"), ChannelOptions::default());
+            let (frames, outgoing) = mpsc::channel(1);
+            let mut request = Request::new(ReceiverStream::new(outgoing));
+            attach_version(Version::CURRENT, request.metadata_mut());
+            let _responses = PeerClient::new(channel).raft(request).await.unwrap();
+            for _ in 0..100 {
+                let message = random_message(from, to, &node.status());
+                if frames.send(frame(&message)).await.is_err() {
+                    break;
+                }
+                sleep(Duration::from_millis(5)).await;
+            }
+        });
+    }
 }
 
 #[test]

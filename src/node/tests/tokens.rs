@@ -7,6 +7,7 @@ use crate::state::{
     ApplyResponse, Authenticate, Caller, CallerIdentity, Command, Op, PasswordHash, ROOT,
     SimpleTokenId, TokenKind, TokenLimits, UserAdd,
 };
+use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -172,4 +173,27 @@ fn token_used_on_isolated_member_is_refreshed_after_partition_heals() {
             assert!(token.is_some_and(|token| token.refresh_count > 0));
         });
     }
+}
+
+#[test]
+fn tokens_in_use_survive_if_they_need_several_reports_and_commits_are_slow() {
+    simulate(1, 0.0, || async {
+        let ttl = Duration::from_secs(4);
+        let cluster = NodeTestCluster::start_with(3, 1, ttl, 100_000);
+        let leader = cluster.leader().await;
+        let node = cluster.node(leader).await;
+        enable_auth(&node).await;
+        let keys = join_all((0..1_100).map(|_| login(&node, 1))).await;
+        // Each report is replaced before it is applied.
+        for follower in cluster.ids().filter(|id| *id != leader) {
+            cluster.member(follower).disk.set_latency(ttl / 7..ttl / 6);
+        }
+        for _ in 0..120 {
+            keys.iter().for_each(|key| node.token_used(*key));
+            sleep(ttl / 40).await;
+        }
+        let view = node.view();
+        let expired = keys.iter().filter(|key| view.state.token(key).is_none());
+        assert_eq!(expired.count(), 0);
+    });
 }

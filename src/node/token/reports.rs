@@ -7,6 +7,7 @@
 
 use crate::state::SimpleTokenId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
 /// Maximum number of auth tokens whose lifetime one log entry extends. An entry with this many tokens has a size of 48
@@ -32,6 +33,9 @@ pub(in crate::node) struct TokenUseReporter {
     /// outdated pairs that no longer match an entry of `reported`.
     order: VecDeque<(Duration, SimpleTokenId)>,
     in_flight: Option<InFlightTokenRefresh>,
+    /// The last token of the previous report, if that was full. The next report continues after it, so that the tokens
+    /// of a replaced report do not displace the others again.
+    continue_after: Option<SimpleTokenId>,
 }
 
 #[derive(Debug)]
@@ -52,6 +56,7 @@ impl TokenUseReporter {
             reported: BTreeMap::new(),
             order: VecDeque::new(),
             in_flight: None,
+            continue_after: None,
         }
     }
 
@@ -86,12 +91,13 @@ impl TokenUseReporter {
         }
         let mut tokens = Vec::new();
         while tokens.len() < TOKENS_PER_REPORT_MAX
-            && let Some(key) = self.unreported.pop_first()
+            && let Some(key) = self.pop_unreported()
         {
             if exists(&key) {
                 tokens.push(key);
             }
         }
+        self.continue_after = tokens.get(TOKENS_PER_REPORT_MAX - 1).copied();
         if tokens.is_empty() {
             return None;
         }
@@ -105,6 +111,13 @@ impl TokenUseReporter {
             tokens: tokens.clone(),
         });
         Some(tokens)
+    }
+
+    fn pop_unreported(&mut self) -> Option<SimpleTokenId> {
+        let after = self.continue_after.map_or(Unbounded, Excluded);
+        let later = self.unreported.range((after, Unbounded)).next();
+        let key = *later.or(self.unreported.first())?;
+        self.unreported.take(&key)
     }
 
     /// Returns whether the pending token refresh proposal has waited so long that another may replace it.

@@ -12,6 +12,9 @@ const MEMBER_VERSION_KEY: &str = "gatehouse-version";
 /// peer whose version is too old.
 const CLUSTER_VERSION_KEY: &str = "gatehouse-cluster-version";
 
+/// gRPC metadata key for the id of the cluster that rejects a peer whose version is too old, in hexadecimal.
+const CLUSTER_ID_KEY: &str = "gatehouse-cluster-id";
+
 /// Adds `version`, the Gatehouse version of this member, to the `metadata` of an outgoing gRPC message.
 pub(in crate::node) fn attach_version(version: Version, metadata: &mut MetadataMap) {
     if !emulates_earlier_build(version) {
@@ -47,6 +50,20 @@ pub(in crate::node) fn admit(other: Version, cluster: Version) -> Result<(), Sta
 pub(in crate::node) fn cluster_version_in_error(own: Version, status: &Status) -> Option<Version> {
     let cluster = get(CLUSTER_VERSION_KEY, status.metadata())?;
     (!emulates_earlier_build(own)).then_some(cluster)
+}
+
+/// Adds the id of this member's cluster to a `rejection` from [`admit`].
+pub(in crate::node) fn with_cluster_id(mut rejection: Status, id: u64) -> Status {
+    let value = MetadataValue::try_from(format!("{id:x}"))
+        .expect("hexadecimal digits are valid in metadata");
+    rejection.metadata_mut().insert(CLUSTER_ID_KEY, value);
+    rejection
+}
+
+/// Returns the id of the cluster that has sent `rejection`. Releases up to 0.5.0 send none.
+pub(in crate::node) fn cluster_id_in_error(rejection: &Status) -> Option<u64> {
+    let id = rejection.metadata().get(CLUSTER_ID_KEY)?.to_str().ok()?;
+    u64::from_str_radix(id, 16).ok()
 }
 
 fn put(name: &'static str, version: Version, metadata: &mut MetadataMap) {

@@ -68,6 +68,7 @@ impl FuzzProfile {
             | Bug::JournalReplayMissesLast
             | Bug::JournalTornTailKept
             | Bug::RefusedChangeReachesRaft
+            | Bug::RemovedLearnerKeepsRunning
             | Bug::ServesWhileStartingA
             | Bug::ServesWhileStartingB
             | Bug::WatchGoesBack

@@ -35,8 +35,4 @@ impl HistoryRecorder {
     pub(crate) fn member_added(&self, machine: u64, id: u64) {
         self.record().members.started(id, machine);
     }
-
-    pub(crate) fn is_removed(&self, machine: u64) -> bool {
-        self.raft_id(machine).is_some() && !self.is_voter(machine) && !self.is_learner(machine)
-    }
 }

@@ -238,6 +238,10 @@ impl HistoryRecorder {
         self.record().members.is_learner(machine)
     }
 
+    pub(crate) fn is_removed(&self, machine: u64) -> bool {
+        self.raft_id(machine).is_some() && !self.is_voter(machine) && !self.is_learner(machine)
+    }
+
     /// Adds `values` to the trace hash, which is compared between runs to detect nondeterminism. No event is recorded
     /// in the history.
     pub(crate) fn add_to_trace(&self, values: &[u64]) {

@@ -118,3 +118,21 @@ fn member_older_than_the_cluster_version_does_not_start() {
         }
     });
 }
+
+#[test]
+fn newer_cluster_at_the_address_of_a_member_does_not_stop_the_others() {
+    simulate(20, 0.0, || async {
+        let cluster = NodeTestCluster::start_at_version(Version::V0_4, 3, 20);
+        cluster.leader().await;
+        cluster.replace_with_other_cluster(3);
+        let stranger = cluster.node(3).await;
+        sleep(TIMEOUT).await;
+        assert_eq!(stranger.view().state.version(), NEW);
+        // The open streams were admitted before the version rose.
+        cluster.crash(3);
+        cluster.restart(3);
+        sleep(TIMEOUT).await;
+        assert_eq!([1, 2].map(|id| cluster.failure(id)), [None, None]);
+        write(&cluster.node(1).await, "k", "1").await.unwrap();
+    });
+}

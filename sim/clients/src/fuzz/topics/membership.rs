@@ -1,8 +1,8 @@
 //! Workloads that change the membership.
 //!
-//! A broad plan adds a voter, adds and promotes a learner, removes a member, or replaces a dead member. A user without
-//! permission also tries to remove members. Only one member changes at a time, so that the others keep a quorum. In a
-//! focused plan, a member joins while another workload runs.
+//! A broad plan adds a voter, adds a learner and promotes or removes it, removes a member, or replaces a dead member. A
+//! user without permission also tries to remove members. Only one member changes at a time, so that the others keep a
+//! quorum. In a focused plan, a member joins while another workload runs.
 
 use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::profile::FuzzProfile;
@@ -87,7 +87,11 @@ pub(in crate::fuzz) fn add_broad(
             },
         });
         if learner {
-            steps.extend(repeated_attempts(&Op::MemberPromote { new }, rng));
+            let promotion = repeated_attempts(&Op::MemberPromote { new }, rng);
+            steps.extend(match rng.chance(0.3) {
+                true => removal_while_down(new, faults, rng),
+                false => promotion,
+            });
         }
     }
     clients.push(client("steward", steps));
@@ -95,6 +99,25 @@ pub(in crate::fuzz) fn add_broad(
     if kind != MembershipChange::Replace && rng.chance(0.5) {
         clients.push(unauthorised_client(cluster, rng));
     }
+}
+
+/// Returns the steps that remove `member`, and adds a fault that stops it for a while before the first of them.
+fn removal_while_down(member: u64, faults: &mut Vec<Fault>, rng: &mut Rng) -> Vec<PlanStep> {
+    let label = Some("leaving".to_owned());
+    let mut pause = after_random_pause(Op::AuthStatus {}, rng);
+    pause.when.label.clone_from(&label);
+    faults.push(Fault {
+        kind: FaultKind::Kill {
+            member: MemberSelector::One(member),
+        },
+        when: FaultTime {
+            wait_for: label,
+            for_ms: Some(exactly(rng.between(50, 2 * PAUSE_MS_MAX))),
+            ..FaultTime::default()
+        },
+    });
+    let removal = repeated_attempts(&Op::MemberRemove { old: member }, rng);
+    std::iter::once(pause).chain(removal).collect()
 }
 
 /// Returns a fault that stops `member` permanently. The member loses power and never restarts. Sometimes its disk is
