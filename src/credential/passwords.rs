@@ -164,7 +164,8 @@ impl PasswordHasher {
         Ok(PasswordHash(Bytes::from(hash.into_bytes())))
     }
 
-    /// Returns whether `password` matches `hash`.
+    /// Returns whether `password` matches `hash`. As in etcd, only its first 72 bytes count: earlier releases of etcd
+    /// accept longer passwords, and their hashes can be restored.
     ///
     /// If `hash` is missing or invalid, the result is `false`, but the password is still checked against a dummy hash.
     /// The call therefore takes the usual time, and its duration does not reveal whether a user exists or has a
@@ -180,7 +181,7 @@ impl PasswordHasher {
         deadline: Instant,
     ) -> Result<bool, PasswordHashingError> {
         let stored = hash.and_then(valid_bcrypt_hash);
-        let possible = stored.is_some() && !password.is_too_long();
+        let possible = stored.is_some();
         let against = stored.unwrap_or_else(|| self.shared.dummy_hash.clone());
         let equal = self
             .run(deadline, move || {
@@ -316,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn password_longer_than_72_bytes_is_rejected() {
+    fn password_longer_than_72_bytes_is_checked_but_not_hashed() {
         block_on(async {
             let passwords = PasswordHasher::new(4, 1);
             let longest = "x".repeat(72);
@@ -336,7 +337,7 @@ mod tests {
                 passwords
                     .matches(secret(&longer), Some(&hash), deadline())
                     .await,
-                Ok(false)
+                Ok(true)
             );
         });
     }

@@ -15,7 +15,7 @@ pub(crate) struct KeyAndLeaseOperationMetrics {
     pub(crate) leases_granted: Counter,
     /// Number of leases that were revoked. Leases that expired are counted too.
     pub(crate) leases_revoked: Counter,
-    /// Number of lease renewals that this member proposed.
+    /// Number of successful lease renewals that this member proposed.
     pub(crate) leases_renewed: Counter,
     /// Number of leases that this member revoked because they had expired. Only the leader revokes expired leases.
     pub(crate) leases_expired: Counter,

@@ -15,8 +15,8 @@ use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{Clock, Disk, blocking, drop_in_background};
 use crate::state::{
-    Caller, Command, KeyOrAuthChangeEvent, LeaseRecord, Op, PersistedStateRecords, State,
-    StoreWrite, Version,
+    ApplyResponse, Caller, Command, KeyOrAuthChangeEvent, LeaseRecord, Op, PersistedStateRecords,
+    State, StoreWrite, Version,
 };
 use crate::storage::{CommitDurability, DatabaseCommitCounter, Storage, StorageError};
 use crate::tuning;
@@ -44,6 +44,8 @@ pub(super) struct AppliedBatchResults {
     pub(super) term_began: bool,
     /// Whether the applied entries may have deleted so many keys that freeing their effects takes long.
     pub(super) is_large_deletion: bool,
+    /// Number of keys that the applied transactions have returned. It is counted only in a simulation.
+    pub(super) rows_read: usize,
     /// Whether a raft snapshot was installed.
     pub(super) installed: bool,
     /// The changes that each applied log entry made. They are used to notify watches.
@@ -140,7 +142,7 @@ impl LogEntryApplier {
     /// store transaction writes them to disk. If the member crashes before that transaction, it applies the entries
     /// again after the restart.
     ///
-    /// If the entries delete many keys, `before_large_deletion` is called once, before that work begins.
+    /// If the entries delete or read many keys, `before_large_deletion` is called once, before that work begins.
     ///
     /// # Errors
     /// Every error is fatal. The in-memory state may then contain changes that the store lacks, so the member must
@@ -172,7 +174,7 @@ impl LogEntryApplier {
             if let Some(Command { op, .. }) = &command {
                 deleted += self
                     .state
-                    .keys_deleted_by(op, tuning::large_deletion_keys());
+                    .keys_visited_by(op, tuning::large_deletion_keys());
             }
             if let Some(notify) =
                 before_large_deletion.take_if(|_| deleted >= tuning::large_deletion_keys())
@@ -468,6 +470,11 @@ impl LogEntryApplier {
             let is_own = || proposals.is_waiting(command.request_id);
             self.metrics.entries.applied(&command.op, &applied, is_own);
             self.audit.applied(command, &applied, &meta, is_own);
+        }
+        if cfg!(simulated)
+            && let Ok(ApplyResponse::Txn(done)) = &applied.result
+        {
+            results.rows_read += done.keys_read();
         }
         results.leases.extend(leases_in(&applied.writes));
         let mut writes = applied.writes.iter();

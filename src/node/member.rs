@@ -172,6 +172,9 @@ impl RunningMember {
         let mut peers =
             PeerTransport::new(&config, peer_tls.clone(), events.clone(), &clock, &common);
         peers.set_members(state.members());
+        if state.members().next().is_none() {
+            peers.connect_to_initial_members(&config);
+        }
         peers.set_cluster_version(state.version());
         let status = first_status(&storage, raft.raft.term, loaded.last_index, applied);
         let (status, statuses) = watch::channel(status);

@@ -178,7 +178,9 @@ impl State {
             Op::DeleteRange(delete) => return self.auth.access(caller)?.delete_range(delete),
             Op::Txn(txn) => return self.auth.access(caller)?.txn(txn, &self.kv.leases),
             Op::LeaseRevoke(id) | Op::LeaseRenew(id) => {
-                return self.permit_attached(caller, *id, |access, keys| access.write(keys));
+                return self.permit_attached(caller, *id, |access, leases, id| {
+                    access.write_attached(leases, id)
+                });
             }
             // Only the cluster may propose these, even while auth is disabled. They control the expiry of tokens and
             // leases, a member's client URLs and the cluster version.

@@ -1,17 +1,17 @@
-//! Estimates how many keys a log entry deletes, before it is applied. Unlike that of a put, the work of a deletion
-//! is not limited by the size of its entry.
+//! Estimates how many keys a log entry deletes or reads, before it is applied. Unlike that of a put, this work is not
+//! limited by the size of its entry.
 
 use super::State;
-use super::command::{DeleteRange, Op, Txn, TxnOp};
+use super::command::{KeyAndRangeEnd, Op, Txn, TxnOp};
 use super::kv::ReadRevision;
 
 impl State {
-    /// Returns an upper bound on the number of existing keys that `op` deletes, or `limit` if that is lower. The time
-    /// that this takes depends on `limit` and on the size of `op`, but hardly on the number of keys.
-    pub(crate) fn keys_deleted_by(&self, op: &Op, limit: usize) -> usize {
+    /// Returns an upper bound on the number of existing keys that `op` deletes or reads, or `limit` if that is lower.
+    /// The time that this takes depends on `limit` and on the size of `op`, but hardly on the number of keys.
+    pub(crate) fn keys_visited_by(&self, op: &Op, limit: usize) -> usize {
         let keys = match op {
-            Op::DeleteRange(delete) => self.keys_in(delete),
-            Op::Txn(txn) => self.keys_deleted_by_either_branch(txn),
+            Op::DeleteRange(delete) => self.keys_in(&delete.range),
+            Op::Txn(txn) => self.keys_visited_by_either_branch(txn),
             Op::LeaseRevoke(id) | Op::LeaseExpire(id, _) => {
                 self.kv.leases.keys(*id).take(limit).count()
             }
@@ -41,19 +41,32 @@ impl State {
         keys.min(limit)
     }
 
-    fn keys_in(&self, delete: &DeleteRange) -> usize {
-        match delete.range.is_single() {
+    fn keys_in(&self, range: &KeyAndRangeEnd) -> usize {
+        match range.is_single() {
             true => 1,
-            false => self.kv.count(&delete.range, ReadRevision::Newest),
+            false => self.kv.count(range, ReadRevision::Newest),
         }
     }
 
-    fn keys_deleted_by_either_branch(&self, txn: &Txn) -> usize {
+    fn keys_visited_by_either_branch(&self, txn: &Txn) -> usize {
         let keys = txn.success.iter().chain(&txn.failure).map(|op| match op {
-            TxnOp::DeleteRange(delete) => self.keys_in(delete),
-            TxnOp::Txn(nested) => self.keys_deleted_by_either_branch(nested),
-            TxnOp::Range(_) | TxnOp::Put(_) => 0,
+            TxnOp::DeleteRange(delete) => self.keys_in(&delete.range),
+            TxnOp::Txn(nested) => self.keys_visited_by_either_branch(nested),
+            TxnOp::Range(read) => self.keys_scanned_in(&read.range),
+            TxnOp::Put(_) => 0,
         });
-        keys.sum()
+        let compared = txn
+            .compares
+            .iter()
+            .map(|compare| self.keys_scanned_in(&compare.range));
+        keys.chain(compared).sum()
+    }
+
+    fn keys_scanned_in(&self, range: &KeyAndRangeEnd) -> usize {
+        if range.is_single() {
+            0
+        } else {
+            self.keys_in(range)
+        }
     }
 }

@@ -48,6 +48,12 @@ impl LeaseTable {
             .map(|(_, key)| key)
     }
 
+    /// Returns the first key of a lease that is not below `from`.
+    pub(super) fn first_key_from(&self, id: i64, from: Bytes) -> Option<&Bytes> {
+        let (lease, key) = self.attached.get_next(&(id, from))?;
+        (*lease == id).then_some(key)
+    }
+
     /// Detaches `key` from the lease with id `before` and attaches it to the lease with id `now`. An id of 0 means no
     /// lease.
     pub(super) fn attach(&mut self, key: &Bytes, before: i64, now: i64) {

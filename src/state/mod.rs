@@ -346,7 +346,9 @@ impl State {
     ) -> Result<Option<(LeaseRecord, Vec<Bytes>)>, ApplyError> {
         self.check_identity(caller)?;
         if keys && !planted(Bug::LeaseKeysLeak) {
-            self.permit_attached(caller, id, |access, keys| access.read(keys))?;
+            self.permit_attached(caller, id, |access, leases, id| {
+                access.read_attached(leases, id)
+            })?;
         }
         Ok(self.kv.leases.get(id).map(|lease| {
             let keys = self.kv.leases.keys(id).filter(|_| keys);
@@ -362,7 +364,9 @@ impl State {
         self.check_identity(caller)?;
         let ids: Vec<i64> = self.kv.leases.records().into_keys().collect();
         for id in &ids {
-            self.permit_attached(caller, *id, |access, keys| access.read(keys))?;
+            self.permit_attached(caller, *id, |access, leases, id| {
+                access.read_attached(leases, id)
+            })?;
         }
         Ok(ids)
     }
@@ -418,7 +422,7 @@ impl State {
         self.members.get(id)
     }
 
-    /// Runs the permission check `may` on every key that is attached to the lease `id`.
+    /// Runs the permission check `may` on the keys that are attached to the lease `id`.
     ///
     /// The check is skipped if the caller has the role `root` or if the lease has no keys. A JWT with a stale auth
     /// revision is therefore accepted in those two cases, as in etcd (`server/etcdserver/v3_server.go`).
@@ -426,14 +430,12 @@ impl State {
         &self,
         caller: &Caller,
         id: i64,
-        may: fn(&KeyAccess<'_>, &KeyAndRangeEnd) -> Result<(), ApplyError>,
+        may: fn(&KeyAccess<'_>, &LeaseTable, i64) -> Result<(), ApplyError>,
     ) -> Result<(), ApplyError> {
-        let mut keys = self.kv.leases.keys(id).peekable();
-        if self.auth.is_unrestricted(caller)? || keys.peek().is_none() {
+        if self.auth.is_unrestricted(caller)? || self.kv.leases.keys(id).next().is_none() {
             return Ok(());
         }
-        let access = self.auth.access(caller)?;
-        keys.try_for_each(|key| may(&access, &KeyAndRangeEnd::single(key)))
+        may(&self.auth.access(caller)?, &self.kv.leases, id)
     }
 
     /// Checks that the caller has a valid credential and the role `root`. Always passes while auth is disabled.

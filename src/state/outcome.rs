@@ -97,6 +97,17 @@ pub enum TxnOpResponse {
     Txn(TxnResponse),
 }
 
+impl TxnResponse {
+    pub(crate) fn keys_read(&self) -> usize {
+        let keys = self.responses.iter().map(|response| match response {
+            TxnOpResponse::Range(found) => found.kvs.len(),
+            TxnOpResponse::Txn(nested) => nested.keys_read(),
+            TxnOpResponse::Put(_) | TxnOpResponse::DeleteRange(_) => 0,
+        });
+        keys.sum()
+    }
+}
+
 /// A key and its value as clients see them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct KeyValue {

@@ -196,6 +196,10 @@ mod startup;
 #[cfg(not(simulated))]
 mod streams;
 
+/// Tests that long reads of the store do not stop a member's other work.
+#[cfg(not(simulated))]
+mod long_reads;
+
 /// Tests of requests to cancel a watch.
 #[cfg(not(simulated))]
 mod watch_cancellation;

@@ -472,13 +472,17 @@ async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Re
 
 /// Checks that every removed member stops. A spare machine that never managed to join has nothing to stop.
 pub(super) async fn check_removed_members(context: &RunContext) -> Result<(), Verdict> {
+    // Only the initial members are known to all others. Without them, a member may have no peer left to ask.
+    if !(1..=context.plan.cluster.members).any(|member| context.cluster.must_serve(member)) {
+        return Ok(());
+    }
     let (start, limit) = (
         Instant::now(),
         LivenessCheckTimeouts::of(&context.plan).service,
     );
     let is_running = |member: &u64| {
         context.recorder.is_removed(*member)
-            && context.recorder.applied_index(*member) > 0
+            && context.recorder.has_started(*member)
             && !context.cluster.is_out_of_service(*member)
     };
     while let Some(member) = (1..=context.cluster.size()).find(is_running) {

@@ -195,10 +195,16 @@ impl Api {
         if lacks_identity && !planted(Bug::AnonymousWritesProposed) {
             self.reject_without_identity(call, &caller, &op).await?;
         }
-        let _share = self
-            .limits
-            .admit_write(call.owner(), call.request_bytes, call.deadline())
-            .await?;
+        let (owner, bytes) = (call.owner(), call.request_bytes);
+        let _share = match op {
+            // Renewals have limits of their own. A rejection would end the stream, with all its leases.
+            Op::LeaseRenew(_) => None,
+            _ => Some(
+                self.limits
+                    .admit_write(owner, bytes, call.deadline())
+                    .await?,
+            ),
+        };
         window::pass(
             ServerDelayPoint::TokenResolvedToProposed,
             self.node.member_id(),

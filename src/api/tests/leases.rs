@@ -3,6 +3,7 @@
 use super::health::metric;
 use super::test_cluster::{TestClient, TestCluster, error_code_and_text, simulate};
 use crate::pb::etcdserverpb as pb;
+use futures_util::future::join_all;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use std::time::Duration;
@@ -128,5 +129,29 @@ fn anonymous_writes_add_no_log_entries() {
             );
         }
         assert_eq!(applied().await - before, 0.0);
+    });
+}
+
+#[test]
+fn lease_is_renewed_while_its_user_is_at_the_limit_on_writes() {
+    simulate(1, None, |cluster| async move {
+        // The members have not started yet.
+        crate::platform::scale_limits(1_000);
+        let root = cluster.enable_auth().await;
+        root.grant(7, 60).await.unwrap();
+        let flood = |_| async {
+            let mut refused = 0;
+            for _ in 0..20 {
+                refused += u32::from(root.set("k", "v").await.is_err());
+            }
+            refused
+        };
+        let renewals = async {
+            for _ in 0..5 {
+                assert_eq!(root.keep_alive(7).await.unwrap(), 60);
+            }
+        };
+        let (refused, ()) = tokio::join!(join_all((0..50).map(flood)), renewals);
+        assert!(refused.iter().sum::<u32>() > 0);
     });
 }

@@ -8,6 +8,7 @@ use crate::pb::mvccpb::event::EventType;
 use pb::kv_client::KvClient;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -366,5 +367,87 @@ fn unread_stream_queues_few_events_and_loses_none() {
         assert!(queued <= 1.0, "{queued}");
         assert_eq!(stream.changes(200).await.len(), 200);
         stream.assert_no_response().await;
+    });
+}
+
+#[test]
+fn unread_stream_holds_a_bounded_amount_of_previous_values() {
+    simulate(1, None, |cluster: TestCluster| async move {
+        let root = cluster.enable_auth().await;
+        let mut watcher = WatchStreamClient::open(
+            &cluster
+                .client(0)
+                .with("token", &root.login("root", "rootpw").await.unwrap()),
+        )
+        .await;
+        let keys: Vec<String> = (0..100).map(|key| format!("k{key}")).collect();
+        let value = "v".repeat(100 << 10);
+        for key in &keys {
+            root.set(key, &value).await.unwrap();
+        }
+        let start_revision = watcher
+            .create(prefix("x", "y"))
+            .await
+            .header
+            .unwrap()
+            .revision
+            + 1;
+        for key in &keys {
+            root.set(key, "").await.unwrap();
+        }
+        watcher
+            .create(pb::WatchCreateRequest {
+                start_revision,
+                ..prefix("k", "l")
+            })
+            .await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        // The connection buffers some responses.
+        let prepared = metric(0, "etcd_debugging_mvcc_events_total").await;
+        assert!(prepared < 50.0, "{prepared}");
+        let expected = keys.iter().map(|key| format!("{key}=/{value}"));
+        assert!(watcher.changes(keys.len()).await.into_iter().eq(expected));
+    });
+}
+
+#[test]
+fn busy_watch_does_not_starve_the_others_of_its_stream() {
+    simulate(1, None, |cluster: TestCluster| async move {
+        crate::tuning::set("watch_stream_bytes", 4 << 20);
+        crate::tuning::set("watch_member_bytes", 128 << 20);
+        crate::tuning::set("watch_queue_changes", 1_024);
+        let root = cluster.enable_auth().await;
+        let mut watcher = WatchStreamClient::open(
+            &cluster
+                .client(0)
+                .with("token", &root.login("root", "rootpw").await.unwrap()),
+        )
+        .await;
+        let busy = pb::WatchCreateRequest {
+            prev_kv: false,
+            ..prefix("a", "b")
+        };
+        watcher.create(busy).await;
+        watcher.create(prefix("b", "c")).await;
+        // Fill the connection's buffers, so that the stream sends a response only when the client has read one.
+        let value = "v".repeat(100 << 10);
+        while metric(0, "etcd_debugging_mvcc_pending_events_total").await == 0.0 {
+            root.set("a", &value).await.unwrap();
+        }
+        root.set("b", "live").await.unwrap();
+        let past = pb::WatchCreateRequest {
+            start_revision: 1,
+            ..prefix("f", "g")
+        };
+        watcher.send(RequestUnion::CreateRequest(past)).await;
+        let mut served = BTreeSet::new();
+        for _ in 0..150 {
+            let response = watcher.next().await;
+            served.extend(response.events.first().map(|_| response.watch_id));
+            for _ in 0..response.events.len().max(1) {
+                root.set("a", &value).await.unwrap();
+            }
+        }
+        assert_eq!(served, BTreeSet::from([0, 1, 2]));
     });
 }

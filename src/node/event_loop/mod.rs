@@ -405,7 +405,7 @@ impl EventLoop {
         self.deferred
             .sweeper
             .count_written(&self.applier.state, rows);
-        charge_rows(self.raft.raft.id, rows).await;
+        charge_rows(self.raft.raft.id, rows + results.rows_read).await;
         self.apply_conf_changes(&results.conf_changes)?;
         if !results.conf_changes.is_empty() && !self.applier.state.is_removed(self.raft.raft.id) {
             self.sync_commit_index().await?;

@@ -6,6 +6,9 @@ use crate::node::log::RaftLogStore;
 use raft::RawNode;
 use raft::eraftpb::{Message, MessageType};
 
+/// Highest term that a peer's message may have. Raft panics if a later election makes the term overflow.
+pub(in crate::node) const TERM_MAX: u64 = u64::MAX / 2;
+
 /// Returns whether `message` is safe to pass to raft.
 ///
 /// # Errors
@@ -17,7 +20,9 @@ pub(in crate::node) fn admit(
 ) -> Result<bool, MemberError> {
     // Raft takes a message without a term for a local one, and skips all checks of the term. Only a forwarded ReadIndex
     // request has none, and raft panics if it has to forward one that has a term.
-    if (message.term == 0) != (message.get_msg_type() == MessageType::MsgReadIndex) {
+    if (message.term == 0) != (message.get_msg_type() == MessageType::MsgReadIndex)
+        || message.term > TERM_MAX
+    {
         return Ok(false);
     }
     match message.get_msg_type() {

@@ -67,8 +67,8 @@ struct PeerConnectionState {
     /// Addresses of the peer. Any of them may be used.
     addresses: Vec<String>,
     /// An address outside `addresses` that the peer has announced since the last failure of the connection. This member
-    /// may have missed the update of the peer's URLs.
-    announced: Option<String>,
+    /// may have missed the update of the peer's URLs. The number is the age of the announcement in ticks.
+    announced: Option<(String, u32)>,
     /// The announced address that is dialled in addition to `addresses`.
     fallback: Option<String>,
     metrics: Arc<PeerMetrics>,
@@ -155,6 +155,21 @@ impl PeerTransport {
         closed
     }
 
+    /// Connects to the other members of `--initial-cluster`, for a member that has not received the membership yet. It
+    /// may have been removed already, and then no peer contacts it.
+    pub(in crate::node) fn connect_to_initial_members(&mut self, config: &Config) {
+        for member in config
+            .members
+            .iter()
+            .filter(|member| member.name != config.name)
+        {
+            self.connect(
+                member.id,
+                member.peer_addresses().map(str::to_owned).collect(),
+            );
+        }
+    }
+
     /// Records the cluster version. From then on, no stream is opened to a peer whose version is older than the cluster
     /// version.
     pub(in crate::node) fn set_cluster_version(&self, version: Version) {
@@ -184,7 +199,7 @@ impl PeerTransport {
         };
         match self.links.get_mut(&id) {
             Some(link) if link.addresses.contains(&address) => {}
-            Some(link) => link.announced = Some(address),
+            Some(link) => link.announced = Some((address, 0)),
             None => self.connect(id, vec![address]),
         }
     }
@@ -319,7 +334,7 @@ impl PeerTransport {
         link.silent_ticks = u32::MAX;
         link.appends = RepeatedMsgAppendFilter::default();
         link.heartbeat_sent_at = None;
-        let announced = link.announced.take();
+        let announced = link.announced.take().map(|(address, _)| address);
         if link.fallback != announced {
             link.fallback = announced;
             let lane = MainOrHeartbeatConnection::Main;
@@ -338,12 +353,15 @@ impl PeerTransport {
         }
     }
 
-    /// Updates two counters for each peer on a raft tick. The number of ticks since the peer's last message goes up by
-    /// one. The number of bytes sent to the peer during the current tick is reset to zero.
+    /// Advances the per-peer counters by one raft tick, and forgets the addresses that peers no longer announce.
     pub(in crate::node) fn tick(&mut self) {
         for link in self.links.values_mut() {
             link.silent_ticks = link.silent_ticks.saturating_add(1);
             link.tick_bytes = 0;
+            link.announced.take_if(|(_, age)| {
+                *age += 1;
+                *age > self.timeouts.election_ticks
+            });
         }
     }
 

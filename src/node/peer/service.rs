@@ -11,6 +11,7 @@ use crate::node::conf_change::{ProposalAppendOutcome, conf_change};
 use crate::node::digests::StateHashHistory;
 use crate::node::event::{EventLoopInput, ForwardedProposal};
 use crate::node::shared::SharedNodeState;
+use crate::node::versions::handshake::{CLUSTER_ID_KEY, MEMBER_ID_KEY};
 use crate::node::versions::{check_readable, handshake, required_cluster_version};
 use crate::pb::gatehousepb::peer_server::{Peer, PeerServer};
 use crate::pb::gatehousepb::{
@@ -272,9 +273,17 @@ impl PeerServiceInner {
 
     /// Rejects a peer whose version is older than the cluster version.
     fn check_version(&self, metadata: &MetadataMap) -> Result<(), Status> {
-        let cluster = self.view.get().state.version();
-        handshake::admit(handshake::version_of(metadata), cluster)
-            .map_err(|rejection| handshake::with_cluster_id(rejection, self.cluster_id))
+        let state = &self.view.get().state;
+        let Err(mut rejection) = handshake::admit(handshake::version_of(metadata), state.version())
+        else {
+            return Ok(());
+        };
+        // After `--force-new-cluster`, a former member would take this member for one of another cluster.
+        if handshake::id_of(MEMBER_ID_KEY, metadata).is_some_and(|id| state.is_removed(id)) {
+            return Err(Status::failed_precondition(SENDER_REMOVED_MESSAGE));
+        }
+        handshake::attach_id(CLUSTER_ID_KEY, self.cluster_id, rejection.metadata_mut());
+        Err(rejection)
     }
 
     /// Returns an error if `id`, the member id of a message's sender, is this member's own id or the id of a removed

@@ -7,7 +7,7 @@ use super::timeouts::PeerTimeouts;
 use crate::message_hooks::{self, TrackedRaftMessageId};
 use crate::metrics::PeerMetrics;
 use crate::node::event::EventLoopInput;
-use crate::node::versions::handshake;
+use crate::node::versions::handshake::{self, CLUSTER_ID_KEY, MEMBER_ID_KEY};
 use crate::pb::gatehousepb::RaftFrame;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{Channel, WatchChannelReceiver, random_u64};
@@ -120,6 +120,7 @@ impl PeerStreamSender {
         let mut client = PeerClient::new(self.channel.clone());
         let mut request = Request::new(ReceiverStream::new(outgoing));
         handshake::attach_version(self.version, request.metadata_mut());
+        handshake::attach_id(MEMBER_ID_KEY, self.member_id, request.metadata_mut());
         if self.timeouts.counts_progress {
             self.lane.announce(request.metadata_mut());
         }
@@ -134,13 +135,16 @@ impl PeerStreamSender {
             }
             Ok(Err(status)) => {
                 // A member of another cluster may have taken over the peer's address.
-                let other_cluster = handshake::cluster_id_in_error(&status);
+                let other_cluster = handshake::id_of(CLUSTER_ID_KEY, status.metadata());
                 if let Some(id) = other_cluster.filter(|id| *id != self.cluster_id) {
                     return Err(cluster_mismatch_message(self.cluster_id, id));
                 }
-                if let Some(cluster) = handshake::cluster_version_in_error(self.version, &status) {
+                let is_removed = status.message() == SENDER_REMOVED_MESSAGE;
+                let outdated = handshake::cluster_version_in_error(self.version, &status)
+                    .map(EventLoopInput::Outdated);
+                if let Some(event) = outdated.or(is_removed.then_some(EventLoopInput::Removed)) {
                     // Fails only when the member has stopped.
-                    let _ = self.events.send(EventLoopInput::Outdated(cluster)).await;
+                    let _ = self.events.send(event).await;
                 }
                 Err(error_chain(&status))
             }

@@ -175,11 +175,12 @@ impl OutgoingSnapshots {
             }
         };
         let announcement = offer.announcement();
+        let resumed = self.held.get(&to).filter(|held| held.offer.id == offer.id);
         let held = SnapshotHeldForFollower {
+            sending_ticks: resumed.map_or(0, |held| held.sending_ticks),
             offer,
             sending: false,
             idle_ticks: 0,
-            sending_ticks: 0,
         };
         self.catch_ups.remove(&to);
         self.held.insert(to, held);

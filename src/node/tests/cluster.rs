@@ -131,7 +131,7 @@ pub(super) struct TestMember {
     pub(super) disk: SimDisk,
     pub(super) machine: NodeHandle,
     run_state: Arc<Mutex<TestMemberRunState>>,
-    start_options: Arc<Mutex<StartOptions>>,
+    pub(super) start_options: Arc<Mutex<StartOptions>>,
     /// The configuration of the member's next start.
     pub(super) config: Arc<Mutex<Config>>,
 }

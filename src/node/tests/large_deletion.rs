@@ -4,7 +4,9 @@
 use super::cluster::{NodeTestCluster, put, read, simulate};
 use crate::node::Node;
 use crate::platform::{Clock, set_row_costs};
-use crate::state::{Caller, Command, DeleteRange, KeyAndRangeEnd, LeaseGrant, Op, v2};
+use crate::state::{
+    Caller, Command, DeleteRange, KeyAndRangeEnd, LeaseGrant, Op, Range, Txn, TxnOp, v2,
+};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -45,8 +47,9 @@ fn write_v2_key(must_exist: bool) -> Op {
     Op::V2(Box::new(v2::Command { caller, op }))
 }
 
-/// Deletes all keys, which takes either the leader or both followers [`DELETION_TIME`]. Returns the number of new terms.
-fn elections_during_deletion(is_leader_slow: bool) -> u64 {
+/// Applies `op` to all keys, which takes either the leader or both followers [`DELETION_TIME`]. Returns the number of new
+/// terms.
+fn elections_during(op: Op, is_leader_slow: bool) -> u64 {
     simulate(1, 0.0, move || async move {
         let cluster = NodeTestCluster::start(3, 1);
         let leader = cluster.leader().await;
@@ -57,21 +60,44 @@ fn elections_during_deletion(is_leader_slow: bool) -> u64 {
         let is_slow = |id| (id == leader) == is_leader_slow;
         let cost = |id| DELETION_TIME / KEYS * u32::from(is_slow(id));
         set_row_costs(cluster.ids().map(cost).collect());
-        propose(&node, delete_all("k")).await;
+        let deletes = matches!(op, Op::DeleteRange(_));
+        propose(&node, op).await;
         sleep(2 * DELETION_TIME).await;
-        assert_eq!(read(&node, "k0"), None);
+        assert_eq!(read(&node, "k0").is_none(), deletes);
         node.status().term - term
     })
 }
 
 #[test]
 fn leader_that_is_busy_with_a_deletion_is_not_replaced() {
-    assert_eq!(elections_during_deletion(true), 0);
+    assert_eq!(elections_during(delete_all("k"), true), 0);
 }
 
 #[test]
 fn leader_does_not_step_down_while_its_followers_are_busy_with_a_deletion() {
-    assert_eq!(elections_during_deletion(false), 0);
+    assert_eq!(elections_during(delete_all("k"), false), 0);
+}
+
+#[test]
+fn leader_that_is_busy_with_the_reads_of_a_transaction_is_not_replaced() {
+    let range = KeyAndRangeEnd {
+        key: "k".into(),
+        range_end: "l".into(),
+    };
+    let success = vec![TxnOp::Range(Range {
+        range,
+        ..Range::default()
+    })];
+    assert_eq!(
+        elections_during(
+            Op::Txn(Txn {
+                success,
+                ..Txn::default()
+            }),
+            true
+        ),
+        0
+    );
 }
 
 /// The deletion is shorter than an election timeout, so the leader does not take it for a pause of its process.

@@ -249,3 +249,19 @@ fn member_that_missed_a_url_update_catches_up_from_the_moved_member() {
         });
     }
 }
+
+#[test]
+fn member_that_is_removed_before_its_first_snapshot_stops() {
+    simulate(150, 0.0, || async {
+        let mut cluster = NodeTestCluster::start(1, 150);
+        let node = cluster.node(1).await;
+        propose_until_ok(&node, add(2, true)).await;
+        cluster.join(150);
+        assert_eq!(cluster.node(2).await.view().applied_index(), 0);
+        cluster.crash(2);
+        propose_until_ok(&node, Op::Member(MemberOp::Remove(2))).await;
+        cluster.restart(2);
+        let failure = cluster.wait_for_failure(2).await;
+        assert!(failure.contains("has been removed"), "{failure}");
+    });
+}

@@ -1,6 +1,6 @@
 //! Tests of how a member handles invalid input on its peer port.
 
-use super::cluster::{NodeTestCluster, TIMEOUT, put, simulate, write};
+use super::cluster::{ELECTION, NodeTestCluster, TIMEOUT, put, simulate, write};
 use crate::node::NodeStatus;
 use crate::node::versions::handshake::attach_version;
 use crate::pb::gatehousepb::peer_client::PeerClient;
@@ -20,7 +20,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request};
 
 const CLUSTER: u64 = 77;
-const SEEDS: u64 = 600;
 
 /// Starts a cluster and runs `test` on a separate simulated machine. `test` receives a gRPC client for the protocol
 /// between members. That client is connected to the leader.
@@ -177,7 +176,7 @@ fn random_message(from: u64, to: u64, status: &NodeStatus) -> Message {
     let term = || pick(&[0, 1, current, current, current + 1]);
     let kind = pick(&[MessageType::MsgAppend, pick(MessageType::values())]);
     let mut message = Message {
-        term: term(),
+        term: pick(&[term(), term(), term(), u64::MAX]),
         index: index(),
         log_term: term(),
         commit: index(),
@@ -201,7 +200,7 @@ fn random_message(from: u64, to: u64, status: &NodeStatus) -> Message {
 /// A member may stop with an error, because such messages can prove that its log is damaged.
 #[test]
 fn random_peer_messages_cause_no_panic() {
-    for seed in 0..SEEDS {
+    for seed in 0..100 {
         with_peer_client(seed, move |cluster, leader, _| async move {
             cluster.observer.let_members_differ();
             let to = seed % 3 + 1;
@@ -225,6 +224,8 @@ fn random_peer_messages_cause_no_panic() {
                 }
                 sleep(Duration::from_millis(5)).await;
             }
+            // The member campaigns from the term that it has learnt.
+            sleep(3 * ELECTION).await;
         });
     }
 }

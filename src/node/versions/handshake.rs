@@ -12,8 +12,11 @@ const MEMBER_VERSION_KEY: &str = "gatehouse-version";
 /// peer whose version is too old.
 const CLUSTER_VERSION_KEY: &str = "gatehouse-cluster-version";
 
-/// gRPC metadata key for the id of the cluster that rejects a peer whose version is too old, in hexadecimal.
-const CLUSTER_ID_KEY: &str = "gatehouse-cluster-id";
+/// gRPC metadata key for the id of the cluster that rejects a peer whose version is too old.
+pub(in crate::node) const CLUSTER_ID_KEY: &str = "gatehouse-cluster-id";
+
+/// gRPC metadata key for the id of the member that opens a raft stream.
+pub(in crate::node) const MEMBER_ID_KEY: &str = "gatehouse-member-id";
 
 /// Adds `version`, the Gatehouse version of this member, to the `metadata` of an outgoing gRPC message.
 pub(in crate::node) fn attach_version(version: Version, metadata: &mut MetadataMap) {
@@ -52,18 +55,18 @@ pub(in crate::node) fn cluster_version_in_error(own: Version, status: &Status) -
     (!emulates_earlier_build(own)).then_some(cluster)
 }
 
-/// Adds the id of this member's cluster to a `rejection` from [`admit`].
-pub(in crate::node) fn with_cluster_id(mut rejection: Status, id: u64) -> Status {
-    let value = MetadataValue::try_from(format!("{id:x}"))
-        .expect("hexadecimal digits are valid in metadata");
-    rejection.metadata_mut().insert(CLUSTER_ID_KEY, value);
-    rejection
+/// Adds `id` to `metadata` under `key`, in hexadecimal.
+pub(in crate::node) fn attach_id(key: &'static str, id: u64, metadata: &mut MetadataMap) {
+    let value = MetadataValue::try_from(format!("{id:x}"));
+    metadata.insert(
+        key,
+        value.expect("hexadecimal digits are valid in metadata"),
+    );
 }
 
-/// Returns the id of the cluster that has sent `rejection`. Releases up to 0.5.0 send none.
-pub(in crate::node) fn cluster_id_in_error(rejection: &Status) -> Option<u64> {
-    let id = rejection.metadata().get(CLUSTER_ID_KEY)?.to_str().ok()?;
-    u64::from_str_radix(id, 16).ok()
+/// Returns the id under `key`. Releases up to 0.5.0 send none.
+pub(in crate::node) fn id_of(key: &str, metadata: &MetadataMap) -> Option<u64> {
+    u64::from_str_radix(metadata.get(key)?.to_str().ok()?, 16).ok()
 }
 
 fn put(name: &'static str, version: Version, metadata: &mut MetadataMap) {

@@ -82,6 +82,8 @@ struct RegisteredWatchStream {
     watches: BTreeSet<u64>,
     /// Ids of those watches of this stream that have an update which the stream has not fetched yet.
     ready: BTreeSet<u64>,
+    /// Id of the watch whose update was fetched last. The watches take turns.
+    last_fetched: u64,
     /// Whether the task that serves this watch stream is woken after every change to the auth state, even if none of
     /// the stream's watches has an update.
     wakes_on_auth_change: bool,
@@ -168,6 +170,7 @@ impl OpenWatches {
             signals: Arc::clone(&signals),
             watches: BTreeSet::new(),
             ready: BTreeSet::new(),
+            last_fetched: 0,
             wakes_on_auth_change: false,
             queued_bytes: 0,
         };
@@ -474,12 +477,22 @@ impl WatchStream {
     pub fn news(&self) -> Option<(u64, WatchUpdate)> {
         let mut registry = self.watches.lock();
         let stream = registry.streams.get_mut(&self.id)?;
-        let number = stream.ready.pop_first()?;
+        let later = stream.ready.range(stream.last_fetched + 1..).next();
+        let number = *later.or(stream.ready.first())?;
+        stream.ready.remove(&number);
+        stream.last_fetched = number;
         let view = Arc::clone(&registry.view);
         let queue = &mut registry.watches.get_mut(&number)?.queue;
         let (bytes, update) = (queue.bytes(), queue.take(view));
         registry.release(self.id, bytes);
         Some((number, update))
+    }
+
+    /// Drops the watch's queued changes, and queues no more until [`WatchStream::caught_up`].
+    pub(crate) fn read_from_store(&self, watch: u64) {
+        if let Some(registered) = self.watches.lock().watches.get_mut(&watch) {
+            registered.queue.read_from_store();
+        }
     }
 
     /// Switches a lagging watch back to receiving queued events. Call this after the watch has read all changes before

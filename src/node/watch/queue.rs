@@ -157,6 +157,11 @@ impl WatchQueue {
         }
     }
 
+    pub(super) fn read_from_store(&mut self) {
+        self.changes.clear();
+        (self.behind, self.is_reading_store) = (None, true);
+    }
+
     /// Resumes queueing after the watch has read all missed changes from the store.
     pub(super) fn resume(&mut self) {
         self.is_reading_store = false;

@@ -7,6 +7,7 @@ use super::super::command::{
     Caller, CallerIdentity, Compare, Credential, DeleteRange, KeyAndRangeEnd, Put, Range, Txn,
     TxnOp,
 };
+use super::super::key_range::KeyUpperBound;
 use super::super::lease::LeaseTable;
 use super::super::maintenance_role::MaintenanceRole;
 use super::super::name::{RoleName, UserName};
@@ -15,6 +16,7 @@ use super::AuthStore;
 use super::permission_cache::UserPermissions;
 use super::range_set::RangeSet;
 use crate::planted::{Bug, planted};
+use bytes::Bytes;
 
 /// The keys that a caller may read and write.
 #[derive(Clone, Copy, Debug)]
@@ -318,6 +320,24 @@ impl KeyAccess<'_> {
         self.covers(range, |rights| &rights.write)
     }
 
+    /// Checks that the caller may read every key of the lease `id`.
+    pub(in crate::state) fn read_attached(
+        &self,
+        leases: &LeaseTable,
+        id: i64,
+    ) -> Result<(), ApplyError> {
+        self.covers_attached(leases, id, |rights| &rights.read)
+    }
+
+    /// Checks that the caller may write every key of the lease `id`.
+    pub(in crate::state) fn write_attached(
+        &self,
+        leases: &LeaseTable,
+        id: i64,
+    ) -> Result<(), ApplyError> {
+        self.covers_attached(leases, id, |rights| &rights.write)
+    }
+
     /// Checks that the caller may execute `put`. The caller needs write permission on the key. If the put names a
     /// lease, the caller also needs write permission on every key that is attached to that lease. If the put requests
     /// the previous value, the caller also needs read permission on the key.
@@ -326,9 +346,8 @@ impl KeyAccess<'_> {
         self.write(&key)?;
         // A caller that attaches a key to a lease can influence when the lease's other keys are deleted, by renewing it
         // or not.
-        if put.lease != 0 && !matches!(self, KeyAccess::Unrestricted) {
-            let mut attached = leases.keys(put.lease);
-            attached.try_for_each(|key| self.write(&KeyAndRangeEnd::single(key)))?;
+        if put.lease != 0 {
+            self.write_attached(leases, put.lease)?;
         }
         if planted(Bug::PrevKvUnguardedA) && put.lease != 0 {
             return Ok(());
@@ -396,6 +415,28 @@ impl KeyAccess<'_> {
             );
         }
         planted(Bug::NestedTxnUncheckedA).then_some(Ok(()))
+    }
+
+    /// Takes one step for each granted interval that has keys of the lease, however many keys that are.
+    fn covers_attached(
+        &self,
+        leases: &LeaseTable,
+        id: i64,
+        set: impl Fn(&UserPermissions) -> &RangeSet,
+    ) -> Result<(), ApplyError> {
+        let mut from = Bytes::new();
+        while let Some(key) = leases.first_key_from(id, from) {
+            let end = match self {
+                KeyAccess::Unrestricted => break,
+                KeyAccess::Limited(rights) => set(rights).end_of_interval_with(key),
+                KeyAccess::Nothing => None,
+            };
+            match end.ok_or(ApplyError::PermissionDenied)? {
+                KeyUpperBound::Before(end) => from = end.clone(),
+                KeyUpperBound::Open => break,
+            }
+        }
+        Ok(())
     }
 
     fn covers(

@@ -80,6 +80,12 @@ impl RangeSet {
             .get_prev(&IntervalStartKey::new(&range.start))
             .is_some_and(|(_, end)| *end >= range.end)
     }
+
+    /// Returns the end of the interval that contains `key`, if there is one.
+    pub(super) fn end_of_interval_with(&self, key: &Bytes) -> Option<&KeyUpperBound> {
+        let (_, end) = self.intervals.get_prev(&IntervalStartKey::new(key))?;
+        end.is_above(key).then_some(end)
+    }
 }
 
 /// Helpers that only planted bugs use.

@@ -233,3 +233,48 @@ proptest! {
         }
     }
 }
+
+#[cfg(simulated)]
+#[test]
+fn checking_a_lease_does_not_take_longer_with_more_keys() {
+    use super::memory_store::apply_as_cluster;
+    let range = KeyAndRangeEnd {
+        key: "k".into(),
+        range_end: "l".into(),
+    };
+    let writer = Permission {
+        kind: PermissionKind::Write,
+        range,
+    };
+    let mut state = state(BTreeMap::from([("writer".into(), vec![writer])]), "alice");
+    let alice = Caller {
+        identity: CallerIdentity::User("alice".into(), Credential::Certificate),
+        auth_revision: 0,
+    };
+    let [few, many] = [(1, 10), (2, 10_000)].map(|(lease, keys)| {
+        apply_as_cluster(
+            &mut state,
+            Op::LeaseGrant(LeaseGrant { id: lease, ttl: 60 }),
+        )
+        .unwrap();
+        for key in 0..keys {
+            let key = format!("k{lease}-{key}").into();
+            apply_as_cluster(
+                &mut state,
+                Op::Put(Put {
+                    key,
+                    lease,
+                    ..Put::default()
+                }),
+            )
+            .unwrap();
+        }
+        let time = |_| {
+            let start = std::time::Instant::now();
+            state.permit(&alice, &Op::LeaseRenew(lease)).unwrap();
+            start.elapsed()
+        };
+        (0..20).map(time).min().unwrap()
+    });
+    assert!(many < 50 * few, "{few:?}, {many:?}");
+}

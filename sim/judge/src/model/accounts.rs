@@ -107,10 +107,15 @@ impl AuthAccounts {
         self.users.get(name).map(Arc::as_ref)
     }
 
-    /// Whether user `name` exists and has the password `password`.
+    /// Whether user `name` exists and has the password `password`, of which a login compares only 72 bytes.
     pub(crate) fn is_password(&self, name: &str, password: &str) -> bool {
         self.user(name)
-            .is_some_and(|user| user.password == password)
+            .is_some_and(|user| match PasswordForm::of(password) {
+                PasswordForm::TooLong(id) => {
+                    PasswordForm::of(&user.password) == PasswordForm::Longest(id)
+                }
+                _ => user.password == password,
+            })
     }
 
     /// Returns the error for a login of the user `name` with `password`, or `None` if the login is correct.

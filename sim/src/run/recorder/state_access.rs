@@ -22,6 +22,11 @@ impl HistoryRecorder {
         read(&self.record().events)
     }
 
+    pub(crate) fn has_started(&self, machine: u64) -> bool {
+        let is_start = |event: &Event| matches!(event.what, HistoryEventKind::Started { member, .. } if member == machine);
+        self.record().events.iter().any(is_start)
+    }
+
     /// Returns the applied index that a machine last reported, or 0 if it has reported none.
     pub(crate) fn applied_index(&self, machine: u64) -> u64 {
         let record = self.record();

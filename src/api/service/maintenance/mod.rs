@@ -14,6 +14,7 @@ use super::limits;
 use crate::node::{NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
+use crate::platform::blocking;
 use crate::state::{ApplyError, RpcAuthorisationRequirement, Version};
 use alarm::active_alarms;
 use backup_access::SnapshotRpcResponseStream;
@@ -271,7 +272,7 @@ impl Api {
             .check_requirement(const { RpcAuthorisationRequirement::of("HashKV") }, &caller)?;
         #[cfg(simulated)]
         self.node.compare_derived();
-        let hash = view.state.kv_hash(message.revision, &view.values)?;
+        let hash = blocking(|| view.state.kv_hash(message.revision, &view.values))?;
         let meta = view.state.meta();
         let hash_revision = if message.revision <= 0 {
             meta.kv_revision

@@ -150,7 +150,7 @@ impl Api {
         );
         page.counter(
             "etcd_debugging_lease_renewed_total",
-            "Number of lease renewals that this member has proposed.",
+            "Number of successful lease renewals that this member has proposed.",
             entries.leases_renewed.get(),
         );
         page.counter(

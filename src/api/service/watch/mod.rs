@@ -1,6 +1,7 @@
 //! The Watch service. Each client stream has one session, which handles the client's requests and produces responses
 //! only as the client reads them. A slow client therefore never blocks other clients.
 
+mod lagging;
 mod responses;
 
 pub(in crate::api) use responses::{WatchCancelReason, WatchResponseWithCancelReason};
@@ -15,12 +16,12 @@ use crate::audit::{AuditedRequestResources, CallAuditRecorder, CallOutcome};
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
-use crate::platform::{Share, charge_reads, wait_for_reads};
+use crate::platform::{Share, wait_for_reads};
 use crate::state::{ApplyError, KeyAndRangeEnd};
-use crate::tuning;
 use bytes::Bytes;
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{Stream, StreamExt as _};
+use lagging::LaggingWatch;
 use pb::watch_request::RequestUnion;
 use responses::{WatchOptions, cancelled, created, event_responses};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -36,9 +37,6 @@ const ENDED_IDS_MAX: usize = 10_000;
 
 /// Estimated memory of an open watch, without its key range.
 const WATCH_BYTES: usize = 1 << 10;
-
-/// How often a lagging watch tries in one turn to reach the newest revision. By its next turn, there may be a newer one.
-const CATCH_UP_ATTEMPTS: usize = 4;
 
 /// Serves one client's watch stream. It holds the server-side state of the stream, including all watches that are open
 /// on the stream.
@@ -65,6 +63,7 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     next_id: i64,
     /// Watches that are behind the current revision and must read past events from the store. They take turns.
     lagging: VecDeque<LaggingWatch>,
+    is_turn_of_lagging: bool,
     ready: VecDeque<WatchResponseWithCancelReason>,
     /// Whether the client is still waiting for a progress notification that it requested. Such a notification covers
     /// all watches on the stream.
@@ -72,15 +71,6 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     next_progress: Instant,
     /// The stream ends when the client's JWT no longer meets these conditions.
     token_validity: TokenValidity,
-}
-
-struct LaggingWatch {
-    /// The server's number of the watch, which may have been closed since.
-    number: u64,
-    /// The next revision to read.
-    from: i64,
-    /// Whether the watch has missed more than [`tuning::watch_indexed_changes`] changes.
-    scans_rows: bool,
 }
 
 struct ActiveWatch {
@@ -126,6 +116,7 @@ where
             ended_ids: BTreeSet::new(),
             next_id: 0,
             lagging: VecDeque::new(),
+            is_turn_of_lagging: false,
             ready: VecDeque::new(),
             progress_wanted: false,
             next_progress,
@@ -186,10 +177,10 @@ where
                     Some(message) => self.handle_request(message).await,
                     None => return Ok(None),
                 }
-            } else if let Some((number, update)) = self.stream.news() {
+            } else if let Some((number, update)) = self.next_update() {
                 self.handle_update(number, update)?;
-            } else if let Some(lagging) = self.lagging.pop_front() {
-                self.take_turn(lagging)?;
+            } else if !self.lagging.is_empty() {
+                self.take_turn().await?;
                 if planted(Bug::WatchScanBlocks) {
                     continue;
                 }
@@ -218,6 +209,17 @@ where
                     () = sleep(self.api.node.config().heartbeat), if retries_progress => {}
                 }
             }
+        }
+    }
+
+    /// Returns the next update of a watch, unless it is the turn of a lagging watch. The two kinds alternate.
+    fn next_update(&mut self) -> Option<(u64, WatchUpdate)> {
+        let has_to_wait = self.is_turn_of_lagging && !self.lagging.is_empty();
+        self.is_turn_of_lagging = !has_to_wait;
+        if has_to_wait {
+            None
+        } else {
+            self.stream.news()
         }
     }
 
@@ -390,18 +392,18 @@ where
             view,
         } = update;
         let header = self.api.view_header(&view);
-        let responses = event_responses(&header, id, changes, &watch.options, &view)?;
+        let (responses, left_out) = event_responses(&header, id, changes, &watch.options, &view)?;
+        if left_out.is_some() {
+            self.stream.read_from_store(number);
+        }
+        let behind = left_out.or(behind);
         watch.has_sent_events |= !responses.is_empty();
         watch.pending_cancellation = ended;
         watch.is_lagging |= behind.is_some();
         let is_lagging = watch.is_lagging;
         self.deliver(responses);
         if let Some(from) = behind {
-            self.lagging.push_back(LaggingWatch {
-                number,
-                from,
-                scans_rows: false,
-            });
+            self.lagging.push_back(LaggingWatch::new(number, from));
         } else if !is_lagging {
             self.cancel_if_pending(id, &view);
         }
@@ -415,83 +417,6 @@ where
         let events = events.sum::<usize>() as u64;
         self.api.node.metrics().events.add(events);
         self.ready.extend(responses);
-    }
-
-    /// Advances a lagging watch until it has caught up or read a full batch. If it is still behind, it is queued again.
-    fn take_turn(&mut self, mut lagging: LaggingWatch) -> Result<(), ApiError> {
-        for _ in 0..CATCH_UP_ATTEMPTS {
-            match self.catch_up_from_store(&mut lagging)? {
-                None => return Ok(()),
-                Some(newest) if lagging.from <= newest => break,
-                Some(_) => {}
-            }
-        }
-        self.lagging.push_back(lagging);
-        Ok(())
-    }
-
-    /// Advances a watch that is behind the current revision. If it read from the store, returns the store's revision.
-    ///
-    /// - If stored events remain, the next batch of them is read from the store and queued for sending.
-    /// - If the watch has caught up, it is switched to receiving new events as they happen.
-    /// - If its next revision has been compacted, the watch is cancelled.
-    fn catch_up_from_store(&mut self, lagging: &mut LaggingWatch) -> Result<Option<i64>, ApiError> {
-        let id = self.ids.get(&lagging.number).copied();
-        let Some((id, watch)) = id.and_then(|id| Some((id, self.watches.get_mut(&id)?))) else {
-            return Ok(None);
-        };
-        let from = lagging.from;
-        let view = match self.stream.caught_up(watch.number, from) {
-            Ok(()) => {
-                watch.is_lagging = false;
-                let view = self.stream.view();
-                self.cancel_if_pending(id, &view);
-                return Ok(None);
-            }
-            Err(view) => view,
-        };
-        let compacted = view.state.meta().compact_revision;
-        let header = self.api.view_header(&view);
-        if from < compacted {
-            self.end(id);
-            self.ready
-                .push_back(responses::compacted(header, id, compacted));
-            return Ok(None);
-        }
-        let newest = view.state.meta().kv_revision;
-        // The view may include a revocation that is newer than the watch's last update, and writes that follow it.
-        watch.pending_cancellation = self.stream.cancellation(watch.number);
-        let last = watch
-            .pending_cancellation
-            .as_ref()
-            .map_or(newest, |(last, _)| *last);
-        if from > last {
-            self.cancel_if_pending(id, &view);
-            return Ok(None);
-        }
-        let indexed = match lagging.scans_rows || planted(Bug::WatchScanBlocks) {
-            true => None,
-            false => view
-                .state
-                .changes_since(&watch.range, from, tuning::watch_indexed_changes()),
-        };
-        lagging.scans_rows = indexed.is_none();
-        let member_id = self.api.node.member_id();
-        let (changes, next) = match indexed {
-            Some(revisions) => {
-                charge_reads(member_id, 1 + revisions.len());
-                view.values.changes_at(&revisions, last.min(newest))?
-            }
-            None => view.values.changes(from, last.min(newest), |key| {
-                charge_reads(member_id, 1);
-                watch.range.contains(key)
-            })?,
-        };
-        let responses = event_responses(&header, id, changes, &watch.options, &view)?;
-        watch.has_sent_events |= !responses.is_empty();
-        self.deliver(responses);
-        lagging.from = next;
-        Ok(Some(newest))
     }
 
     /// Cancels watch `id` if the server has marked it for cancellation (`pending_cancellation`), for example because

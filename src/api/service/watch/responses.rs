@@ -115,16 +115,20 @@ pub(super) fn progress(header: pb::ResponseHeader, id: i64) -> WatchResponseWith
 
 /// Builds the watch responses that report `changes`. It uses as few responses as the size limit of a response allows.
 /// All events of one revision are put into the same response, unless the client has allowed fragmented responses.
+///
+/// The limits on `changes` do not count previous values. If these exceed the limit of a stream, the later revisions are
+/// left out, and the first of them is returned too.
 pub(super) fn event_responses(
     header: &pb::ResponseHeader,
     id: i64,
     changes: Vec<(KvRevision, KvRecord)>,
     options: &WatchOptions,
     view: &ReadView,
-) -> Result<Vec<WatchResponseWithCancelReason>, ApiError> {
+) -> Result<(Vec<WatchResponseWithCancelReason>, Option<i64>), ApiError> {
     let mut responses = Vec::new();
     let mut events: Vec<mvccpb::Event> = Vec::new();
-    let (mut bytes, mut last) = (0, 0);
+    let (mut bytes, mut previous_bytes, mut last) = (0, 0, 0);
+    let mut first_left_out = None;
     let build_response = |events: &mut Vec<mvccpb::Event>, fragment| {
         without_reason(pb::WatchResponse {
             header: Some(*header),
@@ -143,19 +147,24 @@ pub(super) fn event_responses(
         if !wanted {
             continue;
         }
+        if previous_bytes >= tuning::watch_stream_bytes() && at.main > last {
+            first_left_out = Some(at.main);
+            break;
+        }
         if bytes >= tuning::watch_response_bytes() && (at.main > last || options.fragment) {
             responses.push(build_response(&mut events, at.main == last));
             bytes = 0;
         }
         let event = event(at, record, options.prev_kv, view)?;
         bytes += event.encoded_len();
+        previous_bytes += event.prev_kv.as_ref().map_or(0, |kv| kv.value.len());
         last = at.main;
         events.push(event);
     }
     if !events.is_empty() {
         responses.push(build_response(&mut events, false));
     }
-    Ok(responses)
+    Ok((responses, first_left_out))
 }
 
 fn event(

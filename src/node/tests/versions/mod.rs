@@ -136,3 +136,25 @@ fn newer_cluster_at_the_address_of_a_member_does_not_stop_the_others() {
         write(&cluster.node(1).await, "k", "1").await.unwrap();
     });
 }
+
+#[test]
+fn older_former_member_stops_after_a_newer_one_has_forced_a_new_cluster() {
+    simulate(21, 0.0, || async {
+        let cluster = NodeTestCluster::start_at_version(Version::V0_4, 2, 21);
+        write(&cluster.node(1).await, "k", "1").await.unwrap();
+        cluster.ids().for_each(|id| cluster.crash(id));
+        cluster.set_version(1, NEW);
+        cluster
+            .member(1)
+            .start_options
+            .lock()
+            .unwrap()
+            .force_new_cluster = true;
+        cluster.restart(1);
+        sleep(TIMEOUT).await;
+        assert_eq!(cluster.node(1).await.view().state.version(), NEW);
+        cluster.restart(2);
+        let failure = cluster.wait_for_failure(2).await;
+        assert!(failure.contains("has been removed"), "{failure}");
+    });
+}

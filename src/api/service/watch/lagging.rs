@@ -1,0 +1,131 @@
+//! Watches that are behind the current revision, and read past events from the store.
+
+use super::responses::{self, event_responses};
+use super::{Api, ApiError, CallContext, WatchStreamHandler};
+use crate::pb::etcdserverpb as pb;
+use crate::planted::{Bug, planted};
+use crate::platform::{blocking, charge_reads};
+use crate::tuning;
+use futures_util::stream::Stream;
+use std::sync::Arc;
+
+/// How often a lagging watch tries in one turn to reach the newest revision. By its next turn, there may be a newer one.
+const CATCH_UP_ATTEMPTS: usize = 4;
+
+pub(super) struct LaggingWatch {
+    /// The server's number of the watch, which may have been closed since.
+    number: u64,
+    /// The next revision to read.
+    from: i64,
+    /// Whether the watch has missed more than [`tuning::watch_indexed_changes`] changes.
+    scans_rows: bool,
+}
+
+impl LaggingWatch {
+    pub(super) fn new(number: u64, from: i64) -> LaggingWatch {
+        LaggingWatch {
+            number,
+            from,
+            scans_rows: false,
+        }
+    }
+}
+
+impl<M, B> WatchStreamHandler<M, B>
+where
+    M: Stream<Item = Option<pb::WatchRequest>> + Unpin,
+    B: Fn(&Api) -> CallContext,
+{
+    /// Advances the first lagging watch until it has caught up or read a full batch. If it is still behind, it is queued
+    /// again.
+    pub(super) async fn take_turn(&mut self) -> Result<(), ApiError> {
+        let api = Arc::clone(&self.api);
+        let _permit = api.limits.watch_reads.acquire().await;
+        let Some(mut lagging) = self.lagging.pop_front() else {
+            return Ok(());
+        };
+        for _ in 0..CATCH_UP_ATTEMPTS {
+            match self.catch_up_from_store(&mut lagging)? {
+                None => return Ok(()),
+                Some(newest) if lagging.from <= newest => break,
+                Some(_) => {}
+            }
+        }
+        self.lagging.push_back(lagging);
+        Ok(())
+    }
+
+    /// Advances a watch that is behind the current revision. If it read from the store, returns the store's revision.
+    ///
+    /// - If stored events remain, the next batch of them is read from the store and queued for sending.
+    /// - If the watch has caught up, it is switched to receiving new events as they happen.
+    /// - If its next revision has been compacted, the watch is cancelled.
+    fn catch_up_from_store(&mut self, lagging: &mut LaggingWatch) -> Result<Option<i64>, ApiError> {
+        let id = self.ids.get(&lagging.number).copied();
+        let Some((id, watch)) = id.and_then(|id| Some((id, self.watches.get_mut(&id)?))) else {
+            return Ok(None);
+        };
+        let from = lagging.from;
+        let view = match self.stream.caught_up(watch.number, from) {
+            Ok(()) => {
+                watch.is_lagging = false;
+                let view = self.stream.view();
+                self.cancel_if_pending(id, &view);
+                return Ok(None);
+            }
+            Err(view) => view,
+        };
+        let compacted = view.state.meta().compact_revision;
+        let header = self.api.view_header(&view);
+        if from < compacted {
+            self.end(id);
+            self.ready
+                .push_back(responses::compacted(header, id, compacted));
+            return Ok(None);
+        }
+        let newest = view.state.meta().kv_revision;
+        // The view may include a revocation that is newer than the watch's last update, and writes that follow it.
+        watch.pending_cancellation = self.stream.cancellation(watch.number);
+        let last = watch
+            .pending_cancellation
+            .as_ref()
+            .map_or(newest, |(last, _)| *last);
+        if from > last {
+            self.cancel_if_pending(id, &view);
+            return Ok(None);
+        }
+        let indexed = match lagging.scans_rows || planted(Bug::WatchScanBlocks) {
+            true => None,
+            false => view
+                .state
+                .changes_since(&watch.range, from, tuning::watch_indexed_changes()),
+        };
+        lagging.scans_rows = indexed.is_none();
+        let member_id = self.api.node.member_id();
+        let read = || {
+            let (changes, next) = match indexed {
+                Some(revisions) => {
+                    charge_reads(member_id, 1 + revisions.len());
+                    view.values.changes_at(&revisions, last.min(newest))?
+                }
+                None => view.values.changes(from, last.min(newest), |key| {
+                    charge_reads(member_id, 1);
+                    watch.range.contains(key)
+                })?,
+            };
+            let (responses, left_out) =
+                event_responses(&header, id, changes, &watch.options, &view)?;
+            Ok::<_, ApiError>((responses, left_out.unwrap_or(next)))
+        };
+        // A batch never splits a revision, so a scan has no limit. It must not occupy a worker of the runtime.
+        let (responses, next) = if lagging.scans_rows {
+            blocking(read)?
+        } else {
+            read()?
+        };
+        watch.has_sent_events |= !responses.is_empty();
+        self.deliver(responses);
+        lagging.from = next;
+        Ok(Some(newest))
+    }
+}
