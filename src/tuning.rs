@@ -81,7 +81,7 @@ tunables! {
     /// Old log entries that are removed after a batch of `n` applied entries, in addition to `2 * n`. Removing
     /// thousands at once would delay the next request.
     truncation_step_entries = [1, 250, 250],
-    /// Deleted keys from which a batch of entries is a large deletion. Deleting this many takes a few milliseconds.
+    /// Keys from which a deletion or a read is large. Deleting this many takes a few milliseconds.
     large_deletion_keys = [1, 8, 5_000],
     /// Deleted keys from which a deletion gets its own list in the key index. A read of an old revision searches every
     /// later list, so there must be few of them.

@@ -40,6 +40,9 @@ pub(super) struct AuditWriter {
     /// Number of bytes at the start of the buffer `unsynced` that have already been written to the file. Only complete
     /// lines are counted.
     written: usize,
+    /// Length of the start of the next line that is already in a full pipe. A pipe cannot be mended like a file, so the
+    /// line is continued.
+    partly_written: usize,
     /// Sequence number of the last record that was taken from the queue.
     taken: u64,
     /// Whether the audit log file may end with an incomplete line.
@@ -66,6 +69,7 @@ impl AuditWriter {
             unsynced: Vec::new(),
             unsynced_since: Instant::now(),
             written: 0,
+            partly_written: 0,
             taken: 0,
             may_be_torn: true,
             is_rewriting: false,
@@ -150,10 +154,14 @@ impl AuditWriter {
             self.file.append(&preface).await.1?;
         }
         self.is_rewriting = false;
-        let lines = &self.unsynced[self.written..];
-        let (count, result) = self.file.append(lines).await;
+        let (lines, start) = (&self.unsynced[self.written..], self.partly_written);
+        let (count, result) = self.file.append(&lines[start..]).await;
+        let count = start + count;
         let last_break = lines[..count].iter().rposition(|byte| *byte == b'\n');
-        self.written += last_break.map_or(0, |at| at + 1);
+        let complete = last_break.map_or(0, |at| at + 1);
+        self.written += complete;
+        let is_pipe_full = result.as_ref().is_err_and(is_unread);
+        self.partly_written = if is_pipe_full { count - complete } else { 0 };
         self.may_be_torn = result.is_err();
         result
     }
@@ -198,7 +206,9 @@ impl AuditWriter {
             Ok(()) => {
                 self.may_be_torn = true;
                 // Lines that are unread in the old pipe are written again, because the path may name another one now.
-                self.is_rewriting |= std::mem::take(&mut self.written) > 0;
+                self.is_rewriting |= std::mem::take(&mut self.written)
+                    + std::mem::take(&mut self.partly_written)
+                    > 0;
                 tracing::info!(path = %self.path.display(), "reopened the audit log");
             }
             Err(error) => {
@@ -227,7 +237,7 @@ impl AuditWriter {
     }
 }
 
-/// Whether a sync failed only because a pipe has not been read yet.
+/// Whether a write or a sync failed only because a pipe has not been read yet.
 fn is_unread(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::WouldBlock
 }

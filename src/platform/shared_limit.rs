@@ -25,6 +25,12 @@ pub(crate) struct Share<K: Ord> {
     amount: usize,
 }
 
+impl<K: Ord> Share<K> {
+    pub(crate) fn owner(&self) -> &K {
+        &self.owner
+    }
+}
+
 impl<K: Ord> SharedLimit<K> {
     pub(crate) fn new(capacity: usize) -> Arc<SharedLimit<K>> {
         SharedLimit::with_factor(capacity, 1)

@@ -129,7 +129,7 @@ async fn run_member(
         &answers,
         &tls.clients,
         extras.clients,
-        &verified_receiver,
+        (&verified_receiver, extras.age.version),
         &clients_stopped,
     );
     let comparison = checks_corruption.then(|| tokio::spawn(member.comparison.run(verified)));

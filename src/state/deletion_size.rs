@@ -2,7 +2,7 @@
 //! limited by the size of its entry.
 
 use super::State;
-use super::command::{KeyAndRangeEnd, Op, Txn, TxnOp};
+use super::command::{KeyAndRangeEnd, Op, Range, Txn, TxnOp};
 use super::kv::ReadRevision;
 
 impl State {
@@ -11,7 +11,7 @@ impl State {
     pub(crate) fn keys_visited_by(&self, op: &Op, limit: usize) -> usize {
         let keys = match op {
             Op::DeleteRange(delete) => self.keys_in(&delete.range),
-            Op::Txn(txn) => self.keys_visited_by_either_branch(txn),
+            Op::Txn(txn) => self.keys_visited_by_txn(txn),
             Op::LeaseRevoke(id) | Op::LeaseExpire(id, _) => {
                 self.kv.leases.keys(*id).take(limit).count()
             }
@@ -48,11 +48,12 @@ impl State {
         }
     }
 
-    fn keys_visited_by_either_branch(&self, txn: &Txn) -> usize {
+    /// Returns an upper bound on the number of keys that either branch of `txn` deletes or reads in ranges.
+    pub(crate) fn keys_visited_by_txn(&self, txn: &Txn) -> usize {
         let keys = txn.success.iter().chain(&txn.failure).map(|op| match op {
             TxnOp::DeleteRange(delete) => self.keys_in(&delete.range),
-            TxnOp::Txn(nested) => self.keys_visited_by_either_branch(nested),
-            TxnOp::Range(read) => self.keys_scanned_in(&read.range),
+            TxnOp::Txn(nested) => self.keys_visited_by_txn(nested),
+            TxnOp::Range(read) => self.keys_visited_by_range(read),
             TxnOp::Put(_) => 0,
         });
         let compared = txn
@@ -60,6 +61,15 @@ impl State {
             .iter()
             .map(|compare| self.keys_scanned_in(&compare.range));
         keys.chain(compared).sum()
+    }
+
+    /// Returns an upper bound on the number of keys that `read` visits, or 0 if it reads a single key.
+    pub(crate) fn keys_visited_by_range(&self, read: &Range) -> usize {
+        match read.revision > 0 && !read.range.is_single() {
+            // Counting the keys of a past revision can take as long as reading them.
+            true => self.version_count(),
+            false => self.keys_scanned_in(&read.range),
+        }
     }
 
     fn keys_scanned_in(&self, range: &KeyAndRangeEnd) -> usize {

@@ -5,6 +5,7 @@ use crate::client::{GrpcTestClient, block_on};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually, gatehouse, run_to_exit};
 use crate::http::http_request;
+use futures_util::future::try_join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use serde_json::{Value, json};
 use std::fs;
@@ -197,6 +198,26 @@ fn unread_records_of_a_pipe_go_to_the_file_that_replaces_it() {
         &parse(&stop_and_read(member)),
         &json!({"event": "change", "target_role": "r"}),
     );
+}
+
+#[test]
+fn full_pipe_is_reported_and_can_be_replaced() {
+    let mut cluster = start_with_stalled_log();
+    let member = &mut cluster.members[0];
+    // These records overflow the pipe before the first sync.
+    let client = GrpcTestClient::anonymous(&member.address());
+    let txns = (0..20).map(|_| client.txn(wide_txn(500, 3)));
+    block_on(try_join_all(txns)).unwrap();
+    eventually("the error", || {
+        (metric(member, "gatehouse_audit_errors_total") > 0).then_some(())
+    });
+    fs::remove_file(log_path(member)).unwrap();
+    hang_up(member);
+    eventually("the queue to be written", || {
+        (metric(member, "gatehouse_audit_records_pending") == 0).then_some(())
+    });
+    let records = parse(&stop_and_read(member));
+    assert_eq!(matching(&records, &json!({"call": "Txn"})).len(), 20);
 }
 
 #[test]

@@ -1,8 +1,10 @@
-//! Tests that long reads of the store do not occupy the runtime's workers, which also serve the peers.
+//! Tests that reading or checking many keys does not stop a member's other work.
 
 use crate::client::{GrpcTestClient, block_on};
+use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, scratch_dir};
 use crate::watch_cancellation::WatchSession;
+use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
@@ -31,8 +33,52 @@ async fn assert_serves_during(name: &str, client: &GrpcTestClient, read: impl As
     }
 }
 
+/// Returns a transaction that writes 10,000 keys with the prefix `k`.
+fn many_puts(batch: u32, lease: i64) -> pb::TxnRequest {
+    let put = |key| pb::RequestOp {
+        request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
+            key: format!("k{batch}-{key}").into(),
+            lease,
+            ..Default::default()
+        })),
+    };
+    pb::TxnRequest {
+        success: (0..10_000).map(put).collect(),
+        ..Default::default()
+    }
+}
+
+/// If each put checked each key of the lease, the second transaction would time out.
 #[test]
-fn member_with_one_worker_serves_during_a_hash_and_a_scan_for_a_watch() {
+fn user_can_attach_many_keys_to_one_lease() {
+    let cluster = GatehouseCluster::start_in_memory(&["--max-txn-ops=10000", "--bcrypt-cost=4"]);
+    let address = cluster.members[0].address();
+    for command in [
+        "user add root:rootpw",
+        "user grant-role root root",
+        "user add bob:bobpw",
+        "role add writer",
+        "role grant-permission writer write k l",
+        "user grant-role bob writer",
+        "auth enable",
+    ] {
+        assert_eq!(EtcdctlRunner::anonymous(&address).run(command).code, 0);
+    }
+    block_on(async {
+        let bob = GrpcTestClient::anonymous(&address)
+            .logged_in("bob", "bobpw")
+            .await;
+        bob.lease_grant(pb::LeaseGrantRequest { id: 7, ttl: 600 })
+            .await
+            .unwrap();
+        for batch in 0..2 {
+            bob.txn(many_puts(batch, 7)).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn member_with_one_worker_serves_during_long_reads() {
     let mut cluster = GatehouseCluster::prepare_in(scratch_dir(), 1, &["--max-txn-ops=10000"]);
     let member = &mut cluster.members[0];
     member
@@ -44,30 +90,24 @@ fn member_with_one_worker_serves_during_a_hash_and_a_scan_for_a_watch() {
     let client = GrpcTestClient::anonymous(&address);
     block_on(async {
         for batch in 0..10 {
-            let put = |key| pb::RequestOp {
-                request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
-                    key: format!("k{batch}-{key}").into(),
-                    ..Default::default()
-                })),
-            };
-            let success = (0..10_000).map(put).collect();
-            client
-                .txn(pb::TxnRequest {
-                    success,
-                    ..Default::default()
-                })
-                .await
-                .unwrap();
+            client.txn(many_puts(batch, 0)).await.unwrap();
         }
         let hash = async || {
-            drop(
-                client
-                    .hash_kv(pb::HashKvRequest { revision: -1 })
-                    .await
-                    .unwrap(),
-            )
+            client
+                .hash_kv(pb::HashKvRequest { revision: -1 })
+                .await
+                .unwrap();
         };
         assert_serves_during("a hash", &client, hash).await;
+        let sorted = pb::RangeRequest {
+            key: "k".into(),
+            range_end: "l".into(),
+            limit: 1,
+            sort_target: pb::range_request::SortTarget::Value.into(),
+            ..Default::default()
+        };
+        let range = async || drop(client.range(sorted.clone()).await.unwrap());
+        assert_serves_during("a range", &client, range).await;
 
         let delete = pb::DeleteRangeRequest {
             key: "k".into(),
@@ -89,5 +129,7 @@ fn member_with_one_worker_serves_during_a_hash_and_a_scan_for_a_watch() {
             while watch.next().await.events.is_empty() {}
         };
         assert_serves_during("a scan", &client, scan).await;
+        // More scans than may run at once.
+        join_all((0..10).map(|_| scan())).await;
     });
 }

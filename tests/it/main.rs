@@ -196,7 +196,7 @@ mod startup;
 #[cfg(not(simulated))]
 mod streams;
 
-/// Tests that long reads of the store do not stop a member's other work.
+/// Tests that reading or checking many keys does not stop a member's other work.
 #[cfg(not(simulated))]
 mod long_reads;
 

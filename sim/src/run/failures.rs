@@ -18,7 +18,7 @@ use std::time::Duration;
 /// Value of a verdict's `property` field if the run panicked. That field usually holds the id of the violated
 /// correctness property, such as `P6`. A panic has no such id, because the simulator detects it, not the checker.
 pub(super) const PANIC: &str = "panic";
-pub(super) const PROGRESS: &str = "P17";
+const PROGRESS: &str = "P17";
 const JWT_KEYS: &str = "P7";
 const AGREEMENT: &str = "P9";
 const DERIVED_DATA: &str = "P10";
@@ -116,6 +116,10 @@ pub(super) fn simulator_failure(
         return Some(failure_verdict(VerdictKind::Undecided, "history", sentence));
     }
     None
+}
+
+pub(super) fn progress_violation(sentence: String) -> Verdict {
+    failure_verdict(VerdictKind::Violation, PROGRESS, sentence)
 }
 
 /// Returns the first violation that the checks of the stored records, of the log and at the end of the run found.

@@ -11,13 +11,11 @@
 
 use crate::run::cluster::{SimulatedCluster, client_keepalive};
 use crate::run::context::RunContext;
-use crate::run::failures::{PROGRESS, failure_verdict};
 use gatehouse::pb::etcdserverpb::HashKvResponse;
 use gatehouse_clients::calls::{CallParams, CompletedCall, RecordingClient, code_name};
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig, LivenessCheck, Plan, SimpleTokenConfig};
 use gatehouse_clients::token::ClientToken;
 use gatehouse_judge::record::{HistoryEventKind, Op, Outcome};
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::words;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -471,7 +469,7 @@ async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Re
 }
 
 /// Checks that every removed member stops. A spare machine that never managed to join has nothing to stop.
-pub(super) async fn check_removed_members(context: &RunContext) -> Result<(), Verdict> {
+pub(super) async fn check_removed_members(context: &RunContext) -> Result<(), String> {
     // Only the initial members are known to all others. Without them, a member may have no peer left to ask.
     if !(1..=context.plan.cluster.members).any(|member| context.cluster.must_serve(member)) {
         return Ok(());
@@ -491,7 +489,7 @@ pub(super) async fn check_removed_members(context: &RunContext) -> Result<(), Ve
             let sentence = format!(
                 "n{member} was removed, and still runs {seconds} s after the cluster has recovered"
             );
-            return Err(failure_verdict(VerdictKind::Violation, PROGRESS, sentence));
+            return Err(sentence);
         }
         sleep(RETRY_DELAY).await;
     }

@@ -426,7 +426,8 @@ async fn run_phases(
     let (mut extra_checks, mut checks_idle) = (Ok(()), false);
     if setup.is_ok() && liveness.is_ok() {
         if context.cluster.etcd().is_none() {
-            extra_checks = liveness::check_removed_members(&context).await;
+            let stopped = liveness::check_removed_members(&context).await;
+            extra_checks = stopped.map_err(failures::progress_violation);
         }
         let voters = context.cluster.voters();
         context.cluster.record_audit_logs(&context.plan).await;

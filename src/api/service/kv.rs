@@ -8,12 +8,24 @@ use super::identity::ResolvedCaller;
 use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
 use crate::audit::AuditedRequestResources;
+use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
-use crate::platform::{charge_reads, wait_for_reads};
-use crate::state::{ApplyResponse as Applied, Op};
+use crate::platform::{blocking, charge_reads, wait_for_reads};
+use crate::state::{ApplyResponse as Applied, Caller, Op, Range, RangeResult};
+use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
 use crate::wire::{request, response};
 use pb::request_op::Request as TxnOp;
+
+/// Runs `read`, which visits up to `keys` keys. A long read must not occupy a worker of the runtime, because the workers
+/// also serve the peers.
+fn run_read<T>(keys: usize, read: impl FnOnce() -> T) -> T {
+    if keys >= tuning::large_deletion_keys() {
+        blocking(read)
+    } else {
+        read()
+    }
+}
 
 impl Api {
     pub(in crate::api) async fn range(
@@ -29,16 +41,22 @@ impl Api {
             self.resolve_read(call, serializable, read_request).await?;
         view.state.check_not_corrupt()?;
         self.report_served(call, &view);
-        let found = self.measure_range(|| view.state.range(&caller, &range, &view.values))?;
+        let found = self.read_range(&view, &caller, &range)?;
         charge_reads(self.node.member_id(), 1 + found.kvs.len());
         wait_for_reads(self.node.member_id()).await;
         Ok(response::range_response(self.view_header(&view), found))
     }
 
-    /// Runs `read`, which reads a range of keys, and records it in the metrics.
-    pub(super) fn measure_range<T, E>(&self, read: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+    /// Reads a range of keys, and records that in the metrics.
+    pub(super) fn read_range(
+        &self,
+        view: &ReadView,
+        caller: &Caller,
+        range: &Range,
+    ) -> Result<RangeResult, ApiError> {
         let (metrics, began) = (self.node.metrics(), self.clock.mono());
-        let found = read();
+        let keys = view.state.keys_visited_by_range(range);
+        let found = run_read(keys, || view.state.range(caller, range, &view.values));
         let took = self.clock.mono().saturating_sub(began);
         if found.is_ok() {
             metrics.entries.ranges.add(1);
@@ -46,7 +64,7 @@ impl Api {
         } else {
             metrics.failed_ranges.observe(took);
         }
-        found
+        Ok(found?)
     }
 
     pub(in crate::api) async fn put(
@@ -99,7 +117,8 @@ impl Api {
                 self.resolve_read(call, serializable, read_request).await?;
             view.state.check_not_corrupt()?;
             self.report_served(call, &view);
-            let done = view.state.read_txn(&caller, &txn, &view.values)?;
+            let keys = view.state.keys_visited_by_txn(&txn);
+            let done = run_read(keys, || view.state.read_txn(&caller, &txn, &view.values))?;
             self.node.metrics().entries.transaction(&done);
             return Ok(response::txn_response(self.view_header(&view), done));
         }

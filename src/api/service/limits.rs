@@ -39,8 +39,8 @@ const RENEWALS_PER_OWNER_MAX: usize = 2048;
 /// Estimated memory of all open watches, without their events.
 const WATCH_BYTES_MAX: usize = 1 << 30;
 
-/// Lagging watches that read from the store at the same time. Each may occupy a thread of its own.
-const WATCH_READS_MAX: usize = 8;
+/// Lagging watches that scan the store at the same time. Each occupies a thread of its own.
+const WATCH_SCANS_MAX: usize = 8;
 
 /// Backups that are being sent to administrators, and to other users. While a backup runs, the store cannot reuse the
 /// space of data that has changed since it began.
@@ -55,7 +55,7 @@ pub(super) struct ClientLimits {
     pub(super) renewals: Semaphore,
     pub(super) renewals_by_owner: OwnerSemaphores<Owner>,
     pub(super) watch_bytes: Arc<SharedLimit<Owner>>,
-    pub(super) watch_reads: Semaphore,
+    pub(super) watch_scans: Arc<SharedLimit<Owner>>,
     pub(super) admin_backups: Arc<SharedLimit<Owner>>,
     pub(super) other_backups: Arc<SharedLimit<Owner>>,
 }
@@ -73,7 +73,7 @@ impl ClientLimits {
             renewals: Semaphore::new(scaled(RENEWALS_MAX)),
             renewals_by_owner: OwnerSemaphores::new(scaled(RENEWALS_PER_OWNER_MAX)),
             watch_bytes: SharedLimit::new(WATCH_BYTES_MAX),
-            watch_reads: Semaphore::new(WATCH_READS_MAX),
+            watch_scans: SharedLimit::new(WATCH_SCANS_MAX),
             admin_backups: SharedLimit::new(BACKUPS_MAX),
             other_backups: SharedLimit::new(BACKUPS_MAX),
         }

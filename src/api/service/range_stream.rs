@@ -61,8 +61,7 @@ impl Api {
             keys_only: true,
             ..range
         };
-        let RangeResult { kvs, more, count } =
-            self.measure_range(|| view.state.range(&caller, &keys, &view.values))?;
+        let RangeResult { kvs, more, count } = self.read_range(&view, &caller, &keys)?;
         let end = RangeResult {
             kvs: Vec::new(),
             more,

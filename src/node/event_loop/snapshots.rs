@@ -2,6 +2,7 @@
 
 use super::EventLoop;
 use crate::node::failure::MemberError;
+use crate::node::peer::guard::TERM_MAX;
 use crate::node::snapshot::inbox::SnapshotReceiverState;
 use crate::observer::ObservedEvent;
 use crate::pb::gatehousepb as pb;
@@ -27,7 +28,9 @@ impl EventLoop {
                 let time = receiver_state.now.saturating_sub(began);
                 self.metrics.snapshots.observe(time);
             }
-            if let Err(reason) = self.raft.step(message) {
+            if message.term <= TERM_MAX
+                && let Err(reason) = self.raft.step(message)
+            {
                 tracing::debug!(%reason, "raft rejected a snapshot");
             }
             self.check_log()?;

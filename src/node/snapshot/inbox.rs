@@ -2,7 +2,6 @@
 //! order. Raft gets the snapshot message only after the last part, so the data is complete when raft requests the
 //! install.
 
-use crate::node::peer::guard::TERM_MAX;
 use crate::pb::gatehousepb as pb;
 use crate::platform::blocking;
 use crate::storage::part::{CHECKSUM_START, checksum, rows_from_pb};
@@ -207,7 +206,6 @@ impl SnapshotInbox {
             && ids.len() == members.voters.len() + members.learners.len()
             && *members == ConfState::from((members.voters.clone(), members.learners.clone()));
         let is_valid = message.get_msg_type() == MessageType::MsgSnapshot
-            && message.term <= TERM_MAX
             && message.to == self.member_id
             && message.from == part.sender
             && message.from != self.member_id

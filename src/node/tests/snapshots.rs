@@ -1,11 +1,12 @@
 //! Tests of followers that need a snapshot, and of faults while they catch up.
 
 use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, TIMEOUT, config, read, simulate, write};
+use super::members::propose_until_ok;
 use super::transfer::populated_store;
 use crate::node::open_store::open_as;
 use crate::node::{RestoredMemberConfig, restore};
 use crate::platform::{Disk, SimDataFile, SimDisk};
-use crate::state::Version;
+use crate::state::{Op, Version, v2};
 use crate::storage::{BackupFile, BackupStream};
 use std::io::Cursor;
 use std::time::Duration;
@@ -207,5 +208,26 @@ fn restored_member_does_not_start_without_its_store() {
             let error = opened.map(drop).unwrap_err().to_string();
             assert!(error.contains("missing"), "{error}");
         }
+    });
+}
+
+#[test]
+fn v2_key_below_the_deepest_directory_survives_a_snapshot_and_a_restart() {
+    simulate(55, 0.0, || async {
+        let (cluster, follower) = cluster_with_lagging_follower(55, 1).await;
+        let other = follower % 3 + 1;
+        let path = v2::Path::new("/d".repeat(128)).unwrap();
+        let op = v2::Op::Write(v2::KeyWrite::new(v2::V2WriteMethod::Post, path));
+        let post = Op::V2(Box::new(v2::Command {
+            caller: v2::Caller::Guest,
+            op,
+        }));
+        propose_until_ok(&cluster.node(other).await, post).await;
+        write_many(&cluster, other, 1, 4 * SNAPSHOT_COUNT).await;
+        cluster.heal(follower);
+        cluster.converge().await;
+        cluster.crash(other);
+        cluster.restart(other);
+        cluster.converge().await;
     });
 }

@@ -10,12 +10,18 @@ use super::file::with_path_context;
 use super::sim_disk::APPENDED;
 use super::{Disk, RealOrSimulatedDisk};
 use crate::platform::BackgroundPool;
+use rustix::fs::{OFlags, fcntl_setfl};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A write to a full pipe fails after this many polls without progress, which take about a second.
+const FULL_PIPE_POLLS_MAX: u32 = 1_000;
+const FULL_PIPE_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// An open file to which one task appends lines.
 pub(crate) struct AppendFile(RealOrSimulatedAppendFile);
@@ -61,7 +67,7 @@ impl Disk {
 
 impl AppendFile {
     /// Appends `bytes` to the file. Returns the number of bytes that were written, together with the result. The result
-    /// is an error if not all bytes were written.
+    /// is an error if not all bytes were written. Its kind is `WouldBlock` if the file is a full pipe.
     pub(crate) async fn append(&self, bytes: &[u8]) -> (usize, io::Result<()>) {
         match &self.0 {
             RealOrSimulatedAppendFile::Real(real) => {
@@ -145,7 +151,12 @@ fn open(path: &Path) -> io::Result<File> {
         // started.
         options.read(true).append(true).create(true).mode(0o600);
         let file = options.open(path)?;
-        if !file.metadata()?.is_file() {
+        let kind = file.metadata()?.file_type();
+        if kind.is_fifo() {
+            // The member is a reader too, so a write to a full pipe would block for ever once the other reader has gone.
+            fcntl_setfl(&file, OFlags::APPEND | OFlags::NONBLOCK)?;
+        }
+        if !kind.is_file() {
             return Ok(file);
         }
         // The lock keeps out a second member. A file system without locks is still usable.
@@ -188,16 +199,27 @@ fn reopen(old: &File, path: &Path) -> io::Result<File> {
 }
 
 fn write_counting(mut file: &File, bytes: &[u8]) -> (usize, io::Result<()>) {
-    let mut written = 0;
+    let (mut written, mut polls) = (0, 0);
     while written < bytes.len() {
         match file.write(&bytes[written..]) {
             Ok(0) => return (written, Err(ErrorKind::WriteZero.into())),
-            Ok(count) => written += count,
+            Ok(count) => (written, polls) = (written + count, 0),
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                if polls == FULL_PIPE_POLLS_MAX {
+                    return (written, Err(unread_pipe()));
+                }
+                polls += 1;
+                std::thread::sleep(FULL_PIPE_POLL_INTERVAL);
+            }
             Err(error) => return (written, Err(error)),
         }
     }
     (written, Ok(()))
+}
+
+fn unread_pipe() -> io::Error {
+    io::Error::new(ErrorKind::WouldBlock, "the pipe is not being read")
 }
 
 fn ends_inside_line(file: &File) -> io::Result<bool> {
@@ -216,10 +238,7 @@ fn ends_inside_line(file: &File) -> io::Result<bool> {
 fn sync(file: &File) -> io::Result<()> {
     // The kernel discards the contents of a pipe that no process has open, so unread bytes would not survive the member.
     if file.metadata()?.file_type().is_fifo() && rustix::io::ioctl_fionread(file)? > 0 {
-        return Err(io::Error::new(
-            ErrorKind::WouldBlock,
-            "the pipe is not being read",
-        ));
+        return Err(unread_pipe());
     }
     match file.sync_data() {
         // Sockets, terminals and some file systems cannot be synced.

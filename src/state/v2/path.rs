@@ -29,10 +29,19 @@ impl Path {
     /// Normalises `name`, ignoring leading, trailing and repeated slashes. Returns `None` if it has a `.` or `..`
     /// segment, or too many segments.
     pub fn new(name: impl AsRef<[u8]>) -> Option<Path> {
-        let name = name.as_ref();
+        Path::with_limit(name.as_ref(), SEGMENTS_MAX)
+    }
+
+    /// Like [`Path::new`], for the path of a stored key. Releases up to 0.5.0 let a POST create one below the deepest
+    /// directory.
+    pub(crate) fn stored(name: impl AsRef<[u8]>) -> Option<Path> {
+        Path::with_limit(name.as_ref(), SEGMENTS_MAX + 1)
+    }
+
+    fn with_limit(name: &[u8], segments_max: usize) -> Option<Path> {
         let segments = || segments(name).filter(|segment| !segment.is_empty());
         let has_dot_segment = segments().any(|segment| segment == b"." || segment == b"..");
-        if has_dot_segment || segments().count() > SEGMENTS_MAX {
+        if has_dot_segment || segments().count() > segments_max {
             return None;
         }
         let mut path = Vec::with_capacity(name.len() + 1);
@@ -78,6 +87,11 @@ impl Path {
     pub(super) fn is_hidden_below(&self, other: &Path) -> bool {
         let rest = self.rest_below(other).unwrap_or_default();
         segments(rest).any(|name| name.starts_with(b"_"))
+    }
+
+    /// Whether the path of a child would be within the limit on segments.
+    pub(crate) fn can_have_children(&self) -> bool {
+        Path::new(self.child("a").as_bytes()).is_some()
     }
 
     pub(super) fn child(&self, name: &str) -> Path {

@@ -45,7 +45,7 @@ pub(crate) fn row_from_bytes(key: &[u8], value: &[u8]) -> Option<V2Row> {
         b'm' => V2Row::Meta(meta_from_pb(&pb::V2Meta::decode(value).ok()?)),
         b'n' => {
             let node = node_from_pb(pb::V2Node::decode(value).ok()?);
-            V2Row::Node(Path::new(name)?, Some(node))
+            V2Row::Node(Path::stored(name)?, Some(node))
         }
         b'u' => {
             let user = user_from_pb(pb::V2User::decode(value).ok()?);
@@ -177,7 +177,7 @@ fn event_from_pb(event: pb::V2Event) -> Option<V2KeyEvent> {
     };
     Some(V2KeyEvent {
         action,
-        path: Path::new(&event.path)?,
+        path: Path::stored(&event.path)?,
         node: node_from_pb(event.node?),
         previous: event.previous.map(node_from_pb),
     })

@@ -43,6 +43,9 @@ fn v2_invalid_input_returns_400_and_member_keeps_serving() {
     check("PUT /v2/auth/users/u", FORM, &deep, "Invalid JSON");
     let long = format!("PUT /v2/keys/{}", "d/".repeat(2000));
     check(&long, FORM, "", "Invalid field");
+    let post = |segments| format!("POST /v2/keys{}", "/d".repeat(segments));
+    check(&post(128), FORM, "", "Invalid field");
+    assert_eq!(http_request(&address, &post(127), &[], "").status, 201);
     assert_eq!(
         http_request(&address, "PUT /v2/keys/a", &[], "").status,
         201

@@ -107,15 +107,10 @@ impl AuthAccounts {
         self.users.get(name).map(Arc::as_ref)
     }
 
-    /// Whether user `name` exists and has the password `password`, of which a login compares only 72 bytes.
+    /// Whether user `name` exists and has the password `password`.
     pub(crate) fn is_password(&self, name: &str, password: &str) -> bool {
         self.user(name)
-            .is_some_and(|user| match PasswordForm::of(password) {
-                PasswordForm::TooLong(id) => {
-                    PasswordForm::of(&user.password) == PasswordForm::Longest(id)
-                }
-                _ => user.password == password,
-            })
+            .is_some_and(|user| password_matches(&user.password, password))
     }
 
     /// Returns the error for a login of the user `name` with `password`, or `None` if the login is correct.
@@ -448,6 +443,14 @@ impl AuthAccounts {
         self.generation += 1;
         self.revision += 1;
         self.revision
+    }
+}
+
+/// Whether a login with the password `presented` matches the `stored` one. Only the first 72 bytes are compared.
+pub(super) fn password_matches(stored: &str, presented: &str) -> bool {
+    match PasswordForm::of(presented) {
+        PasswordForm::TooLong(id) => PasswordForm::of(stored) == PasswordForm::Longest(id),
+        _ => stored == presented,
     }
 }
 

@@ -2,7 +2,7 @@
 //! against. It also records each user's credential epoch: the auth revision at which the user's earlier tokens were
 //! last invalidated.
 
-use super::accounts::AuthAccounts;
+use super::accounts::{AuthAccounts, password_matches};
 use crate::record::Op;
 use crate::text::Text;
 use imbl::{OrdMap, Vector};
@@ -108,7 +108,7 @@ impl PasswordHistory {
         for record in self.users.get(user).into_iter().flatten().rev() {
             let start = record.index.max(*window.start());
             if let Some((had, base)) = &record.user
-                && had == password
+                && password_matches(had, password)
                 && start <= end
             {
                 intervals.push((start..=end, *base));

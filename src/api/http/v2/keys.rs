@@ -68,6 +68,8 @@ impl V2KeysParams {
         let wait_index = form.index("waitIndex")?;
         let recursive = form.bool_or_false("recursive")?;
         let scope = V2KeyOrSubtree::new(decoded_path_suffix(head, "/v2/keys"), recursive);
+        let scope =
+            scope.filter(|scope| head.method != Method::POST || scope.path.can_have_children());
         let scope = scope.ok_or_else(|| V2KeysError::new(INVALID_FIELD, "invalid path"))?;
         // Results are always sorted, so `sorted` is only validated.
         form.bool_or_false("sorted")?;

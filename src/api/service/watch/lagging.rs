@@ -1,49 +1,28 @@
 //! Watches that are behind the current revision, and read past events from the store.
 
 use super::responses::{self, event_responses};
-use super::{Api, ApiError, CallContext, WatchStreamHandler};
+use super::{Api, ApiError, CallContext, LaggingWatch, WatchStreamHandler};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::{blocking, charge_reads};
 use crate::tuning;
 use futures_util::stream::Stream;
-use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
 
 /// How often a lagging watch tries in one turn to reach the newest revision. By its next turn, there may be a newer one.
 const CATCH_UP_ATTEMPTS: usize = 4;
 
-pub(super) struct LaggingWatch {
-    /// The server's number of the watch, which may have been closed since.
-    number: u64,
-    /// The next revision to read.
-    from: i64,
-    /// Whether the watch has missed more than [`tuning::watch_indexed_changes`] changes.
-    scans_rows: bool,
-}
-
-impl LaggingWatch {
-    pub(super) fn new(number: u64, from: i64) -> LaggingWatch {
-        LaggingWatch {
-            number,
-            from,
-            scans_rows: false,
-        }
-    }
-}
+const SCAN_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 impl<M, B> WatchStreamHandler<M, B>
 where
     M: Stream<Item = Option<pb::WatchRequest>> + Unpin,
     B: Fn(&Api) -> CallContext,
 {
-    /// Advances the first lagging watch until it has caught up or read a full batch. If it is still behind, it is queued
-    /// again.
-    pub(super) async fn take_turn(&mut self) -> Result<(), ApiError> {
-        let api = Arc::clone(&self.api);
-        let _permit = api.limits.watch_reads.acquire().await;
-        let Some(mut lagging) = self.lagging.pop_front() else {
-            return Ok(());
-        };
+    /// Advances a lagging watch until it has caught up or read a full batch. If it is still behind, it is queued again.
+    pub(super) async fn take_turn(&mut self, mut lagging: LaggingWatch) -> Result<(), ApiError> {
+        let from = lagging.from;
         for _ in 0..CATCH_UP_ATTEMPTS {
             match self.catch_up_from_store(&mut lagging)? {
                 None => return Ok(()),
@@ -51,13 +30,23 @@ where
                 Some(_) => {}
             }
         }
+        let has_to_wait = lagging.from == from;
         self.lagging.push_back(lagging);
+        // Queueing for the limit would reserve a share for a stream that its client may never read again.
+        if has_to_wait {
+            tokio::select! {
+                biased;
+                () = self.stream.wait() => {}
+                () = sleep(SCAN_RETRY_DELAY) => {}
+            }
+        }
         Ok(())
     }
 
-    /// Advances a watch that is behind the current revision. If it read from the store, returns the store's revision.
+    /// Advances a watch that is behind the current revision. If events remained to be read, returns the store's revision.
     ///
-    /// - If stored events remain, the next batch of them is read from the store and queued for sending.
+    /// - If stored events remain, the next batch of them is read from the store and queued for sending, unless too
+    ///   many scans are running.
     /// - If the watch has caught up, it is switched to receiving new events as they happen.
     /// - If its next revision has been compacted, the watch is cancelled.
     fn catch_up_from_store(&mut self, lagging: &mut LaggingWatch) -> Result<Option<i64>, ApiError> {
@@ -119,6 +108,10 @@ where
         };
         // A batch never splits a revision, so a scan has no limit. It must not occupy a worker of the runtime.
         let (responses, next) = if lagging.scans_rows {
+            let scans = &self.api.limits.watch_scans;
+            let Some(_share) = scans.try_acquire(watch.memory.owner().clone(), 1) else {
+                return Ok(Some(newest));
+            };
             blocking(read)?
         } else {
             read()?

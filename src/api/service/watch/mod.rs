@@ -21,7 +21,6 @@ use crate::state::{ApplyError, KeyAndRangeEnd};
 use bytes::Bytes;
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{Stream, StreamExt as _};
-use lagging::LaggingWatch;
 use pb::watch_request::RequestUnion;
 use responses::{WatchOptions, cancelled, created, event_responses};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -73,6 +72,15 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     token_validity: TokenValidity,
 }
 
+struct LaggingWatch {
+    /// The server's number of the watch, which may have been closed since.
+    number: u64,
+    /// The next revision to read.
+    from: i64,
+    /// Whether the watch has missed more than [`crate::tuning::watch_indexed_changes`] changes.
+    scans_rows: bool,
+}
+
 struct ActiveWatch {
     number: u64,
     /// Whether the watch has an item in `lagging`.
@@ -91,7 +99,7 @@ struct ActiveWatch {
     /// Audit recorder of the request that created the watch. It is kept so that a second audit record can be written if
     /// the watch ends because the client has lost its permission or its token.
     audit: CallAuditRecorder,
-    _memory: Share<Owner>,
+    memory: Share<Owner>,
 }
 
 impl<M, B> WatchStreamHandler<M, B>
@@ -179,8 +187,8 @@ where
                 }
             } else if let Some((number, update)) = self.next_update() {
                 self.handle_update(number, update)?;
-            } else if !self.lagging.is_empty() {
-                self.take_turn().await?;
+            } else if let Some(lagging) = self.lagging.pop_front() {
+                self.take_turn(lagging).await?;
                 if planted(Bug::WatchScanBlocks) {
                     continue;
                 }
@@ -278,7 +286,7 @@ where
         // Resolve the caller first. The permission is then checked on a view that is at least as recent.
         let resolved = self.api.resolve(call, self.api.node.view()).await?;
         let bytes = WATCH_BYTES + range.key.len() + range.range_end.len();
-        let _memory = limits::acquire(&self.api.limits.watch_bytes, call.owner(), bytes)?;
+        let memory = limits::acquire(&self.api.limits.watch_bytes, call.owner(), bytes)?;
         let start = message.start_revision;
         let (view, opened) = self.stream.open(resolved.caller, range.clone(), start);
         self.api.report_served(call, &view);
@@ -300,7 +308,7 @@ where
             has_sent_events: false,
             pending_cancellation: None,
             audit: call.audit().clone(),
-            _memory,
+            memory,
         };
         if let Some(validity) = call.token_validity()
             && self.api.node.config().watch.rechecks
@@ -403,7 +411,11 @@ where
         let is_lagging = watch.is_lagging;
         self.deliver(responses);
         if let Some(from) = behind {
-            self.lagging.push_back(LaggingWatch::new(number, from));
+            self.lagging.push_back(LaggingWatch {
+                number,
+                from,
+                scans_rows: false,
+            });
         } else if !is_lagging {
             self.cancel_if_pending(id, &view);
         }

@@ -34,6 +34,12 @@ fn login_outcome_follows_from_the_form_of_the_password() {
     for (op, credentials, expected) in [
         (user_add("bob", "@empty"), ("bob", "@empty"), None),
         (change("@empty"), ("alice", "@empty"), Some(AuthFailed)),
+        (change("@longest:a"), ("alice", "@too-long:a"), None),
+        (
+            change("@longest:a"),
+            ("alice", "@too-long:b"),
+            Some(AuthFailed),
+        ),
         (change("@hash:new"), ("alice", "new"), None),
         (change("@hash:new"), ("alice", "old"), Some(AuthFailed)),
         (
