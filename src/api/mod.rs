@@ -32,6 +32,8 @@ pub(crate) struct ApiOptions {
     /// Whether etcd's v2 API is served, and where the permissions of its requests are checked. `None` disables the v2
     /// API.
     pub(crate) v2: Option<V2PermissionCheckMode>,
+    /// Becomes true when the corruption check at startup has passed, or at once if it is disabled.
+    pub(crate) verified: WatchChannelReceiver<bool>,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     pub(crate) closing: WatchChannelReceiver<bool>,
     pub(crate) audit: AuditLog,
@@ -63,6 +65,7 @@ impl ApiRouters {
             record_call_durations: options.record_call_durations,
             traffic: Arc::clone(&traffic),
             not_serving_during_defrag: options.not_serving_during_defrag,
+            verified: options.verified,
             closing: options.closing,
             audit: options.audit.clone(),
         };

@@ -151,11 +151,11 @@ impl AuditWriter {
         }
         self.may_be_torn = true;
         if !preface.is_empty() {
-            self.file.append(&preface).await.1?;
+            self.file.append(&preface, self.is_failing).await.1?;
         }
         self.is_rewriting = false;
         let (lines, start) = (&self.unsynced[self.written..], self.partly_written);
-        let (count, result) = self.file.append(&lines[start..]).await;
+        let (count, result) = self.file.append(&lines[start..], self.is_failing).await;
         let count = start + count;
         let last_break = lines[..count].iter().rposition(|byte| *byte == b'\n');
         let complete = last_break.map_or(0, |at| at + 1);
@@ -203,12 +203,13 @@ impl AuditWriter {
         let result = self.write_queue(true).await;
         self.report(result);
         match self.file.reopen().await {
-            Ok(()) => {
+            Ok(is_other_file) => {
                 self.may_be_torn = true;
-                // Lines that are unread in the old pipe are written again, because the path may name another one now.
-                self.is_rewriting |= std::mem::take(&mut self.written)
-                    + std::mem::take(&mut self.partly_written)
-                    > 0;
+                if is_other_file {
+                    // Lines that are unread in the old pipe are written again.
+                    self.is_rewriting |= self.written > 0;
+                    (self.written, self.partly_written) = (0, 0);
+                }
                 tracing::info!(path = %self.path.display(), "reopened the audit log");
             }
             Err(error) => {

@@ -75,14 +75,27 @@ fn inline_page(rows: &[(&[u8], &[u8])]) -> Vec<u8> {
 fn buckets() -> impl Strategy<Value = BTreeMap<Vec<u8>, Rows>> {
     let bytes = |longest| proptest::collection::vec(any::<u8>(), 0..longest);
     let value = prop_oneof![8 => bytes(40), 1 => bytes(3000)];
-    let rows = proptest::collection::btree_map(bytes(60), value, 0..120);
+    let key = prop_oneof![20 => bytes(60), 1 => bytes(3000)];
+    let rows = proptest::collection::btree_map(key, value, 0..120);
     proptest::collection::btree_map(bytes(12), rows, 0..6)
+}
+
+/// Returns the number of children of each branch page. bbolt panics when it rebalances an only child.
+fn children_of_branches(file: &[u8], page_size: usize) -> Vec<u16> {
+    let (mut children, mut offset) = (Vec::new(), 2 * page_size);
+    while let Some(header) = file[offset..].first_chunk() {
+        let header = page::BoltPageHeader::parse(header).unwrap();
+        children.extend((header.kind == page::BoltPageType::Branch).then_some(header.count));
+        offset += page_size * (1 + header.overflow as usize);
+    }
+    children
 }
 
 proptest! {
     #[test]
     fn written_bbolt_file_reads_back_unchanged(buckets in buckets(), size in 0..4) {
         let file = write_file(&buckets, 1024_u64 << size);
+        prop_assert!(children_of_branches(&file, 1024 << size).iter().all(|children| *children >= 2));
         prop_assert_eq!(read(&file).unwrap(), buckets);
     }
 

@@ -125,7 +125,8 @@ impl TreeBuilder {
             if level == self.levels.len() {
                 return page;
             }
-            self.add(level, &first, &[], BoltElementContent::Child(page), pages);
+            // A split would leave the last child alone on its page, which bbolt forbids. The page overflows instead.
+            self.levels[level].push(&first, &[], BoltElementContent::Child(page));
         }
     }
 
@@ -142,7 +143,9 @@ impl TreeBuilder {
         }
         let node = &mut self.levels[level];
         let grown = node.length() + ELEMENT_BYTES + key.len() + value.len();
-        if !node.elements.is_empty() && grown as u64 > pages.page_size {
+        // With one child on each branch page, long keys would add levels for ever.
+        let elements_min = if level == 0 { 1 } else { 2 };
+        if node.elements.len() >= elements_min && grown as u64 > pages.page_size {
             let first = node.first_key();
             let page = pages.push(node);
             self.add(
@@ -153,14 +156,7 @@ impl TreeBuilder {
                 pages,
             );
         }
-        let node = &mut self.levels[level];
-        node.elements.push(BoltPageBuilderElement {
-            offset: node.data.len(),
-            key_len: length(key),
-            payload,
-        });
-        node.data.extend(key);
-        node.data.extend(value);
+        self.levels[level].push(key, value, payload);
     }
 }
 
@@ -180,6 +176,16 @@ impl BoltPageBuilder {
             elements: Vec::new(),
             data: Vec::new(),
         }
+    }
+
+    fn push(&mut self, key: &[u8], value: &[u8], payload: BoltElementContent) {
+        self.elements.push(BoltPageBuilderElement {
+            offset: self.data.len(),
+            key_len: length(key),
+            payload,
+        });
+        self.data.extend(key);
+        self.data.extend(value);
     }
 
     fn length(&self) -> usize {

@@ -237,9 +237,9 @@ fn serve(
         let (mut ready, is_ready) = oneshot::channel();
         tokio::spawn(systemd::notify_lifecycle(is_ready, stopped.clone()));
         let (config, mut extras) = (settings.config, settings.extras);
-        if new_password.is_some() {
-            extras.root_password = new_password;
-            ready = root_password::remove_when_ready(settings.data_dir, ready);
+        if let Some(hash) = new_password {
+            extras.root_password = Some(hash.clone());
+            ready = root_password::remove_when_ready(settings.data_dir, hash, ready);
         }
         let report_status = &systemd::notify_status;
         Ok(server::run_with_wait_callback(

@@ -110,9 +110,10 @@ pub(super) fn pending(data_dir: &Path) -> io::Result<Option<PasswordHash>> {
 /// the next start would reset the password of `root` again.
 ///
 /// Returns a sender, which the member must signal once it has set the password and is ready. The task waits for that
-/// signal, deletes the file, and then passes the signal on to `ready`.
+/// signal, deletes the file unless it holds a newer password than `applied`, and then passes the signal on to `ready`.
 pub(super) fn remove_when_ready(
     data_dir: PathBuf,
+    applied: PasswordHash,
     ready: oneshot::Sender<()>,
 ) -> oneshot::Sender<()> {
     let (done, is_done) = oneshot::channel();
@@ -121,7 +122,10 @@ pub(super) fn remove_when_ready(
             return;
         }
         let path = data_dir.join(RESET_FILE);
-        if let Err(error) = fs::remove_file(&path).and_then(|()| File::open(&data_dir)?.sync_all())
+        let is_newer = matches!(pending(&data_dir), Ok(Some(hash)) if hash != applied);
+        if !is_newer
+            && let Err(error) =
+                fs::remove_file(&path).and_then(|()| File::open(&data_dir)?.sync_all())
         {
             tracing::error!(
                 "cannot remove {}: {error}; remove the file manually, or every restart will reset root's password",

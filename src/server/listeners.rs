@@ -2,24 +2,15 @@
 
 use super::binding::{ListenerList, listen, listen_mixed};
 use super::parts::ServerError;
-use crate::api::{ApiRouters, waiting_router};
-use crate::config::{ClientConnectionConfig, Config, OptionalMemberConfig, Version};
+use crate::api::ApiRouters;
+use crate::config::{ClientConnectionConfig, Config, OptionalMemberConfig};
 use crate::node::{PeerService, PeerTimeouts};
 use crate::platform::{
-    ConnectionLimit, Keepalive, Listener, RequestRouter, ServeOptions, ServerTls,
-    WatchChannelReceiver, serve, serve_for_now, watched,
+    ConnectionLimit, Keepalive, Listener, RequestRouter, ServeOptions, ServerTls, serve,
 };
-use axum::Router;
-use futures_util::future::join;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
-
-/// Time for which connections wait unanswered for the initial corruption check. A short check then fails no call, and a
-/// long one no liveness probe.
-const UNANSWERED_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// The member's listeners for gRPC clients, for HTTP clients, and for monitoring.
 pub(super) struct Listeners {
@@ -44,17 +35,15 @@ impl Listeners {
         })
     }
 
-    /// Spawns one task per listener, which serves until `stop` is signalled. Client listeners start serving only once
-    /// `verified` is true, which means that the corruption check at startup has passed or is disabled.
+    /// Spawns one task per listener, which serves until `stop` is signalled.
     pub(super) fn serve(
         self,
         routers: &ApiRouters,
         tls: &Option<ServerTls>,
         ClientConnectionConfig { calls_max, pings }: ClientConnectionConfig,
-        (verified, version): (&WatchChannelReceiver<bool>, Version),
         stop: &watch::Receiver<bool>,
     ) -> Vec<JoinHandle<()>> {
-        let options = |secure: bool, http1: Option<&Router>| ServeOptions {
+        let options = |secure: bool, http1: Option<&axum::Router>| ServeOptions {
             tls: tls.clone().filter(|_| secure),
             calls_max,
             keepalive: pings.map(|(interval, timeout)| Keepalive { interval, timeout }),
@@ -62,8 +51,6 @@ impl Listeners {
             attaches_address: routers.needs_client_address,
             ..ServeOptions::default()
         };
-        let reason = watched("the member is waiting for its initial corruption check".to_owned()).1;
-        let waiting = waiting_router(reason, version);
         let shares_port_with_http = self.http.is_empty();
         let mut tasks = spawn_all(self.clients, |(listener, secure)| {
             let http = shares_port_with_http.then(|| routers.http(secure && tls.is_some()));
@@ -75,26 +62,13 @@ impl Listeners {
                 traffic: Arc::clone(&routers.traffic),
                 ..options(secure, http.as_ref())
             };
-            serve_clients(
-                listener,
-                (router, waiting.clone()),
-                options,
-                verified.clone(),
-                stop.clone(),
-            )
+            serve(listener, router, options, stop.clone())
         });
         tasks.extend(spawn_all(self.http, |(listener, secure)| {
             let router = routers.http(secure);
             let options = options(secure, Some(&router));
-            serve_clients(
-                listener,
-                (router, waiting.clone()),
-                options,
-                verified.clone(),
-                stop.clone(),
-            )
+            serve(listener, router, options, stop.clone())
         }));
-        // Metrics and health checks are served without waiting for the corruption check.
         tasks.extend(spawn_all(self.metrics, |(listener, secure)| {
             let router = routers.monitoring.clone();
             let options = options(secure, Some(&router));
@@ -125,40 +99,5 @@ pub(super) fn peer_options(config: &Config, tls: Option<ServerTls>) -> ServeOpti
     ServeOptions {
         tls,
         ..PeerTimeouts::new(config).serve_options()
-    }
-}
-
-/// Serves clients until `stop` is signalled. Serving begins once `verified` is true, which means that the corruption
-/// check at startup has passed or is disabled. If that takes long, `waiting` answers meanwhile.
-async fn serve_clients(
-    mut listener: Listener,
-    (router, waiting): (impl Into<RequestRouter>, Router),
-    options: ServeOptions,
-    verified: WatchChannelReceiver<bool>,
-    stop: watch::Receiver<bool>,
-) {
-    let is_verified = async || {
-        let mut stop = stop.clone();
-        tokio::select! {
-            biased;
-            known = verified.wait_for(|verified| *verified) => known.is_some(),
-            _ = stop.wait_for(|stop| *stop) => false,
-        }
-    };
-    if !verified.get() && timeout(UNANSWERED_WAIT_MAX, is_verified()).await.is_err() {
-        let options = ServeOptions {
-            tls: options.tls.clone(),
-            http1: Some(waiting.clone()),
-            ..ServeOptions::default()
-        };
-        let (end, ended) = watch::channel(false);
-        let wait = async {
-            is_verified().await;
-            end.send_replace(true);
-        };
-        (listener, ()) = join(serve_for_now(listener, waiting, options, ended), wait).await;
-    }
-    if is_verified().await {
-        serve(listener, router, options, stop).await;
     }
 }

@@ -116,22 +116,16 @@ async fn run_member(
             peer_options(member.node.config(), tls),
         )
     });
+    let CorruptionCheckConfig { at_start, every } = member.node.config().comparisons;
+    let checks_corruption = at_start || !every.is_zero();
+    let (verified, verified_receiver) = watched(!at_start);
     let (close, closing) = watched(false);
     let answers = ApiRouters::new(
         member.node.clone(),
         credentials,
-        api_rules(&extras, closing, audit),
+        api_rules(&extras, verified_receiver.clone(), closing, audit),
     );
-    let CorruptionCheckConfig { at_start, every } = member.node.config().comparisons;
-    let checks_corruption = at_start || !every.is_zero();
-    let (verified, verified_receiver) = watched(!at_start);
-    let clients = listeners.serve(
-        &answers,
-        &tls.clients,
-        extras.clients,
-        (&verified_receiver, extras.age.version),
-        &clients_stopped,
-    );
+    let clients = listeners.serve(&answers, &tls.clients, extras.clients, &clients_stopped);
     let comparison = checks_corruption.then(|| tokio::spawn(member.comparison.run(verified)));
     let compacts = extras.retention != AutoCompactionRetention::Everything;
     let compaction = compacts.then(|| tokio::spawn(member.compaction.run(extras.retention)));
@@ -215,6 +209,7 @@ async fn start_member(
 
 fn api_rules(
     extras: &OptionalMemberConfig,
+    verified: WatchChannelReceiver<bool>,
     closing: WatchChannelReceiver<bool>,
     audit: &AuditLog,
 ) -> ApiOptions {
@@ -226,6 +221,7 @@ fn api_rules(
         ..
     } = extras.http.clone();
     ApiOptions {
+        verified,
         gateway,
         browsers: BrowserAccessRules { origins, hosts },
         skips_reconfig_check: extras.skips_reconfig_check,

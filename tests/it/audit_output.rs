@@ -109,6 +109,14 @@ fn stalled_audit_log_disk_does_not_delay_client_calls() {
             .code,
         0
     );
+    // Reopening the same pipe must not damage the line that is partly written.
+    hang_up(member);
+    eventually("the reopening", || {
+        member
+            .log()
+            .contains("reopened the audit log")
+            .then_some(())
+    });
     let mut records = Vec::new();
     for line in BufReader::new(fs::File::open(log_path(member)).unwrap()).lines() {
         records.extend(parse(&line.unwrap()));

@@ -4,6 +4,7 @@
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, eventually};
+use crate::http::client::http_request;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _};
@@ -174,4 +175,26 @@ fn requests_that_are_never_finished_are_not_decoded() {
     });
     let growth = member.memory_bytes("VmHWM") - before;
     assert!(growth < 50 << 20, "{growth}");
+}
+
+#[test]
+fn http_body_with_many_small_items_takes_little_memory() {
+    let cluster = GatehouseCluster::start_in_memory(&["--enable-v2"]);
+    let member = &cluster.members[0];
+    let objects = format!("{{\"x\":[{}0]}}", r#"{"":0},"#.repeat(400_000));
+    let form = "a&".repeat(4 << 20);
+    let before = member.memory_bytes("VmHWM");
+    for (request, body) in [
+        ("POST /v3/kv/range", &objects),
+        ("PUT /v2/auth/users/u", &objects),
+        ("PUT /v2/keys/a", &form),
+    ] {
+        let content_type = ["Content-Type: application/x-www-form-urlencoded"];
+        let response = http_request(&member.address(), request, &content_type, body);
+        let growth = member.memory_bytes("VmHWM") - before;
+        assert!(
+            response.status == 400 && growth < 100 << 20,
+            "{request}: {growth}"
+        );
+    }
 }

@@ -108,6 +108,12 @@ fn member_with_one_worker_serves_during_long_reads() {
         };
         let range = async || drop(client.range(sorted.clone()).await.unwrap());
         assert_serves_during("a range", &client, range).await;
+        // Each running read has a thread, which stays for some seconds afterwards.
+        join_all((0..30).map(|_| range())).await;
+        let threads = std::fs::read_dir(format!("/proc/{}/task", member.pid()))
+            .unwrap()
+            .count();
+        assert!(threads < 25, "{threads}");
 
         let delete = pb::DeleteRangeRequest {
             key: "k".into(),

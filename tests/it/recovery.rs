@@ -5,6 +5,7 @@ use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually, gatehouse};
 use crate::members::{cluster_entry, join, member_rows, started_row};
 use std::io::Write as _;
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
@@ -205,6 +206,36 @@ fn resetting_root_password_on_one_member_changes_it_on_all_members() {
     assert_token_is_invalid(other, &token);
     alice.run("get foo").assert_stdout("foo\nbar\n");
     eventually("the removal of the file", || (!file.exists()).then_some(()));
+}
+
+#[test]
+fn root_password_reset_during_the_wait_for_a_quorum_takes_effect_at_the_next_start() {
+    let mut cluster = GatehouseCluster::start(2, &["--bcrypt-cost=4"]);
+    let [member, other] = &mut cluster.members[..] else {
+        unreachable!("the cluster has two members")
+    };
+    set_up_auth(&member.address());
+    other.kill();
+    assert!(
+        reset_root_password(&member.data_dir, b"first")
+            .status
+            .success()
+    );
+    member.kill();
+    member.start();
+    eventually("the listener", || TcpStream::connect(member.address()).ok());
+    assert!(
+        reset_root_password(&member.data_dir, b"second")
+            .status
+            .success()
+    );
+    other.start();
+    member.wait_until_ready(2);
+    log_in(member, "root", "first");
+    assert!(member.terminate().success());
+    member.start();
+    member.wait_until_ready(3);
+    log_in(member, "root", "second");
 }
 
 #[test]

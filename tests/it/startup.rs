@@ -170,7 +170,7 @@ fn member_restarted_after_clean_stop_serves_its_last_state_without_quorum() {
 }
 
 #[test]
-fn member_is_live_while_its_initial_corruption_check_waits_for_a_quorum() {
+fn member_is_live_but_serves_no_calls_while_its_initial_corruption_check_waits() {
     let mut cluster = cluster_with_secret();
     cluster.members[1].kill();
     let member = &mut cluster.members[0];
@@ -178,18 +178,9 @@ fn member_is_live_while_its_initial_corruption_check_waits_for_a_quorum() {
     member.flags.push("--initial-corrupt-check".to_owned());
     member.start();
     let address = member.address();
-    wait_until_live(&address);
-    let read = block_on(async {
-        GrpcTestClient::anonymous(&address)
-            .range(local_read())
-            .await
-    });
-    assert_eq!(grpc_error(read).map(|(code, _)| code), Some(UNAVAILABLE));
+    assert_blocks_calls(&address);
     cluster.members[1].start();
     cluster.members[0].wait_until_ready(2);
-    eventually("the member to be ready", || {
-        (http_request(&address, "GET /readyz", &[], "").status == 200).then_some(())
-    });
     block_on(assert_denies_anonymous_read(&address));
 }
 

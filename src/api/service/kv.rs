@@ -17,16 +17,6 @@ use crate::window::{self, ServerDelayPoint};
 use crate::wire::{request, response};
 use pb::request_op::Request as TxnOp;
 
-/// Runs `read`, which visits up to `keys` keys. A long read must not occupy a worker of the runtime, because the workers
-/// also serve the peers.
-fn run_read<T>(keys: usize, read: impl FnOnce() -> T) -> T {
-    if keys >= tuning::large_deletion_keys() {
-        blocking(read)
-    } else {
-        read()
-    }
-}
-
 impl Api {
     pub(in crate::api) async fn range(
         &self,
@@ -41,14 +31,25 @@ impl Api {
             self.resolve_read(call, serializable, read_request).await?;
         view.state.check_not_corrupt()?;
         self.report_served(call, &view);
-        let found = self.read_range(&view, &caller, &range)?;
+        let found = self.read_range(&view, &caller, &range).await?;
         charge_reads(self.node.member_id(), 1 + found.kvs.len());
         wait_for_reads(self.node.member_id()).await;
         Ok(response::range_response(self.view_header(&view), found))
     }
 
+    /// Runs `read`, which visits up to `keys` keys. A long read must not occupy a worker of the runtime, because the
+    /// workers also serve the peers.
+    async fn run_read<T>(&self, keys: usize, read: impl FnOnce() -> T) -> T {
+        if keys < tuning::large_deletion_keys() {
+            return read();
+        }
+        // The semaphore is never closed.
+        let _permit = self.limits.large_reads.acquire().await;
+        blocking(read)
+    }
+
     /// Reads a range of keys, and records that in the metrics.
-    pub(super) fn read_range(
+    pub(super) async fn read_range(
         &self,
         view: &ReadView,
         caller: &Caller,
@@ -56,7 +57,9 @@ impl Api {
     ) -> Result<RangeResult, ApiError> {
         let (metrics, began) = (self.node.metrics(), self.clock.mono());
         let keys = view.state.keys_visited_by_range(range);
-        let found = run_read(keys, || view.state.range(caller, range, &view.values));
+        let found = self
+            .run_read(keys, || view.state.range(caller, range, &view.values))
+            .await;
         let took = self.clock.mono().saturating_sub(began);
         if found.is_ok() {
             metrics.entries.ranges.add(1);
@@ -118,7 +121,9 @@ impl Api {
             view.state.check_not_corrupt()?;
             self.report_served(call, &view);
             let keys = view.state.keys_visited_by_txn(&txn);
-            let done = run_read(keys, || view.state.read_txn(&caller, &txn, &view.values))?;
+            let done = self
+                .run_read(keys, || view.state.read_txn(&caller, &txn, &view.values))
+                .await?;
             self.node.metrics().entries.transaction(&done);
             return Ok(response::txn_response(self.view_header(&view), done));
         }

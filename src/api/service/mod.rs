@@ -59,6 +59,7 @@ pub(super) struct MonitoringOptions {
     pub(super) traffic: Arc<TrafficCounters>,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub(super) not_serving_during_defrag: bool,
+    pub(super) verified: WatchChannelReceiver<bool>,
     /// Becomes true when the member begins to shut down.
     pub(super) closing: WatchChannelReceiver<bool>,
     pub(super) audit: AuditLog,
@@ -85,6 +86,8 @@ pub(super) struct Api {
     skips_reconfig_check: bool,
     traffic: Arc<TrafficCounters>,
     not_serving_during_defrag: bool,
+    /// Becomes true when the corruption check at startup has passed, or at once if it is disabled.
+    verified: WatchChannelReceiver<bool>,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     closing: WatchChannelReceiver<bool>,
     audit: AuditLog,
@@ -116,6 +119,7 @@ impl Api {
             skips_reconfig_check: false,
             traffic: monitoring.traffic,
             not_serving_during_defrag: monitoring.not_serving_during_defrag,
+            verified: monitoring.verified,
             closing: monitoring.closing,
             audit: monitoring.audit,
             planted_identity_slot: SharedCallerForPlantedBugs::default(),

@@ -2,17 +2,17 @@
 
 use super::Api;
 use crate::node::NodeError;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Error text that the health checks report while a member that has just started is still catching up with the cluster.
 pub(in crate::api) const STILL_STARTING_REASON: &str =
     "the member is starting and has not caught up with the cluster yet";
 
 impl Api {
-    /// Whether this member has caught up with the cluster since it started. Only then may it serve requests from its
-    /// local state.
+    /// Whether this member has caught up with the cluster since it started, and has passed the corruption check at
+    /// startup. Only then may it serve requests from its local state.
     pub(in crate::api) fn has_caught_up(&self) -> bool {
-        self.node.has_caught_up()
+        self.verified.get() && self.node.has_caught_up()
     }
 
     /// Waits until this member has caught up with the cluster after starting. The member catches up by replaying its
@@ -30,10 +30,21 @@ impl Api {
         }
         // Boxed, so that the wait does not enlarge the future of every call.
         Box::pin(async {
+            let wait = async {
+                if !self.verified.get() {
+                    let verified = self.verified.wait_for(|verified| *verified);
+                    let verified =
+                        timeout(deadline.saturating_duration_since(Instant::now()), verified).await;
+                    verified
+                        .map_err(|_| NodeError::Timeout)?
+                        .ok_or(NodeError::Stopped)?;
+                }
+                self.node.wait_until_caught_up(deadline).await
+            };
             tokio::select! {
                 biased;
                 error = self.interrupted(false) => Err(error),
-                caught_up = self.node.wait_until_caught_up(deadline) => caught_up,
+                caught_up = wait => caught_up,
             }
         })
         .await

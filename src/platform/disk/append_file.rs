@@ -67,12 +67,13 @@ impl Disk {
 
 impl AppendFile {
     /// Appends `bytes` to the file. Returns the number of bytes that were written, together with the result. The result
-    /// is an error if not all bytes were written. Its kind is `WouldBlock` if the file is a full pipe.
-    pub(crate) async fn append(&self, bytes: &[u8]) -> (usize, io::Result<()>) {
+    /// is an error if not all bytes were written. Its kind is `WouldBlock` if the file is a full pipe. With
+    /// `is_retry`, a pipe that takes no byte at all is not waited for.
+    pub(crate) async fn append(&self, bytes: &[u8], is_retry: bool) -> (usize, io::Result<()>) {
         match &self.0 {
             RealOrSimulatedAppendFile::Real(real) => {
                 let bytes = bytes.to_vec();
-                let written = real.run(move |file| Ok(write_counting(file, &bytes)));
+                let written = real.run(move |file| Ok(write_counting(file, &bytes, is_retry)));
                 written.await.unwrap_or_else(|error| (0, Err(error)))
             }
             #[cfg(simulated)]
@@ -115,16 +116,17 @@ impl AppendFile {
     }
 
     /// Opens the file's path again and appends there from now on, because log rotation may have renamed the open file.
-    /// If this fails, the old file stays in use.
-    pub(crate) async fn reopen(&mut self) -> io::Result<()> {
+    /// If this fails, the old file stays in use. Returns whether the path names another file now.
+    pub(crate) async fn reopen(&mut self) -> io::Result<bool> {
         match &mut self.0 {
             RealOrSimulatedAppendFile::Real(real) => {
                 let path = real.path.clone();
-                real.file = Arc::new(real.run(move |old| reopen(old, &path)).await?);
-                Ok(())
+                let (file, is_other) = real.run(move |old| reopen(old, &path)).await?;
+                real.file = Arc::new(file);
+                Ok(is_other)
             }
             #[cfg(simulated)]
-            RealOrSimulatedAppendFile::Simulated { .. } => Ok(()),
+            RealOrSimulatedAppendFile::Simulated { .. } => Ok(false),
         }
     }
 }
@@ -191,14 +193,17 @@ fn standard_stream(path: &Path) -> io::Result<Option<File>> {
     Ok([output, errors].into_iter().find(is_target))
 }
 
-fn reopen(old: &File, path: &Path) -> io::Result<File> {
+fn reopen(old: &File, path: &Path) -> io::Result<(File, bool)> {
     // Unlock the old file first, because the path may still refer to it. Errors are ignored, because not every file
     // supports locks.
     let _ = old.unlock();
-    open(path).inspect_err(|_| drop(old.try_lock()))
+    let new = open(path).inspect_err(|_| drop(old.try_lock()))?;
+    let id = |file: &File| file.metadata().map(|it| (it.dev(), it.ino()));
+    let is_other = id(old)? != id(&new)?;
+    Ok((new, is_other))
 }
 
-fn write_counting(mut file: &File, bytes: &[u8]) -> (usize, io::Result<()>) {
+fn write_counting(mut file: &File, bytes: &[u8], is_retry: bool) -> (usize, io::Result<()>) {
     let (mut written, mut polls) = (0, 0);
     while written < bytes.len() {
         match file.write(&bytes[written..]) {
@@ -206,7 +211,7 @@ fn write_counting(mut file: &File, bytes: &[u8]) -> (usize, io::Result<()>) {
             Ok(count) => (written, polls) = (written + count, 0),
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                if polls == FULL_PIPE_POLLS_MAX {
+                if polls == FULL_PIPE_POLLS_MAX || (is_retry && written == 0) {
                     return (written, Err(unread_pipe()));
                 }
                 polls += 1;

@@ -266,3 +266,20 @@ fn json_gateway_does_not_authenticate_callers_by_client_certificate() {
         assert!(response.contains(expected), "{name}: {response}");
     }
 }
+
+#[test]
+fn json_gateway_does_not_repeat_a_password_in_an_error() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
+    let numeric = json!({"name": "root", "password": 839_201}).to_string();
+    let encoded_twice = json!(numeric).to_string();
+    for path in ["authenticate", "user/add", "user/changepw"] {
+        for body in [&numeric, &encoded_twice] {
+            let request = format!("POST /v3/auth/{path}");
+            let response = http_request(&cluster.members[0].address(), &request, &[], body);
+            assert!(
+                response.status == 400 && !response.body.contains("839201"),
+                "{response:?}"
+            );
+        }
+    }
+}

@@ -53,3 +53,12 @@ pub(super) fn too_long_error(bytes_max: usize) -> Status {
 fn timeout_error() -> Status {
     Status::deadline_exceeded("timed out reading the request body")
 }
+
+/// Whether `body` may have so many JSON objects and arrays that parsing it into a `serde_json::Value` would take far more
+/// memory than was reserved for it. An object of seven bytes takes 600.
+pub(in crate::api::http) fn has_too_many_containers(body: &[u8]) -> bool {
+    let mut containers = body.iter().filter(|byte| matches!(byte, b'{' | b'['));
+    containers.nth(JSON_CONTAINERS_MAX).is_some()
+}
+
+const JSON_CONTAINERS_MAX: usize = 50_000;

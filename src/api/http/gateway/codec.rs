@@ -1,5 +1,6 @@
 //! Converts gateway messages between JSON and protobuf. The JSON mapping is that of `prost-reflect`.
 
+use super::body::has_too_many_containers;
 use bytes::{Buf as _, Bytes};
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, MethodDescriptor, SerializeOptions};
@@ -20,8 +21,17 @@ pub(super) fn from_json(
     if let Ok(message) = DynamicMessage::deserialize(descriptor.clone(), &mut json) {
         return Ok(message);
     }
-    decode_known_fields(descriptor, body)
-        .map_err(|error| Status::invalid_argument(error.to_string()))
+    if has_too_many_containers(body) {
+        return Err(Status::invalid_argument(
+            "a body with this many objects must have only known and valid fields",
+        ));
+    }
+    // The parser quotes a value of the wrong type.
+    let has_password = descriptor.get_field_by_name("password").is_some();
+    decode_known_fields(descriptor, body).map_err(|error| match has_password && error.is_data() {
+        true => Status::invalid_argument("the body or one of its fields has the wrong type"),
+        false => Status::invalid_argument(error.to_string()),
+    })
 }
 
 /// Removes the unknown fields from a JSON body, then decodes the body.

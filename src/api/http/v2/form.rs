@@ -11,6 +11,9 @@ use http::request::Parts;
 use http::{Method, header};
 use std::mem;
 
+/// Limit on the parameters of a body or a query. A short one takes far more memory than its text.
+const PARAMS_MAX: usize = 10_000;
+
 /// Parameters of a v2 request as name-value pairs, with those from the body first. If a name occurs twice, the first
 /// value is used.
 pub(super) struct FormParams(Vec<(String, String)>);
@@ -98,7 +101,10 @@ fn is_form(head: &Parts) -> Result<bool, V2KeysError> {
 /// Parses URL-encoded name-value pairs. As in etcd, `&` is the only valid separator.
 fn parse(text: &[u8]) -> Result<Vec<(String, String)>, V2KeysError> {
     let invalid = |cause: String| V2KeysError::new(INVALID_FORM, cause);
-    for pair in text.split(|byte| *byte == b'&') {
+    for (count, pair) in (1..).zip(text.split(|byte| *byte == b'&')) {
+        if count > PARAMS_MAX {
+            return Err(invalid(format!("more than {PARAMS_MAX} parameters")));
+        }
         if pair.contains(&b';') {
             let cause = "invalid semicolon separator in query";
             return Err(invalid(cause.to_owned()));

@@ -158,7 +158,8 @@ impl V2HandlerState {
         context
             .audit
             .describe(|| AuditedRequestResources::user(name));
-        let (change, password) = match parse_user_change(&self.read_json_body(body).await, name) {
+        let parsed = parse_user_change(&self.read_json_body(body).await, name);
+        let (change, password) = match parsed {
             Ok(read) => read,
             Err(text) => return self.reject_invalid_body(context, text).await,
         };
@@ -180,7 +181,8 @@ impl V2HandlerState {
         context
             .audit
             .describe(|| AuditedRequestResources::role(name));
-        match parse_role_change(&self.read_json_body(body).await, name) {
+        let parsed = parse_role_change(&self.read_json_body(body).await, name);
+        match parsed {
             Ok(change) => self.change(context, AuthChange::PutRole(change)).await,
             Err(text) => self.reject_invalid_body(context, text).await,
         }
@@ -225,7 +227,8 @@ impl V2HandlerState {
     async fn read_json_body(&self, (body, memory): (Body, &mut RequestMemory)) -> Option<Value> {
         let read = body::read_all(body, self.api.v2_body_bytes_max(), memory)
             .await
-            .ok()?;
+            .ok()
+            .filter(|read| !body::has_too_many_containers(read))?;
         let mut values = serde_json::Deserializer::from_slice(&read).into_iter();
         values.next()?.ok()
     }
