@@ -95,7 +95,7 @@ proptest! {
     #[test]
     fn written_bbolt_file_reads_back_unchanged(buckets in buckets(), size in 0..4) {
         let file = write_file(&buckets, 1024_u64 << size);
-        prop_assert!(children_of_branches(&file, 1024 << size).iter().all(|children| *children >= 2));
+        prop_assert!(children_of_branches(&file, 1024_usize << size).iter().all(|children| *children >= 2));
         prop_assert_eq!(read(&file).unwrap(), buckets);
     }
 

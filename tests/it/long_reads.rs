@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
+use std::cell::Cell;
 
 /// Calls that must be answered during a long read. A blocked member answers only the few before and after it.
 const CALLS_MIN: usize = 15;
@@ -109,7 +110,22 @@ fn member_with_one_worker_serves_during_long_reads() {
         let range = async || drop(client.range(sorted.clone()).await.unwrap());
         assert_serves_during("a range", &client, range).await;
         // Each running read has a thread, which stays for some seconds afterwards.
-        join_all((0..30).map(|_| range())).await;
+        let done = Cell::new(0);
+        let flood = (0..30).map(async |_| {
+            range().await;
+            done.set(done.get() + 1);
+        });
+        let other_connection = async {
+            while done.get() == 0 {
+                client.get("other").await.unwrap();
+            }
+            GrpcTestClient::anonymous(&address)
+                .range(sorted.clone())
+                .await
+                .unwrap();
+            assert!(done.get() < 20, "the read waited for {} others", done.get());
+        };
+        tokio::join!(join_all(flood), other_connection);
         let threads = std::fs::read_dir(format!("/proc/{}/task", member.pid()))
             .unwrap()
             .count();

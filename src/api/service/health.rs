@@ -105,10 +105,10 @@ impl Api {
         probe: HealthProbe,
         check: HealthCheck,
     ) -> Result<(), String> {
-        // A starting member is not ready. The linearizable read needs no special case, because it waits for the member
-        // to catch up. Liveness is unaffected, because a restart would not help.
+        // A starting member is not ready. The linearizable read waits for the member to catch up, but not for the
+        // corruption check. Liveness is unaffected, because a restart would not help.
         let result = if probe == HealthProbe::Ready
-            && check != HealthCheck::LinearizableRead
+            && (check != HealthCheck::LinearizableRead || !self.verified.get())
             && !self.has_caught_up()
         {
             Err(STILL_STARTING_REASON.to_owned())

@@ -17,6 +17,14 @@ use crate::window::{self, ServerDelayPoint};
 use crate::wire::{request, response};
 use pb::request_op::Request as TxnOp;
 
+/// Whether `range` reads few keys, however many it covers: it only counts them, or stops after a page.
+fn is_short_read(range: &Range) -> bool {
+    let is_unfiltered = range.mod_revision == (0, 0) && range.create_revision == (0, 0);
+    let is_page = usize::try_from(range.limit)
+        .is_ok_and(|limit| (1..tuning::large_deletion_keys()).contains(&limit));
+    range.count_only || (is_page && is_unfiltered && range.sort.is_none())
+}
+
 impl Api {
     pub(in crate::api) async fn range(
         &self,
@@ -31,34 +39,39 @@ impl Api {
             self.resolve_read(call, serializable, read_request).await?;
         view.state.check_not_corrupt()?;
         self.report_served(call, &view);
-        let found = self.read_range(&view, &caller, &range).await?;
+        let found = self.read_range(call, &view, &caller, &range).await?;
         charge_reads(self.node.member_id(), 1 + found.kvs.len());
         wait_for_reads(self.node.member_id()).await;
         Ok(response::range_response(self.view_header(&view), found))
     }
 
-    /// Runs `read`, which visits up to `keys` keys. A long read must not occupy a worker of the runtime, because the
-    /// workers also serve the peers.
-    async fn run_read<T>(&self, keys: usize, read: impl FnOnce() -> T) -> T {
-        if keys < tuning::large_deletion_keys() {
+    /// Runs `read`. A large read must not occupy a worker of the runtime, because the workers also serve the peers.
+    async fn run_read<T>(&self, call: &CallContext, is_large: bool, read: impl FnOnce() -> T) -> T {
+        if !is_large {
             return read();
         }
-        // The semaphore is never closed.
-        let _permit = self.limits.large_reads.acquire().await;
+        // The semaphores are never closed.
+        let own = self.limits.large_reads_by_owner.of(call.owner());
+        let _permits = (own.acquire().await, self.limits.large_reads.acquire().await);
         blocking(read)
     }
 
     /// Reads a range of keys, and records that in the metrics.
     pub(super) async fn read_range(
         &self,
+        call: &CallContext,
         view: &ReadView,
         caller: &Caller,
         range: &Range,
     ) -> Result<RangeResult, ApiError> {
         let (metrics, began) = (self.node.metrics(), self.clock.mono());
-        let keys = view.state.keys_visited_by_range(range);
+        let is_large = !is_short_read(range)
+            && view.state.keys_visited_by_range(range) >= tuning::large_deletion_keys()
+            && view.state.permit_range(caller, range).is_ok();
         let found = self
-            .run_read(keys, || view.state.range(caller, range, &view.values))
+            .run_read(call, is_large, || {
+                view.state.range(caller, range, &view.values)
+            })
             .await;
         let took = self.clock.mono().saturating_sub(began);
         if found.is_ok() {
@@ -120,9 +133,12 @@ impl Api {
                 self.resolve_read(call, serializable, read_request).await?;
             view.state.check_not_corrupt()?;
             self.report_served(call, &view);
-            let keys = view.state.keys_visited_by_txn(&txn);
+            let is_large = view.state.keys_visited_by_txn(&txn) >= tuning::large_deletion_keys()
+                && view.state.permit_txn(&caller, &txn).is_ok();
             let done = self
-                .run_read(keys, || view.state.read_txn(&caller, &txn, &view.values))
+                .run_read(call, is_large, || {
+                    view.state.read_txn(&caller, &txn, &view.values)
+                })
                 .await?;
             self.node.metrics().entries.transaction(&done);
             return Ok(response::txn_response(self.view_header(&view), done));

@@ -41,6 +41,7 @@ const WATCH_BYTES_MAX: usize = 1 << 30;
 
 /// Reads of many keys that run at the same time, each on a thread of its own and with all its keys in memory.
 const LARGE_READS_MAX: usize = 8;
+const LARGE_READS_PER_OWNER_MAX: usize = 4;
 
 /// Lagging watches that scan the store at the same time. Each occupies a thread of its own.
 const WATCH_SCANS_MAX: usize = 8;
@@ -59,6 +60,7 @@ pub(super) struct ClientLimits {
     pub(super) renewals_by_owner: OwnerSemaphores<Owner>,
     pub(super) watch_bytes: Arc<SharedLimit<Owner>>,
     pub(super) large_reads: Semaphore,
+    pub(super) large_reads_by_owner: OwnerSemaphores<Owner>,
     pub(super) watch_scans: Arc<SharedLimit<Owner>>,
     pub(super) admin_backups: Arc<SharedLimit<Owner>>,
     pub(super) other_backups: Arc<SharedLimit<Owner>>,
@@ -78,6 +80,7 @@ impl ClientLimits {
             renewals_by_owner: OwnerSemaphores::new(scaled(RENEWALS_PER_OWNER_MAX)),
             watch_bytes: SharedLimit::new(WATCH_BYTES_MAX),
             large_reads: Semaphore::new(LARGE_READS_MAX),
+            large_reads_by_owner: OwnerSemaphores::new(LARGE_READS_PER_OWNER_MAX),
             watch_scans: SharedLimit::new(WATCH_SCANS_MAX),
             admin_backups: SharedLimit::new(BACKUPS_MAX),
             other_backups: SharedLimit::new(BACKUPS_MAX),

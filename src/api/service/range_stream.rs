@@ -61,7 +61,7 @@ impl Api {
             keys_only: true,
             ..range
         };
-        let RangeResult { kvs, more, count } = self.read_range(&view, &caller, &keys).await?;
+        let RangeResult { kvs, more, count } = self.read_range(call, &view, &caller, &keys).await?;
         let end = RangeResult {
             kvs: Vec::new(),
             more,

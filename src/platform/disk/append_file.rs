@@ -199,7 +199,7 @@ fn reopen(old: &File, path: &Path) -> io::Result<(File, bool)> {
     let _ = old.unlock();
     let new = open(path).inspect_err(|_| drop(old.try_lock()))?;
     let id = |file: &File| file.metadata().map(|it| (it.dev(), it.ino()));
-    let is_other = id(old)? != id(&new)?;
+    let is_other = id(old).ok() != Some(id(&new)?);
     Ok((new, is_other))
 }
 

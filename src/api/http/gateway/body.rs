@@ -54,11 +54,13 @@ fn timeout_error() -> Status {
     Status::deadline_exceeded("timed out reading the request body")
 }
 
-/// Whether `body` may have so many JSON objects and arrays that parsing it into a `serde_json::Value` would take far more
-/// memory than was reserved for it. An object of seven bytes takes 600.
-pub(in crate::api::http) fn has_too_many_containers(body: &[u8]) -> bool {
-    let mut containers = body.iter().filter(|byte| matches!(byte, b'{' | b'['));
-    containers.nth(JSON_CONTAINERS_MAX).is_some()
+/// Whether `body` may have so many JSON values that parsing it into a `serde_json::Value` would take far more memory than
+/// was reserved for it. An object of seven bytes takes 600.
+pub(in crate::api::http) fn has_too_many_values(body: &[u8]) -> bool {
+    let mut separators = body
+        .iter()
+        .filter(|byte| matches!(byte, b'{' | b'[' | b','));
+    separators.nth(JSON_VALUES_MAX).is_some()
 }
 
-const JSON_CONTAINERS_MAX: usize = 50_000;
+const JSON_VALUES_MAX: usize = 100_000;

@@ -1,6 +1,6 @@
 //! Converts gateway messages between JSON and protobuf. The JSON mapping is that of `prost-reflect`.
 
-use super::body::has_too_many_containers;
+use super::body::has_too_many_values;
 use bytes::{Buf as _, Bytes};
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, MethodDescriptor, SerializeOptions};
@@ -9,7 +9,7 @@ use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 /// Decodes a JSON body into a message. An empty body yields an empty message. As in etcd, unknown fields and any data
-/// after the message are ignored. Nesting depth is limited by `serde_json`.
+/// after the message are ignored, unless the body has too many values. Nesting depth is limited by `serde_json`.
 pub(super) fn from_json(
     descriptor: MessageDescriptor,
     body: &[u8],
@@ -21,9 +21,9 @@ pub(super) fn from_json(
     if let Ok(message) = DynamicMessage::deserialize(descriptor.clone(), &mut json) {
         return Ok(message);
     }
-    if has_too_many_containers(body) {
+    if has_too_many_values(body) {
         return Err(Status::invalid_argument(
-            "a body with this many objects must have only known and valid fields",
+            "a body with this many values must have only known and valid fields",
         ));
     }
     // The parser quotes a value of the wrong type.

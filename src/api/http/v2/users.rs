@@ -228,7 +228,7 @@ impl V2HandlerState {
         let read = body::read_all(body, self.api.v2_body_bytes_max(), memory)
             .await
             .ok()
-            .filter(|read| !body::has_too_many_containers(read))?;
+            .filter(|read| !body::has_too_many_values(read))?;
         let mut values = serde_json::Deserializer::from_slice(&read).into_iter();
         values.next()?.ok()
     }
