@@ -171,11 +171,7 @@ impl RunningMember {
         let common = SharedNodeState::new(&config, own, first, boot_nonce, &clock, defragmenting);
         let mut peers =
             PeerTransport::new(&config, peer_tls.clone(), events.clone(), &clock, &common);
-        peers.set_members(state.members());
-        if state.members().next().is_none() {
-            peers.connect_to_initial_members(&config);
-        }
-        peers.set_cluster_version(state.version());
+        peers.connect_at_start(&config, &state);
         let status = first_status(&storage, raft.raft.term, loaded.last_index, applied);
         let (status, statuses) = watch::channel(status);
         audit.started(&config.name, id, config.cluster_id, &state.meta());

@@ -26,7 +26,7 @@ use crate::planted::{Bug, planted};
 use crate::platform::{
     Channel, ClientTls, Clock, WatchChannelSender, address_in, addresses_in, watched,
 };
-use crate::state::{MemberRecord, Version};
+use crate::state::{MemberRecord, State, Version};
 use crate::tuning;
 use background_heartbeats::{BackgroundHeartbeats, SendQueue, heartbeat};
 use lane::MainOrHeartbeatConnection;
@@ -155,9 +155,14 @@ impl PeerTransport {
         closed
     }
 
-    /// Connects to the other members of `--initial-cluster`, for a member that has not received the membership yet. It
-    /// may have been removed already, and then no peer contacts it.
-    pub(in crate::node) fn connect_to_initial_members(&mut self, config: &Config) {
+    /// Connects to the members of `state`, or to those of `--initial-cluster` if this member has not received the
+    /// membership yet. It may have been removed already, and then no peer contacts it.
+    pub(in crate::node) fn connect_at_start(&mut self, config: &Config, state: &State) {
+        self.set_members(state.members());
+        self.set_cluster_version(state.version());
+        if state.members().next().is_some() {
+            return;
+        }
         for member in config
             .members
             .iter()
