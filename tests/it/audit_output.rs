@@ -184,6 +184,18 @@ fn records_that_nobody_reads_from_a_pipe_are_reported_as_lost() {
     assert!(log.contains("are lost if the member stops now"), "{log}");
 }
 
+/// Waits for an error of the audit log, replaces it by a new file, and waits until the queue has been written there.
+fn replace_failing_log(member: &GatehouseMember) {
+    eventually("the error", || {
+        (metric(member, "gatehouse_audit_errors_total") > 0).then_some(())
+    });
+    fs::remove_file(log_path(member)).unwrap();
+    hang_up(member);
+    eventually("the queue to be written", || {
+        (metric(member, "gatehouse_audit_records_pending") == 0).then_some(())
+    });
+}
+
 #[test]
 fn unread_records_of_a_pipe_go_to_the_file_that_replaces_it() {
     let mut cluster = start_with_stalled_log();
@@ -194,14 +206,7 @@ fn unread_records_of_a_pipe_go_to_the_file_that_replaces_it() {
             .code,
         0
     );
-    eventually("the error", || {
-        (metric(member, "gatehouse_audit_errors_total") > 0).then_some(())
-    });
-    fs::remove_file(log_path(member)).unwrap();
-    hang_up(member);
-    eventually("the queue to be written", || {
-        (metric(member, "gatehouse_audit_records_pending") == 0).then_some(())
-    });
+    replace_failing_log(member);
     only(
         &parse(&stop_and_read(member)),
         &json!({"event": "change", "target_role": "r"}),
@@ -216,14 +221,7 @@ fn full_pipe_is_reported_and_can_be_replaced() {
     let client = GrpcTestClient::anonymous(&member.address());
     let txns = (0..20).map(|_| client.txn(wide_txn(500, 3)));
     block_on(try_join_all(txns)).unwrap();
-    eventually("the error", || {
-        (metric(member, "gatehouse_audit_errors_total") > 0).then_some(())
-    });
-    fs::remove_file(log_path(member)).unwrap();
-    hang_up(member);
-    eventually("the queue to be written", || {
-        (metric(member, "gatehouse_audit_records_pending") == 0).then_some(())
-    });
+    replace_failing_log(member);
     let records = parse(&stop_and_read(member));
     assert_eq!(matching(&records, &json!({"call": "Txn"})).len(), 20);
 }

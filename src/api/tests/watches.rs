@@ -33,6 +33,13 @@ impl WatchStreamClient {
         }
     }
 
+    /// Opens a stream as `root` at member 0. Its unread responses do not block the test's other calls.
+    async fn on_new_connection(cluster: &TestCluster) -> WatchStreamClient {
+        let client = cluster.client(0);
+        let token = client.login("root", "rootpw").await.unwrap();
+        WatchStreamClient::open(&client.with("token", &token)).await
+    }
+
     async fn send(&self, union: RequestUnion) {
         let request_union = Some(union);
         let message = pb::WatchRequest { request_union };
@@ -374,12 +381,7 @@ fn unread_stream_queues_few_events_and_loses_none() {
 fn unread_stream_holds_a_bounded_amount_of_previous_values() {
     simulate(1, None, |cluster: TestCluster| async move {
         let root = cluster.enable_auth().await;
-        let mut watcher = WatchStreamClient::open(
-            &cluster
-                .client(0)
-                .with("token", &root.login("root", "rootpw").await.unwrap()),
-        )
-        .await;
+        let mut watcher = WatchStreamClient::on_new_connection(&cluster).await;
         let keys: Vec<String> = (0..100).map(|key| format!("k{key}")).collect();
         let value = "v".repeat(100 << 10);
         for key in &keys {
@@ -417,12 +419,7 @@ fn busy_watch_does_not_starve_the_others_of_its_stream() {
         crate::tuning::set("watch_member_bytes", 128 << 20);
         crate::tuning::set("watch_queue_changes", 1_024);
         let root = cluster.enable_auth().await;
-        let mut watcher = WatchStreamClient::open(
-            &cluster
-                .client(0)
-                .with("token", &root.login("root", "rootpw").await.unwrap()),
-        )
-        .await;
+        let mut watcher = WatchStreamClient::on_new_connection(&cluster).await;
         let busy = pb::WatchCreateRequest {
             prev_kv: false,
             ..prefix("a", "b")

@@ -330,8 +330,8 @@ impl PeerTransport {
     /// Marks peer `id` as unreachable, because the connection to it has failed. The peer counts as reachable again as
     /// soon as a message from it arrives.
     ///
-    /// If the peer has announced another address, that one is dialled too from now on. It does not replace the known
-    /// addresses, because a peer that lags behind announces its former address.
+    /// If the peer has announced another address, that one is dialled too, until the next failure. It does not replace
+    /// the known addresses, because a peer that lags behind announces its former address.
     pub(in crate::node) fn mark_unreachable(&mut self, id: u64) {
         let Some(mut link) = self.links.remove(&id) else {
             return;

@@ -10,7 +10,7 @@ use futures_util::stream::Stream;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How often a lagging watch tries in one turn to reach the newest revision. By its next turn, there may be a newer one.
+/// Maximum number of attempts to catch up before a lagging watch is queued again. Each write moves the target.
 const CATCH_UP_ATTEMPTS: usize = 4;
 
 const SCAN_RETRY_DELAY: Duration = Duration::from_millis(10);
