@@ -470,18 +470,21 @@ async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Re
 
 /// Checks that every removed member stops. A spare machine that never managed to join has nothing to stop.
 pub(super) async fn check_removed_members(context: &RunContext) -> Result<(), String> {
-    // Only the initial members are known to all others. Without them, a member may have no peer left to ask.
-    if !(1..=context.plan.cluster.members).any(|member| context.cluster.must_serve(member)) {
-        return Ok(());
-    }
     let (start, limit) = (
         Instant::now(),
         LivenessCheckTimeouts::of(&context.plan).service,
     );
+    let (cluster, recorder) = (&context.cluster, &context.recorder);
+    // The cluster forgets the address of a removed member, so that member has to ask.
+    let can_reach_a_member = |member| {
+        let runs = |peer| cluster.must_serve(peer) || cluster.is_running_learner(peer);
+        (1..=cluster.size()).any(|peer| runs(peer) && recorder.knows(member, peer))
+    };
     let is_running = |member: &u64| {
-        context.recorder.is_removed(*member)
-            && context.recorder.has_started(*member)
-            && !context.cluster.is_out_of_service(*member)
+        recorder.is_removed(*member)
+            && recorder.has_started(*member)
+            && !cluster.is_out_of_service(*member)
+            && can_reach_a_member(*member)
     };
     while let Some(member) = (1..=context.cluster.size()).find(is_running) {
         if start.elapsed() >= limit {

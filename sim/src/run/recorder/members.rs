@@ -1,7 +1,7 @@
 //! Tracks which machines are members of the cluster, by following the membership changes in the raft log.
 
 use crate::etcd::process::RaftStatus;
-use gatehouse::state::{MemberOp, Op};
+use gatehouse::state::{MemberOp, Op, State};
 use gatehouse_clients::plan::MEMBERS_MAX;
 use gatehouse_madsim::PEER_PORT;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,6 +29,8 @@ pub(super) struct MembershipTracker {
     configuration: (u64, BTreeSet<u64>),
     /// The machine of the latest MemberAdd call.
     pub(super) last_added: Option<u64>,
+    /// The raft ids of the members in the state that each machine has published last.
+    known_ids: BTreeMap<u64, Vec<u64>>,
 }
 
 impl MembershipTracker {
@@ -71,6 +73,18 @@ impl MembershipTracker {
 
     pub(super) fn started(&mut self, id: u64, machine: u64) {
         self.machines.insert(id, machine);
+    }
+
+    pub(super) fn published(&mut self, machine: u64, state: &State) {
+        let ids = self.known_ids.entry(machine).or_default();
+        ids.clear();
+        ids.extend(state.members().map(|(id, _)| id));
+    }
+
+    /// Whether `machine` has `peer` among its members. A machine that has published no state may know every peer.
+    pub(super) fn knows(&self, machine: u64, peer: u64) -> bool {
+        let ids = self.known_ids.get(&machine);
+        ids.is_none_or(|ids| ids.iter().any(|id| self.machine(*id) == Some(peer)))
     }
 
     /// Adopts the membership that an etcd member reports, unless another has reported a newer one.

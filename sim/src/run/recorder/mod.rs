@@ -377,6 +377,7 @@ impl Observer for MemberEventRecorder {
             record.states.publish(self.member, state);
             record.digests.check_auth_hash(state);
         }
+        record.members.published(self.member, state);
         let collector = &mut record.collector;
         collector.update_member(self.member, |member| {
             // Only a leader reports its term. A follower is at least in the term of its last entry.

@@ -27,6 +27,11 @@ impl HistoryRecorder {
         self.record().events.iter().any(is_start)
     }
 
+    /// Whether `machine` can contact `peer`, judging by the members in its state.
+    pub(crate) fn knows(&self, machine: u64, peer: u64) -> bool {
+        self.record().members.knows(machine, peer)
+    }
+
     /// Returns the applied index that a machine last reported, or 0 if it has reported none.
     pub(crate) fn applied_index(&self, machine: u64) -> u64 {
         let record = self.record();
