@@ -78,7 +78,7 @@ impl EventLoop {
         let is_snapshot = |message: &Message| message.get_msg_type() == MessageType::MsgSnapshot;
         let (snapshots, others): (Vec<_>, Vec<_>) = messages.into_iter().partition(is_snapshot);
         for message in snapshots {
-            let offer = self.raft.mut_store().offers().send(message.to);
+            let offer = self.raft.store().offers().send(message.to);
             let is_sent = offer.is_some_and(|offer| self.peers.send_snapshot(&message, offer));
             if !is_sent {
                 // Raft waits for a status report on every snapshot.
@@ -91,7 +91,7 @@ impl EventLoop {
     /// Tells raft that the transfer of a snapshot to member `to` has ended. If the transfer was `complete`, raft
     /// resumes normal replication to that member. Otherwise raft tries again.
     pub(super) fn snapshot_sent(&mut self, to: u64, id: u64, complete: bool) {
-        if let Some(index) = self.raft.mut_store().offers().ended(to, id, complete) {
+        if let Some(index) = self.raft.store().offers().ended(to, id, complete) {
             self.observer
                 .observe(ObservedEvent::SnapshotSent { to, index });
         }
@@ -105,11 +105,11 @@ impl EventLoop {
 
     pub(super) fn tick_snapshots(&mut self) -> Result<(), MemberError> {
         let (raft, election_ticks) = (&self.raft.raft, self.peers.election_ticks());
-        let matched = raft.prs().iter().map(|(id, peer)| (*id, peer.matched));
-        let (matched, committed) = (matched.collect(), raft.raft_log.committed);
-        let offers = self.raft.mut_store().offers();
-        offers.tick(election_ticks);
-        offers.track_catch_ups(&matched, committed, election_ticks);
+        let matched = |id| raft.prs().get(id).map(|peer| peer.matched);
+        let (log, committed) = (raft.store(), raft.raft_log.committed);
+        log.offers().tick(election_ticks);
+        log.offers()
+            .track_catch_ups(matched, committed, election_ticks);
         self.inbox.keep_if_sent_by(self.raft.raft.leader_id);
         let receiver_state = self.receiver_state();
         Ok(self.inbox.tick(receiver_state, &self.applier.storage)?)
@@ -121,7 +121,7 @@ impl EventLoop {
             return;
         }
         for peer in peers {
-            if self.raft.mut_store().offers().withdraw_for(peer) {
+            if self.raft.store().offers().withdraw_for(peer) {
                 self.deferred.snapshot_lost.insert(peer);
             }
         }
@@ -131,6 +131,6 @@ impl EventLoop {
     /// leadership.
     pub(super) fn withdraw_snapshots(&mut self) {
         self.peers.end_transfers();
-        self.raft.mut_store().offers().withdraw();
+        self.raft.store().offers().withdraw();
     }
 }

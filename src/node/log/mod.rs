@@ -10,7 +10,7 @@ use crate::storage::{LoadedStore, RaftLogSizeTracker, Storage, StorageError};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
 use raft::{GetEntriesContext, RaftState};
-use std::cell::RefCell;
+use std::cell::{RefCell, RefMut};
 use std::collections::VecDeque;
 use std::ops::Range;
 
@@ -275,8 +275,8 @@ impl RaftLogStore {
     }
 
     /// Returns the snapshots that are kept for sending to lagging followers.
-    pub(super) fn offers(&mut self) -> &mut OutgoingSnapshots {
-        self.offers.get_mut()
+    pub(super) fn offers(&self) -> RefMut<'_, OutgoingSnapshots> {
+        self.offers.borrow_mut()
     }
 
     pub(super) fn has_offers(&self) -> bool {

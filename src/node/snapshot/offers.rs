@@ -237,17 +237,17 @@ impl OutgoingSnapshots {
     }
 
     /// Stops retaining entries for the followers that have caught up with the commit index `committed`, and for those
-    /// that come no closer to it, for which the log would grow without limit. Call it on every tick. `matched` has the
-    /// last index that each follower has acknowledged.
+    /// that come no closer to it, for which the log would grow without limit. Call it on every tick. `matched` returns
+    /// the last index that a follower has acknowledged.
     pub(in crate::node) fn track_catch_ups(
         &mut self,
-        matched: &BTreeMap<u64, u64>,
+        matched: impl Fn(u64) -> Option<u64>,
         committed: u64,
         election_ticks: u32,
     ) {
         let idle_ticks_max = election_ticks.saturating_mul(IDLE_ELECTION_TIMEOUTS_MAX);
         self.catch_ups.retain(|id, catch_up| {
-            let Some(&matched) = matched.get(id) else {
+            let Some(matched) = matched(*id) else {
                 return false;
             };
             let lag = committed.saturating_sub(matched);

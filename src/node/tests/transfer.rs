@@ -368,7 +368,7 @@ fn entries_are_retained_only_for_a_follower_that_gets_closer() {
         for committed in 1_000..1_150 {
             matched += step;
             pair.offers
-                .track_catch_ups(&[(RECEIVER, matched)].into(), committed, 10);
+                .track_catch_ups(|_| Some(matched), committed, 10);
         }
         assert_eq!(pair.offers.lowest_index(), is_retained.then_some(matched));
     }
