@@ -11,7 +11,7 @@ impl State {
     pub(crate) fn keys_visited_by(&self, op: &Op, limit: usize) -> usize {
         let keys = match op {
             Op::DeleteRange(delete) => self.keys_in(&delete.range),
-            Op::Txn(txn) => self.keys_visited_by_txn(txn),
+            Op::Txn(txn) => self.keys_visited_by_txn(txn, limit),
             Op::LeaseRevoke(id) | Op::LeaseExpire(id, _) => {
                 self.kv.leases.keys(*id).take(limit).count()
             }
@@ -48,27 +48,39 @@ impl State {
         }
     }
 
-    /// Returns an upper bound on the number of keys that either branch of `txn` deletes or reads in ranges.
-    pub(crate) fn keys_visited_by_txn(&self, txn: &Txn) -> usize {
-        let keys = txn.success.iter().chain(&txn.failure).map(|op| match op {
-            TxnOp::DeleteRange(delete) => self.keys_in(&delete.range),
-            TxnOp::Txn(nested) => self.keys_visited_by_txn(nested),
-            TxnOp::Range(read) => self.keys_visited_by_range(read),
-            TxnOp::Put(_) => 0,
-        });
-        let compared = txn
-            .compares
-            .iter()
-            .map(|compare| self.keys_scanned_in(&compare.range));
-        keys.chain(compared).sum()
+    /// Returns an upper bound on the number of keys that either branch of `txn` deletes or reads in ranges. It may stop
+    /// counting at `limit`.
+    pub(crate) fn keys_visited_by_txn(&self, txn: &Txn, limit: usize) -> usize {
+        let compares = txn.compares.iter();
+        let compared = compares.map(|compare| self.keys_scanned_in(&compare.range));
+        let ops = txn.success.iter().chain(&txn.failure);
+        ops.fold(compared.sum(), |keys, op| {
+            keys + match op {
+                _ if keys >= limit => 0,
+                TxnOp::DeleteRange(delete) => self.keys_in(&delete.range),
+                TxnOp::Txn(nested) => self.keys_visited_by_txn(nested, limit - keys),
+                TxnOp::Range(read) => self.keys_visited_by_range(read, limit - keys),
+                TxnOp::Put(_) => 0,
+            }
+        })
     }
 
-    /// Returns an upper bound on the number of keys that `read` visits, or 0 if it reads a single key.
-    pub(crate) fn keys_visited_by_range(&self, read: &Range) -> usize {
-        match read.revision > 0 && !read.range.is_single() {
-            // Counting the keys of a past revision can take as long as reading them.
-            true => self.version_count(),
-            false => self.keys_scanned_in(&read.range),
+    /// Returns an upper bound on the number of keys that `read` visits, or 0 if it reads a single key. It may stop
+    /// counting at `limit`.
+    pub(crate) fn keys_visited_by_range(&self, read: &Range, limit: usize) -> usize {
+        if read.range.is_single() {
+            return 0;
+        }
+        let is_unfiltered = read.mod_revision == (0, 0) && read.create_revision == (0, 0);
+        let listed = match usize::try_from(read.limit) {
+            _ if read.count_only => 0,
+            Ok(page) if (1..limit).contains(&page) && is_unfiltered && read.sort.is_none() => page,
+            _ => self.keys_in(&read.range),
+        };
+        // Every response has a count, which looks up each key that has changed after the revision.
+        match read.revision {
+            ..=0 => listed,
+            revision => listed + self.kv.count_changed_after(&read.range, revision, limit),
         }
     }
 

@@ -138,6 +138,13 @@ fn member_with_one_worker_serves_during_long_reads() {
         };
         let deleted = client.delete_range(delete).await.unwrap();
         client.set("k", "last").await.unwrap();
+        let past_count = pb::RangeRequest {
+            revision: deleted.header.unwrap().revision - 1,
+            count_only: true,
+            ..sorted
+        };
+        let count = async || drop(client.range(past_count.clone()).await.unwrap());
+        assert_serves_during("a count at a past revision", &client, count).await;
         let create = pb::WatchCreateRequest {
             key: "k".into(),
             range_end: "l".into(),

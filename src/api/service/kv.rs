@@ -17,14 +17,6 @@ use crate::window::{self, ServerDelayPoint};
 use crate::wire::{request, response};
 use pb::request_op::Request as TxnOp;
 
-/// Whether `range` reads few keys, however many it covers: it only counts them, or stops after a page.
-fn is_short_read(range: &Range) -> bool {
-    let is_unfiltered = range.mod_revision == (0, 0) && range.create_revision == (0, 0);
-    let is_page = usize::try_from(range.limit)
-        .is_ok_and(|limit| (1..tuning::large_deletion_keys()).contains(&limit));
-    range.count_only || (is_page && is_unfiltered && range.sort.is_none())
-}
-
 impl Api {
     pub(in crate::api) async fn range(
         &self,
@@ -65,8 +57,8 @@ impl Api {
         range: &Range,
     ) -> Result<RangeResult, ApiError> {
         let (metrics, began) = (self.node.metrics(), self.clock.mono());
-        let is_large = !is_short_read(range)
-            && view.state.keys_visited_by_range(range) >= tuning::large_deletion_keys()
+        let large = tuning::large_deletion_keys();
+        let is_large = view.state.keys_visited_by_range(range, large) >= large
             && view.state.permit_range(caller, range).is_ok();
         let found = self
             .run_read(call, is_large, || {
@@ -133,7 +125,8 @@ impl Api {
                 self.resolve_read(call, serializable, read_request).await?;
             view.state.check_not_corrupt()?;
             self.report_served(call, &view);
-            let is_large = view.state.keys_visited_by_txn(&txn) >= tuning::large_deletion_keys()
+            let large = tuning::large_deletion_keys();
+            let is_large = view.state.keys_visited_by_txn(&txn, large) >= large
                 && view.state.permit_txn(&caller, &txn).is_ok();
             let done = self
                 .run_read(call, is_large, || {

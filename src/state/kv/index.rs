@@ -282,7 +282,7 @@ impl KvIndex {
             Some(meta) => visit(key, meta),
             None => ControlFlow::Continue(()),
         };
-        self.newest.visit(&interval, see);
+        self.newest.visit(&interval, read.last(), see);
     }
 
     /// Counts the keys of `range` that exist at the revision `read`. Subtrees that have not changed since that revision
@@ -294,6 +294,26 @@ impl KvIndex {
         }
         let was_alive = |latest: &LatestKeyVersion| self.alive_at(latest, read).is_some();
         self.newest.count(&interval, read.last(), &was_alive)
+    }
+
+    /// Counts the keys of `range` that were written or deleted after `revision`, but stops at `limit`.
+    pub(in crate::state) fn count_changed_after(
+        &self,
+        range: &KeyAndRangeEnd,
+        revision: i64,
+        limit: usize,
+    ) -> usize {
+        let (interval, since, mut keys) = (range.interval(), revision.saturating_add(1), 0);
+        if !interval.is_empty() {
+            self.newest.visit_changed(&interval, since, |_, _| {
+                keys += 1;
+                match keys < limit {
+                    true => ControlFlow::Continue(()),
+                    false => ControlFlow::Break(()),
+                }
+            });
+        }
+        keys
     }
 
     /// See [`crate::state::State::changes_since`]. Subtrees that have not changed since `from` are skipped.

@@ -57,9 +57,14 @@ fn timeout_error() -> Status {
 /// Whether `body` may have so many JSON values that parsing it into a `serde_json::Value` would take far more memory than
 /// was reserved for it. An object of seven bytes takes 600.
 pub(in crate::api::http) fn has_too_many_values(body: &[u8]) -> bool {
-    let mut separators = body
-        .iter()
-        .filter(|byte| matches!(byte, b'{' | b'[' | b','));
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    let mut separators = body.iter().filter(|byte| {
+        if !std::mem::take(&mut is_escaped) {
+            is_escaped = is_in_string && **byte == b'\\';
+            is_in_string ^= **byte == b'"';
+        }
+        !is_in_string && matches!(byte, b'{' | b'[' | b',')
+    });
     separators.nth(JSON_VALUES_MAX).is_some()
 }
 

@@ -11,6 +11,8 @@ struct KeyScanBounds<'k> {
     end: Option<&'k [u8]>,
     /// The scan skips the subtrees that have not changed since this revision.
     since: i64,
+    /// The scan skips the subtrees whose keys were all deleted by this revision.
+    deleted_by: Option<i64>,
 }
 
 impl<'k> KeyScanBounds<'k> {
@@ -21,7 +23,7 @@ impl<'k> KeyScanBounds<'k> {
                 KeyUpperBound::Before(end) => Some(end),
                 KeyUpperBound::Open => None,
             },
-            since: 0,
+            ..KeyScanBounds::default()
         }
     }
 
@@ -32,7 +34,7 @@ impl<'k> KeyScanBounds<'k> {
         KeyScanBounds {
             start: self.start.filter(|_| index == first),
             end: self.end.filter(|_| index == last),
-            since: self.since,
+            ..self
         }
     }
 }
@@ -54,13 +56,19 @@ impl KeyTree {
         }
     }
 
-    /// Calls `visit` for each key of `range` in order, until `visit` returns `Break`. The range must not be empty.
+    /// Calls `visit` for each key of `range` in order, until `visit` returns `Break`. It may leave out keys that were
+    /// deleted by `revision`. The range must not be empty.
     pub(in crate::state) fn visit(
         &self,
         range: &KeyRange,
+        revision: i64,
         mut visit: impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) {
-        let _ = self.root.visit(KeyScanBounds::of(range), &mut visit);
+        let bounds = KeyScanBounds {
+            deleted_by: Some(revision),
+            ..KeyScanBounds::of(range)
+        };
+        let _ = self.root.visit(bounds, &mut visit);
     }
 
     /// Like [`KeyTree::visit`], for the keys whose latest version is from the revision `since` or a later one.
@@ -134,7 +142,8 @@ impl Subtree {
         bounds: KeyScanBounds<'_>,
         visit: &mut impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        if self.stats.last_changed < bounds.since {
+        let changed = self.stats.last_changed;
+        if changed < bounds.since || (self.stats.live == 0 && Some(changed) <= bounds.deleted_by) {
             return ControlFlow::Continue(());
         }
         match &*self.node {
