@@ -8,9 +8,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyOperations, PublicKeyUse};
 use serde_json::Value;
 
-/// Value of the field `use` with which a SPIFFE bundle marks its keys for JWTs. Its other keys belong to certificate
-/// authorities.
+/// Values of the field `use` in a SPIFFE bundle: for the keys of JWTs, and for those of certificate authorities.
 const SPIFFE_JWT_USE: &str = "jwt-svid";
+const SPIFFE_CERTIFICATE_USE: &str = "x509-svid";
 
 /// One key of a JSON Web Key Set (JWKS). Its key id and signing method, if the set gives them, limit which tokens it
 /// may verify.
@@ -71,7 +71,9 @@ pub(super) fn read(text: &[u8]) -> Result<JwksContents, String> {
             Err(reason) => list.skipped.push(format!("key {number}: {reason}")),
         }
     }
-    if list.keys.is_empty() && !entries.is_empty() {
+    // A bundle is valid without keys for JWTs. Rejecting it would keep its last key in use.
+    let is_for_certificates = |entry: &Value| entry["use"] == SPIFFE_CERTIFICATE_USE;
+    if list.keys.is_empty() && !entries.iter().all(is_for_certificates) {
         return Err(format!("no key can be used: {}", list.skipped.join("; ")));
     }
     Ok(list)

@@ -1,7 +1,7 @@
 //! The key with which a member signs JWTs. In PEM, it may be PKCS#8, PKCS#1 or SEC1.
 
 use super::public_keys::{
-    ELLIPTIC, JwtKeyType, P256, P384, VerificationKey, describe_unused_blocks,
+    ELLIPTIC, JwtKeyType, P256, P384, VerificationKey, describe_unused_blocks, pem_blocks,
 };
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -115,14 +115,14 @@ fn message(cause: impl Display) -> String {
 /// Returns the block of a PEM file that holds the private key. A block of curve parameters is skipped, because `openssl
 /// ecparam -genkey` writes such a block before the key.
 fn private_block(text: &[u8]) -> Result<Pem, String> {
-    let mut blocks = pem::parse_many(text).map_err(message)?.into_iter();
+    let mut blocks = pem_blocks(text)?.into_iter();
     let key = blocks.find(|block| block.tag() != CURVE_PARAMETERS);
     key.ok_or_else(|| "the file contains no PEM key".to_owned())
 }
 
 /// Describes the blocks of a PEM file that follow its private key, such as a certificate, if there are any.
 pub(super) fn unused_private_blocks(text: &[u8]) -> Option<String> {
-    let blocks = pem::parse_many(text).ok()?;
+    let blocks = pem_blocks(text).ok()?;
     let key = blocks
         .iter()
         .position(|block| block.tag() != CURVE_PARAMETERS)?;

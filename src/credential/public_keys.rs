@@ -190,6 +190,12 @@ fn check_rsa_size(der: &[u8]) -> Result<(), String> {
     ))
 }
 
+/// Parses a PEM file. The parser's own messages are not passed on, because they quote the file.
+pub(super) fn pem_blocks(text: &[u8]) -> Result<Vec<Pem>, String> {
+    let reason = "the file has a malformed PEM block; look for a blank or a cut line in it";
+    pem::parse_many(text).map_err(|_| reason.to_owned())
+}
+
 /// Reads the public keys in a PEM file. If the file starts with a certificate, only that certificate's key is returned.
 /// Any further certificates belong to its issuers, whose keys must not be trusted to sign tokens. The second value
 /// describes the blocks that are not used, if there are any.
@@ -197,7 +203,7 @@ fn check_rsa_size(der: &[u8]) -> Result<(), String> {
 /// # Errors
 /// Returns a message if the file has no key, ends within a block, or has a key that cannot be used.
 pub(super) fn read_pem_keys(text: &[u8]) -> Result<(Vec<VerificationKey>, Option<String>), String> {
-    let blocks = pem::parse_many(text).map_err(|cause| cause.to_string())?;
+    let blocks = pem_blocks(text)?;
     // The parser skips an incomplete block, which would silently drop a key of a half-written file.
     let is_marker = |line: &&[u8]| line.trim_ascii_start().starts_with(b"-----BEGIN");
     let last_line = text.trim_ascii_end().rsplit(|byte| *byte == b'\n').next();

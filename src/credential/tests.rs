@@ -390,8 +390,10 @@ fn only_the_jwt_keys_of_a_spiffe_bundle_verify_tokens() {
             assert_eq!(user_of(&jwt, token).is_ok(), is_trusted, "{purpose}");
         }
     }
-    let empty = load(&provider_settings(), r#"{"keys":null}"#).unwrap();
-    assert_eq!(empty.key_status().trusted, 0);
+    for empty in [json!({ "keys": null }), jwks_with("use", "x509-svid")] {
+        let jwt = load(&provider_settings(), empty.to_string()).unwrap();
+        assert_eq!(jwt.key_status().trusted, 0);
+    }
 }
 
 #[test]

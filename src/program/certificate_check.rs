@@ -18,6 +18,18 @@ pub(super) fn warn_about_certificates(settings: &ServerSettings) {
              and change all data; this member connects only to peers whose certificate a system CA has signed"
         );
     }
+    if matches!(settings.tls[1], Some(CertificateSource::SelfSigned { .. })) {
+        tracing::warn!(
+            "--peer-auto-tls checks no certificate, even with --peer-client-cert-auth, so anyone who can reach the \
+             peer port can act as a member, and read and change all data"
+        );
+    }
+    for suite in settings.tls_rules.unsupported_suites() {
+        tracing::warn!(
+            suite,
+            "a name in --cipher-suites is ignored, because it is unknown or not supported"
+        );
+    }
 }
 
 fn warn_about_trusted_certificates(settings: &ServerSettings) {

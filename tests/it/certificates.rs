@@ -9,6 +9,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, SupportedProtocolVer
 use std::fs;
 use std::net::TcpStream;
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 
 /// Directory with test-only certificates: a CA, one member certificate and two client certificates.
@@ -75,18 +76,82 @@ fn renewed_certificate_is_served_without_restart() {
 }
 
 #[test]
+fn certificate_can_come_from_a_named_pipe() {
+    let directory = tempfile::TempDir::new().unwrap();
+    let pipe = directory.path().join("member.crt");
+    assert!(
+        Command::new("mkfifo")
+            .arg(&pipe)
+            .status()
+            .unwrap()
+            .success()
+    );
+    let (path, text) = (
+        pipe.clone(),
+        fs::read(format!("{TLS_DIR}/member.crt")).unwrap(),
+    );
+    let writer = std::thread::spawn(move || fs::write(path, text).unwrap());
+    let cluster = start_tls_cluster(1, &pipe);
+    writer.join().unwrap();
+    etcdctl_with_cert(&cluster, "alice")
+        .run("put foo bar")
+        .assert_stdout("OK\n");
+}
+
+/// The PEM parsers' own errors quote the file, as text or as a list of bytes.
+#[test]
+fn errors_do_not_quote_a_damaged_key_file() {
+    let directory = tempfile::TempDir::new().unwrap();
+    let path = directory.path().join("damaged.pem");
+    let (file, url) = (path.display(), format!("https://127.0.0.1:{}", free_port()));
+    let key = fs::read_to_string(format!("{TLS_DIR}/member.key")).unwrap();
+    let secret = &key.lines().nth(1).unwrap()[40..60];
+    let as_numbers = format!("{:?}", secret.as_bytes());
+    let tls = format!("--listen-client-urls={url} --advertise-client-urls={url} --key-file={file}");
+    for damaged in [
+        key.replace('\n', "\\n"),
+        key.replace('\n', " "),
+        key.replace("-----END", "\n-----END"),
+        key.replacen("KEY-----", "KEY", 1) + &key,
+    ] {
+        fs::write(&path, damaged).unwrap();
+        for flags in [
+            format!("{tls} --cert-file={file}"),
+            format!("{tls} --cert-file={TLS_DIR}/alice.crt"),
+            format!("--auth-token=jwt,sign-method=RS256,priv-key={file}"),
+            format!("--auth-token=jwt,sign-method=RS256,pub-key={file}"),
+            format!("--auth-token=jwt,jwks={file}"),
+        ] {
+            let mut command = gatehouse();
+            command.args(flags.split(' '));
+            let stderr = String::from_utf8(run_to_exit(command).stderr).unwrap();
+            let quotes = [secret, as_numbers.trim_matches(['[', ']'])];
+            assert!(stderr.contains("damaged.pem"), "{flags}: {stderr}");
+            assert!(
+                !quotes.iter().any(|quote| stderr.contains(quote)),
+                "{stderr}"
+            );
+        }
+    }
+}
+
+#[test]
 fn revoked_client_certificate_is_rejected_without_restart() {
     let directory = tempfile::TempDir::new().unwrap();
     let crl = directory.path().join("revoked.crl");
     let install_crl = |name: &str| fs::copy(format!("{TLS_DIR}/{name}.crl"), &crl).unwrap();
     install_crl("nobody-revoked");
-    let mut flags = tls_flags(Path::new(&format!("{TLS_DIR}/member.crt")));
+    let certificate = directory.path().join("member.crt");
+    fs::copy(format!("{TLS_DIR}/member.crt"), &certificate).unwrap();
+    let mut flags = tls_flags(&certificate);
     let crl_flag = |flag: &str| format!("--{flag}={}", crl.display());
     flags.extend(["client-crl-file", "peer-crl-file"].map(crl_flag));
     let cluster = GatehouseCluster::start_tls(3, &flags);
     let alice =
         etcdctl_with_cert(&cluster, "alice").with_flags("--dial-timeout=1s --command-timeout=2s");
     alice.run("put foo bar").assert_stdout("OK\n");
+    // An unfinished renewal must not hold back the revocation.
+    fs::write(&certificate, "half a certif").unwrap();
     install_crl("alice-revoked");
     assert_eq!(alice.run("get foo").code, 1);
     etcdctl_with_cert(&cluster, "nameless")
@@ -250,7 +315,13 @@ fn only_configured_tls_versions_and_cipher_suites_are_negotiated() {
         );
         let flags: Vec<String> = files.split(' ').map(ToOwned::to_owned).collect();
         let cluster = GatehouseCluster::start_tls(1, &flags);
-        let address = cluster.members[0].address();
+        let (address, log) = (cluster.members[0].address(), cluster.members[0].log());
+        assert!(
+            log.contains("--peer-auto-tls checks no certificate"),
+            "{log}"
+        );
+        let ignored = log.matches("a name in --cipher-suites is ignored").count();
+        assert_eq!(ignored, usize::from(flag == suites), "{log}");
         for (version, expected) in [(&TLS12, with_1_2), (&TLS13, with_1_3)] {
             let found = negotiated_suite(&address, version);
             let found = found

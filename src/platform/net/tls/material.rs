@@ -11,9 +11,10 @@ use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, ServerConfig};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// ALPN protocol id of HTTP/2, which members and gRPC clients use.
 const HTTP_2: &[u8] = b"h2";
@@ -58,7 +59,8 @@ impl TlsFiles {
         role: TlsSide,
         hosts: &[String],
     ) -> Vec<String> {
-        let material = match TlsMaterial::read(self, policy) {
+        let read = |identity| TlsMaterial::read(Arc::new(identity), self, policy);
+        let material = match read_identity(self).and_then(read) {
             Ok(material) => material,
             Err(error) => return vec![error.to_string()],
         };
@@ -124,7 +126,7 @@ pub struct TlsPemData {
 
 /// The parsed certificates, key and settings for one side of a TLS connection.
 pub(super) struct TlsMaterial {
-    identity: CertifiedKey,
+    identity: Arc<CertifiedKey>,
     /// Verifier for the other side's certificate, if a CA is configured.
     verifier: Option<CertificateVerifier>,
     /// Path of the certificate file, for error messages.
@@ -133,8 +135,9 @@ pub(super) struct TlsMaterial {
 }
 
 impl TlsMaterial {
-    /// Reads the certificate, key, CA and CRL files.
+    /// Reads the CA and CRL files. `identity` is the result of [`read_identity`].
     pub(super) fn read(
+        identity: Arc<CertifiedKey>,
         files: &TlsFiles,
         policy: &CertificatePolicy,
     ) -> Result<TlsMaterial, TlsError> {
@@ -142,10 +145,8 @@ impl TlsMaterial {
         let verifier = authority
             .map(|path| read_verifier(path, policy))
             .transpose()?;
-        let chain = certificates(&files.certificate, &read(&files.certificate)?)?;
-        let key = private_key(&files.key, &read(&files.key)?)?;
         Ok(TlsMaterial {
-            identity: identity(chain, key, &files.certificate, &files.key)?,
+            identity,
             verifier,
             error_path: files.certificate.clone(),
             rules: files.rules.clone(),
@@ -161,7 +162,7 @@ impl TlsMaterial {
             private_key(path, data.key)?,
         );
         Ok(TlsMaterial {
-            identity: identity(chain, key, path, path)?,
+            identity: Arc::new(identity(chain, key, path, path)?),
             verifier: Some(verifier.map_err(|cause| file_error(path, cause))?),
             error_path: path.to_owned(),
             rules: TlsVersionsAndCipherSuites::default(),
@@ -239,6 +240,13 @@ pub(super) fn anonymous_client(authority: &Path) -> Result<ClientConfig, TlsErro
     Ok(config)
 }
 
+/// Reads the certificate and key files.
+pub(super) fn read_identity(files: &TlsFiles) -> Result<CertifiedKey, TlsError> {
+    let chain = certificates(&files.certificate, &read(&files.certificate)?)?;
+    let key = private_key(&files.key, &read(&files.key)?)?;
+    identity(chain, key, &files.certificate, &files.key)
+}
+
 /// Pairs a certificate chain, which must not be empty, with its private key. The paths are for error messages.
 fn identity(
     chain: Vec<CertificateDer<'static>>,
@@ -251,8 +259,8 @@ fn identity(
     if let Some(bits) = certified.short_rsa_bits() {
         return Err(invalid(Rejection::ShortKey(bits)));
     }
-    let unsupported = "the private key is malformed or unsupported; use RSA with 2048 to 4096 bits, Ed25519, or ECDSA \
-                       with P-256, P-384 or P-521";
+    let unsupported = "the private key is malformed or unsupported; use RSA with 2048, 3072 or 4096 bits, Ed25519, or \
+                       ECDSA with P-256, P-384 or P-521 and its public point";
     let key = signing_key(key).ok_or_else(|| file_error(key_path, unsupported))?;
     if key
         .public_key()
@@ -269,11 +277,29 @@ fn identity(
 
 /// Reads the file at `path`, and removes a leading UTF-8 byte order mark, which some editors add.
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let bytes = std::fs::read(path).map_err(|cause| file_error(path, cause))?;
+    let bytes = read_file_or_pipe(path).map_err(|cause| file_error(path, cause))?;
     Ok(bytes
         .strip_prefix("\u{feff}".as_bytes())
         .map(<[u8]>::to_vec)
         .unwrap_or(bytes))
+}
+
+/// Reads a pipe only once: a second read would find it empty, or wait for ever.
+fn read_file_or_pipe(path: &Path) -> std::io::Result<Vec<u8>> {
+    static PIPES: Mutex<BTreeMap<PathBuf, Vec<u8>>> = Mutex::new(BTreeMap::new());
+    let pipes = || PIPES.lock().unwrap_or_else(PoisonError::into_inner);
+    if path.is_file() {
+        return std::fs::read(path);
+    }
+    if let Some(bytes) = pipes().get(path) {
+        return Ok(bytes.clone());
+    }
+    let bytes = std::fs::read(path)?;
+    // A regular file may have been absent for a moment, while it was replaced.
+    if std::fs::metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
+        pipes().insert(path.to_owned(), bytes.clone());
+    }
+    Ok(bytes)
 }
 
 fn pem_blocks<T: PemObject>(path: &Path, text: &[u8]) -> Result<Vec<T>, TlsError> {
@@ -282,7 +308,8 @@ fn pem_blocks<T: PemObject>(path: &Path, text: &[u8]) -> Result<Vec<T>, TlsError
         pem::Error::MissingSectionEnd { .. } => {
             file_error(path, "the file ends in the middle of a PEM block")
         }
-        cause => file_error(path, cause),
+        // The parser's own messages can quote the file, which may also hold a private key.
+        _ => file_error(path, "the file has a malformed PEM block"),
     })
 }
 

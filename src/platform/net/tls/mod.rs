@@ -20,7 +20,7 @@ pub use verifier::TlsSide;
 use super::log_limit::WarningRateLimiter;
 use address_check::PeerAddressNotInCertificate;
 use cause::explain_io;
-use material::{TlsMaterial, anonymous_client, system_verifier};
+use material::{TlsMaterial, anonymous_client, read_identity, system_verifier};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ServerConfig};
 use std::io;
@@ -84,6 +84,19 @@ impl<C> ReloadingTlsConfig<C> {
     }
 }
 
+/// Returns a function that reads `files` again. The certificate and its key are reloaded on their own, so that an
+/// unfinished renewal does not hold back a revocation.
+fn material_loader(
+    files: TlsFiles,
+    policy: CertificatePolicy,
+) -> Result<ConfigLoader<TlsMaterial>, TlsError> {
+    let own = files.clone();
+    let identity = ReloadingTlsConfig::load(Box::new(move || read_identity(&own)))?;
+    Ok(Box::new(move || {
+        TlsMaterial::read(identity.current(), &files, &policy)
+    }))
+}
+
 /// Server-side TLS configuration, reloaded for every connection. Clones share it.
 #[derive(Clone)]
 pub struct ServerTls {
@@ -123,7 +136,8 @@ impl ServerTls {
         policy: CertificatePolicy,
     ) -> Result<ServerTls, TlsError> {
         let address_check = policy.address_check;
-        let loader = Box::new(move || TlsMaterial::read(&files, &policy)?.server());
+        let material = material_loader(files, policy)?;
+        let loader = Box::new(move || material()?.server());
         let config = Arc::new(ReloadingTlsConfig::load(loader)?);
         Ok(ServerTls {
             config,
@@ -277,7 +291,8 @@ impl ClientTls {
         files: TlsFiles,
         policy: CertificatePolicy,
     ) -> Result<ClientTls, TlsError> {
-        let loader = Box::new(move || TlsMaterial::read(&files, &policy)?.client(true));
+        let material = material_loader(files, policy)?;
+        let loader = Box::new(move || material()?.client(true));
         ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
@@ -288,11 +303,9 @@ impl ClientTls {
     /// Returns a [`TlsError`] that names the unusable file.
     #[doc(hidden)]
     pub fn with_system_authorities(files: TlsFiles) -> Result<ClientTls, TlsError> {
-        let (verifier, policy) = (system_verifier(), CertificatePolicy::default());
-        let loader = Box::new(move || {
-            let material = TlsMaterial::read(&files, &policy)?;
-            material.trusting(verifier.clone()).client(true)
-        });
+        let material = material_loader(files, CertificatePolicy::default())?;
+        let verifier = system_verifier();
+        let loader = Box::new(move || material()?.trusting(verifier.clone()).client(true));
         ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
@@ -311,8 +324,8 @@ impl ClientTls {
     /// # Errors
     /// Returns a [`TlsError`] that names the unusable file.
     pub fn insecure_skip_verify(files: TlsFiles) -> Result<ClientTls, TlsError> {
-        let policy = CertificatePolicy::default();
-        let loader = Box::new(move || TlsMaterial::read(&files, &policy)?.client(false));
+        let material = material_loader(files, CertificatePolicy::default())?;
+        let loader = Box::new(move || material()?.client(false));
         ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 

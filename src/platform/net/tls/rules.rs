@@ -1,5 +1,6 @@
 //! Optional restrictions on TLS versions and cipher suites.
 
+use super::provider::provider;
 use rustls::crypto::CryptoProvider;
 use rustls::version::{TLS12, TLS13};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
@@ -26,6 +27,16 @@ impl TlsVersionsAndCipherSuites {
         self.suites.is_empty() || provider.cipher_suites.iter().any(known)
     }
 
+    /// Returns the configured cipher suites that are unknown or not supported.
+    #[doc(hidden)]
+    pub fn unsupported_suites(&self) -> Vec<&str> {
+        let supported = provider().cipher_suites;
+        let names = self.suites.iter().map(String::as_str);
+        names
+            .filter(|name| !supported.iter().any(|suite| is_named(suite, name)))
+            .collect()
+    }
+
     /// Returns a copy of `provider` with only the allowed cipher suites.
     pub(super) fn restrict(&self, provider: &CryptoProvider) -> Arc<CryptoProvider> {
         let mut restricted = provider.clone();
@@ -44,14 +55,14 @@ impl TlsVersionsAndCipherSuites {
     }
 
     fn lists_suite(&self, suite: &SupportedCipherSuite) -> bool {
-        // Only rustls prefixes the names of TLS 1.3 suites with `TLS13_`.
-        let name = suite
-            .suite()
-            .as_str()
-            .unwrap_or_default()
-            .replace("TLS13_", "TLS_");
-        // Go also accepts names without the hash suffix.
-        let is_match = |wanted: &String| *wanted == name || format!("{wanted}_SHA256") == name;
-        self.suites.iter().any(is_match)
+        self.suites.iter().any(|name| is_named(suite, name))
     }
+}
+
+fn is_named(suite: &SupportedCipherSuite, wanted: &str) -> bool {
+    // Only rustls prefixes the names of TLS 1.3 suites with `TLS13_`.
+    let name = suite.suite().as_str().unwrap_or_default();
+    let name = name.replace("TLS13_", "TLS_");
+    // Go also accepts names without the hash suffix.
+    wanted == name || format!("{wanted}_SHA256") == name
 }
