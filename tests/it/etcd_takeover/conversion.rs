@@ -7,7 +7,7 @@ use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdVersion, wait_until_serving};
 use crate::etcd_migration::{offline_tool, testdata_path};
 use crate::etcdctl::EtcdctlRunner;
-use crate::harness::{GatehouseMember, gatehouse, run_to_exit};
+use crate::harness::{GatehouseMember, free_port, gatehouse, run_to_exit};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -175,6 +175,51 @@ fn restore_rejects_the_wal_of_another_cluster_and_ignores_a_new_wal_dir() {
     let messages = String::from_utf8(restore("new").stderr).unwrap();
     assert!(messages.contains("--wal-dir has no effect"), "{messages}");
     assert_eq!(served_value(member).as_deref(), Some("own"));
+}
+
+#[test]
+fn member_that_only_the_database_lists_prevents_the_conversion() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let mut cluster = prepare(1, &[]);
+    let member = &mut cluster.members[0];
+    kill_etcd_after_a_put(member);
+    let (wal, old) = (
+        member.data_dir.join("member/wal"),
+        member.data_dir.with_extension("wal"),
+    );
+    copy_directory(&wal, &old);
+    start_etcd(member, &["--strict-reconfig-check=false"]);
+    let etcdctl = EtcdctlRunner::anonymous(&member.address());
+    let url = format!("http://127.0.0.1:{}", free_port());
+    let added = etcdctl.run(&format!("member add second --learner --peer-urls={url}"));
+    assert_eq!(added.code, 0);
+    etcdctl.run("put k later").assert_stdout("OK\n");
+    member.terminate();
+    fs::remove_dir_all(&wal).unwrap();
+    fs::rename(&old, &wal).unwrap();
+    assert_failed(
+        &run_to_exit(member.command()),
+        "all members must move together",
+    );
+}
+
+#[test]
+fn database_with_the_outdated_checksum_of_a_backup_is_converted() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let mut cluster = prepare(1, &[]);
+    let member = &mut cluster.members[0];
+    kill_etcd_after_a_put(member);
+    let database = member.data_dir.join("member/snap/db");
+    fs::write(
+        &database,
+        [fs::read(&database).unwrap(), vec![7; 32]].concat(),
+    )
+    .unwrap();
+    assert_eq!(served_value(member).as_deref(), Some("acknowledged"));
 }
 
 #[test]

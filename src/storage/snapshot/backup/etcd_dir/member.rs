@@ -65,7 +65,9 @@ impl<F: Read + Seek> EtcdDatabaseFile<F> {
         let read = || -> Result<_, BackupError> {
             let mut file = open(&path)?;
             let length = file.seek(SeekFrom::End(0))?;
-            let mut file = EtcdSnapshotFile::open(file, length, true)?;
+            // A backup that was copied into the directory keeps its checksum, although etcd changes the contents.
+            let mut file = EtcdSnapshotFile::open(file, length, false)?;
+            file.has_checksum = false;
             let buckets = EtcdBuckets::read(&mut file.database)?;
             Ok((file, buckets.consistent_index()?, buckets))
         };

@@ -96,6 +96,15 @@ impl MembershipReplay {
             }
         }
         let (mut members, mut uncertain_learners) = (replayed.members, replayed.uncertain_learners);
+        // An outdated log lacks the latest additions. Without them, the directory would pass for a sole member's.
+        if applied > wal.last_index {
+            let ids = database.members.0.keys();
+            let ids = ids.filter_map(|id| u64::from_str_radix(str::from_utf8(id).ok()?, 16).ok());
+            for id in ids.filter(|id| !replayed.removed.contains(id)) {
+                let stored = || stored_member(database, id).unwrap_or_default();
+                members.entry(id).or_insert_with(stored);
+            }
+        }
         uncertain_learners.retain(|id| !members.contains_key(id));
         let is_sole_voter = commits_alone && is_alone(&members);
         let kind = if is_sole_voter && members.len() == 1 {

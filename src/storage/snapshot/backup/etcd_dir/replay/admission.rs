@@ -11,6 +11,8 @@ use crate::pb::etcdserverpb as pb;
 use bytes::Bytes;
 use pb::request_op::Request as TxnOp;
 
+const BCRYPT_BYTES_MAX: usize = 72;
+
 /// Reproduces the alarm and permission checks that etcd makes before it executes one request from its log.
 #[derive(Clone, Copy)]
 pub(super) struct EtcdPermissionChecks<'a> {
@@ -46,6 +48,12 @@ impl EtcdPermissionChecks<'_> {
                 });
                 self.is_admin() && (has_keys || self.early_release && grant.perm.is_some())
             }
+            // etcd 3.4 logs the password. Its current releases fail to hash one that bcrypt would cut off.
+            EtcdMutation::UserAdd(pb::AuthUserAddRequest { password, .. })
+            | EtcdMutation::UserChangePassword(pb::AuthUserChangePasswordRequest {
+                password,
+                ..
+            }) => self.is_admin() && (password.len() <= BCRYPT_BYTES_MAX || self.early_release),
             _ => self.is_admin(),
         }
     }
