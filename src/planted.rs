@@ -403,6 +403,10 @@ bugs! {
     /// The mirror copies the deletions that the expiry of a lease causes in the source, although a client renews that
     /// lease in the destination.
     MirrorCopiesLeaseExpiry = "mirror-copies-lease-expiry" [P31],
+    /// The mirror copies both changes of a key that one transaction has written and then deleted.
+    MirrorCopiesReplacedChange = "mirror-copies-replaced-change" [P30 P17],
+    /// The mirror's lag stays above zero after a revision that changed only the position of another mirror.
+    MirrorWaitsForPositionKey = "mirror-waits-for-position-key" [P17],
     /// A write without credentials becomes a log entry, and is denied only there.
     AnonymousWritesProposed = "anonymous-writes-proposed" [P32],
     /// A keep-alive stream queues all its renewals at once, before its client is identified.

@@ -39,6 +39,9 @@ impl MirrorError {
             // A token becomes stale when users or roles change. The next login provides a new one.
             Code::InvalidArgument => !text.contains("revision of auth store is old"),
             Code::PermissionDenied | Code::Unimplemented => true,
+            // The messages of etcd and of Gatehouse for a request that exceeds the limit of gRPC.
+            Code::ResourceExhausted => text.contains("received message larger than max"),
+            Code::OutOfRange => text.contains("message length too large"),
             _ => false,
         };
         match permanent {

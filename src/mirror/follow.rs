@@ -134,7 +134,14 @@ impl MirrorSession<'_, '_> {
         revision: i64,
         changes: Vec<KeyChange>,
     ) -> Result<(), MirrorError> {
-        if revision <= self.copied {
+        if revision <= self.copied
+            || (changes.is_empty() && planted(Bug::MirrorWaitsForPositionKey))
+        {
+            return Ok(());
+        }
+        if changes.is_empty() {
+            self.flush(follower).await?;
+            self.copied = revision;
             return Ok(());
         }
         (follower.is_idle, follower.unchanged_until) = (false, 0);
@@ -283,23 +290,24 @@ impl MirrorSession<'_, '_> {
     }
 }
 
-/// Groups watch events by revision. Events for the bookkeeping keys in which mirrors store their progress are left out.
-/// This applies to this mirror's own key, `position_key`, and to the keys of other mirrors.
+/// Groups watch events by revision, and keeps the last change of each key. The position keys of this mirror
+/// (`position_key`) and of others are left out, so a revision may have no changes.
 fn by_revision(events: Vec<mvccpb::Event>, position_key: &str) -> BTreeMap<i64, Vec<KeyChange>> {
-    let mut changes = BTreeMap::new();
-    for event in events {
+    let (mut changes, mut seen) = (BTreeMap::new(), BTreeSet::new());
+    for event in events.into_iter().rev() {
         let deleted = event.r#type() == mvccpb::event::EventType::Delete;
-        let Some(kv) = event
-            .kv
-            .filter(|kv| !is_position_key(&kv.key, position_key))
-        else {
-            continue;
-        };
+        let Some(kv) = event.kv else { continue };
         let of_revision: &mut Vec<KeyChange> = changes.entry(kv.mod_revision).or_default();
-        of_revision.push(match deleted {
-            true => KeyChange::Delete(kv.key),
-            false => KeyChange::Put(kv),
-        });
+        let is_last = seen.insert((kv.mod_revision, kv.key.clone()));
+        if (is_last || planted(Bug::MirrorCopiesReplacedChange))
+            && !is_position_key(&kv.key, position_key)
+        {
+            of_revision.push(match deleted {
+                true => KeyChange::Delete(kv.key),
+                false => KeyChange::Put(kv),
+            });
+        }
     }
+    changes.values_mut().for_each(|changes| changes.reverse());
     changes
 }

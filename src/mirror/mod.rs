@@ -69,8 +69,14 @@ impl Mirror {
         let mut state = ProcessState::new(self.settings.overwrite, report);
         let mut failures = 0;
         loop {
+            let changes = state.progress.changes;
             let result = self.attempt(&mut state).await;
-            if state.progress.phase != MirrorPhase::Connecting {
+            if state.progress.changes > changes
+                || matches!(
+                    state.progress.phase,
+                    MirrorPhase::Following { behind: 0, .. }
+                )
+            {
                 failures = 0;
             }
             state.report_phase(MirrorPhase::Connecting);

@@ -37,13 +37,15 @@ pub(super) struct MirrorPosition {
 }
 
 /// Computes a hash of the keys that were written in one revision. The hash does not depend on the order of the keys.
+/// It is never 0, even without keys.
 pub(super) fn revision_fingerprint<'k>(
     written: impl IntoIterator<Item = &'k mvccpb::KeyValue>,
 ) -> u64 {
-    written.into_iter().fold(0, |hash, kv| {
+    let hash = written.into_iter().fold(0, |hash, kv| {
         let numbers = [kv.create_revision, kv.version, kv.lease].map(i64::to_be_bytes);
         hash ^ xxh3_64_with_seed(numbers.as_flattened(), xxh3_64(&kv.key))
-    })
+    });
+    hash.max(1)
 }
 
 impl MirrorPosition {

@@ -392,6 +392,35 @@ fn mirror_command_exits_on_errors_that_a_retry_cannot_fix() {
     );
 }
 
+/// Each attempt compares the keys again, which must not count as progress.
+#[test]
+fn mirror_reports_a_lasting_write_error_and_exits_on_a_huge_value() {
+    let from = GatehouseCluster::start(1, &["--max-request-bytes=4000000"]);
+    let to = GatehouseCluster::start(1, &["--quota-backend-bytes=8000000"]);
+    let [source, target] = [&from, &to].map(GatehouseCluster::addresses);
+    let set = |address: &str, key: &str, bytes| {
+        block_on(async {
+            GrpcTestClient::anonymous(address)
+                .set(key, &"v".repeat(bytes))
+                .await
+        })
+    };
+    block_on(async { fill(&GrpcTestClient::anonymous(&source), 0..1_100, "1").await });
+    let mirror = MirrorProcess::start(&source, &target, &[]);
+    mirror.wait_for_zero_lag();
+    while set(&target, "filler", 1 << 20).is_ok() {}
+    set(&source, "small", 1).unwrap();
+    eventually("the error", || {
+        mirror
+            .log()
+            .contains("database space exceeded")
+            .then_some(())
+    });
+    let other = GatehouseCluster::start(1, &[]);
+    set(&source, "huge", 3_000_000).unwrap();
+    MirrorProcess::start(&source, &other.addresses(), &[]).assert_fails_with("too large");
+}
+
 /// Keys are first mirrored from cluster A to cluster B, and later from B back to A. The test then resumes the first
 /// mirror, from A to B. That mirror must not replace the newer writes in B with older data, unless `--overwrite` is
 /// given.
@@ -428,6 +457,11 @@ fn resuming_a_mirror_after_mirroring_in_the_opposite_direction_requires_the_over
 /// number is the same.
 #[test]
 fn mirror_detects_a_restore_of_the_source_cluster() {
+    check_restore_is_detected(&["put lost 1"]);
+    check_restore_is_detected(&["put lost 1", "del kept"]);
+}
+
+fn check_restore_is_detected(lost_commands: &[&str]) {
     let mut from = GatehouseCluster::start(1, &[]);
     let to = GatehouseCluster::start(1, &[]);
     let [source, target] = [&from, &to].map(GatehouseCluster::addresses);
@@ -440,9 +474,10 @@ fn mirror_detects_a_restore_of_the_source_cluster() {
     assert_eq!(EtcdctlRunner::anonymous(&source).run(&save).code, 0);
     let mirror = MirrorProcess::start(&source, &target, &[]);
     mirror.wait_until_following();
-    set("lost");
-    eventually("the change to be mirrored", || {
-        block_on(async { GrpcTestClient::anonymous(&target).get("lost").await }).unwrap()
+    run_commands(&source, lost_commands);
+    eventually("the changes to be mirrored", || {
+        let [from, to] = [&source, &target].map(|at| run_commands(at, &["get k m"]));
+        (from == to).then_some(())
     });
     mirror.stop();
     let again = MirrorProcess::start(&source, &target, &[]);

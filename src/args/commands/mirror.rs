@@ -88,11 +88,11 @@ impl MirrorArgs {
     pub(crate) fn settings(self) -> Result<MirrorSettings, ArgsError> {
         let own = |certificate: Option<PathBuf>, key| certificate.zip(key);
         let login = |flag, own: Option<MirrorCredentials>| {
-            let flag = if own.is_some() { flag } else { "user" };
-            let login = own.or_else(|| self.user.clone());
             // An empty environment variable counts as unset.
-            let login = login.filter(|login| !login.name.is_empty());
-            match login {
+            let is_set = |login: &MirrorCredentials| !login.name.is_empty();
+            let own = own.filter(is_set);
+            let flag = if own.is_some() { flag } else { "user" };
+            match own.or_else(|| self.user.clone().filter(is_set)) {
                 Some(login) if login.password.is_none() => {
                     let reason = "the password is missing: NAME:PASSWORD";
                     Err(ArgsError::new(flag, login.name, reason))

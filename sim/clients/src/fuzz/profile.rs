@@ -118,6 +118,8 @@ impl FuzzProfile {
                 FuzzProfile::V2
             }
             Bug::MirrorFalseZero
+            | Bug::MirrorCopiesReplacedChange
+            | Bug::MirrorWaitsForPositionKey
             | Bug::MirrorRevertsMovedClients
             | Bug::MirrorCopiesLeaseExpiry => FuzzProfile::Mirror,
             Bug::AnonymousWritesProposed

@@ -3,6 +3,7 @@
 use super::check::describe;
 use super::context::{CALL_TIMEOUT, MirrorContext, now};
 use super::evidence::{ClientCall, ClientRequest, ClusterHistory, KeyState, POSITION_KEY, PREFIX};
+use gatehouse::mirror::POSITION_KEY_PREFIX;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, with_deadline};
 use gatehouse_clients::plan::{MirrorSide, MovingClient};
@@ -116,9 +117,22 @@ impl Client {
             _ => {
                 let count = self.rng.one_of(&[1, 1, 1, 4]);
                 let changes: BTreeMap<_, _> = (0..count).map(|_| self.random_change()).collect();
-                self.call(ClientRequest::Write(changes.into_iter().collect()))
-                    .await;
+                let mut changes: Vec<_> = changes.into_iter().collect();
+                if self.side == MirrorSide::Source {
+                    self.add_unusual_change(&mut changes);
+                }
+                self.call(ClientRequest::Write(changes)).await;
             }
+        }
+    }
+
+    /// Sometimes writes the key that the first change deletes, or writes only the position of another mirror.
+    fn add_unusual_change(&mut self, changes: &mut Vec<(String, KeyState)>) {
+        let state = Some(("unusual".to_owned(), 0));
+        if self.rng.chance(0.1) {
+            *changes = vec![(format!("{POSITION_KEY_PREFIX}other"), state)];
+        } else if changes[0].1.is_none() && self.rng.chance(0.3) {
+            changes.insert(0, (changes[0].0.clone(), state));
         }
     }
 
@@ -204,10 +218,11 @@ async fn send(
     let mut leases = LeaseClient::new(channel.clone());
     Ok(match *request {
         ClientRequest::Write(ref changes) => {
-            let txn = pb::TxnRequest {
-                success: changes.iter().cloned().map(operation).collect(),
-                ..Default::default()
-            };
+            // Only in nested transactions can a key be written and then deleted.
+            let nested = changes.iter().cloned().map(|change| pb::RequestOp {
+                request: Some(Request::RequestTxn(transaction(vec![operation(change)]))),
+            });
+            let txn = transaction(nested.collect());
             KvClient::new(channel).txn(txn).await?.into_inner().header
         }
         ClientRequest::Grant(id) => {
@@ -230,6 +245,13 @@ async fn send(
             }
         }
     })
+}
+
+fn transaction(success: Vec<pb::RequestOp>) -> pb::TxnRequest {
+    pb::TxnRequest {
+        success,
+        ..Default::default()
+    }
 }
 
 fn operation((key, state): (String, KeyState)) -> pb::RequestOp {
