@@ -148,7 +148,7 @@ impl FromStr for HttpUrl {
         };
         let address = address.strip_suffix('/').unwrap_or(address);
         if address.contains(['/', '?', '#', '@']) {
-            return Err("must be http://host:port, without a path");
+            return Err("must be http://host:port, without a path or a user");
         }
         let Some((host, port)) = address.rsplit_once(':') else {
             return Err("must include a port, as in http://host:port");

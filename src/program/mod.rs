@@ -27,6 +27,7 @@ use crate::args::input::{self, ParsedFlags};
 use crate::args::usage::usage_error;
 use crate::args::{Args, AuthTokenFlagValue, CertificateSource, ServerSettings};
 use clap::builder::Resettable;
+use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory as _, FromArgMatches as _};
 use data_dir::{STORE_FILE, create_private};
 use error::ProgramError;
@@ -109,16 +110,30 @@ fn parse_subcommand(words: &[OsString]) -> Option<CliSubcommand> {
     if !names.chain(["help"]).any(|name| first == name) {
         return None;
     }
-    let command = command.mut_args(|arg| {
-        // As in etcd, an empty variable counts as unset.
-        let value = arg.get_env().and_then(std::env::var_os);
-        match value {
-            Some(value) if value.is_empty() => arg.env(Resettable::Reset),
-            _ => arg,
+    let matches = without_empty_variables(command).try_get_matches();
+    let args = matches.and_then(|matches| Args::from_arg_matches(&matches));
+    let args = args.unwrap_or_else(|mut error| {
+        // A URL may contain a password.
+        if error
+            .get(ContextKind::InvalidValue)
+            .is_some_and(|value| value.to_string().contains('@'))
+        {
+            let hidden =
+                ContextValue::String("(hidden, because it may contain a password)".to_owned());
+            error.insert(ContextKind::InvalidValue, hidden);
         }
+        error.exit()
     });
-    let args = Args::from_arg_matches(&command.get_matches());
-    args.unwrap_or_else(|error| error.exit()).command
+    args.command
+}
+
+/// As in etcd, an empty environment variable counts as unset.
+fn without_empty_variables(command: clap::Command) -> clap::Command {
+    let command = command.mut_args(|arg| match arg.get_env().and_then(std::env::var_os) {
+        Some(value) if value.is_empty() => arg.env(Resettable::Reset),
+        _ => arg,
+    });
+    command.mut_subcommands(without_empty_variables)
 }
 
 /// Loads the JWT keys and TLS certificates that the flags name.

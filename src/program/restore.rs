@@ -18,6 +18,9 @@ use std::path::{Path, PathBuf};
 /// Subdirectory in which `gatehouse restore` builds the store if the data directory already exists.
 const STAGING_DIR: &str = "restoring";
 
+/// Suffix of the directory in which the store is built otherwise.
+const STAGING_SUFFIX: &str = ".restoring";
+
 /// etcd's default of `--bcrypt-cost`.
 const BCRYPT_COST: u32 = 10;
 
@@ -32,7 +35,7 @@ pub(super) fn run(args: RestoreArgs) -> Result<(), ProgramError> {
     let exists = exists_empty(&data_dir).map_err(unusable)?;
     let staging = match exists {
         true => data_dir.join(STAGING_DIR),
-        false => temp_path(&data_dir, ".restoring")?,
+        false => temp_path(&data_dir, STAGING_SUFFIX)?,
     };
     let (mut backup, locked) = open_source(&restore)?;
     warn_of_unused_flags(&restore, locked.is_some(), backup.has_checksum());
@@ -76,9 +79,16 @@ pub(super) fn build_store(
 /// Returns an error if `gatehouse restore` began to write to `data_dir` but did not finish. Without this check, the
 /// member would start without data.
 pub(super) fn reject_unfinished(data_dir: &Path) -> io::Result<()> {
-    if data_dir.join(STAGING_DIR).is_dir() && !data_dir.join(STORE_FILE).exists() {
-        let reason = "a restore into it has not finished; empty the directory and run `gatehouse restore` again";
-        return Err(io::Error::other(reason));
+    let mut sibling = data_dir.components().collect::<PathBuf>().into_os_string();
+    sibling.push(STAGING_SUFFIX);
+    let mut staging = [data_dir.join(STAGING_DIR), sibling.into()].into_iter();
+    if let Some(staging) = staging.find(|staging| staging.is_dir())
+        && !data_dir.join(STORE_FILE).exists()
+    {
+        return Err(io::Error::other(format!(
+            "a restore into it has not finished; remove {} and run `gatehouse restore` again",
+            staging.display()
+        )));
     }
     Ok(())
 }

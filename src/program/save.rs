@@ -8,9 +8,9 @@ use crate::args::commands::backup::SnapshotSaveArgs;
 use gatehouse::node::{self, BackupStream};
 use gatehouse::platform::Disk;
 use gatehouse::storage::BackupError;
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 
 /// Writes a backup of the member in `data_dir` to `file`. The backup is made from a copy of the member's files, so the
@@ -19,6 +19,10 @@ use std::path::Path;
 pub(super) fn save(
     SnapshotSaveArgs { file, data_dir }: &SnapshotSaveArgs,
 ) -> Result<(), ProgramError> {
+    if is_store_file(file) && file.exists() && file.with_file_name(STORE_FILE).exists() {
+        let reason = io::Error::other("that name belongs to the store in the same directory");
+        return Err(ProgramError::backup(file, BackupError::Failed(reason)));
+    }
     let temp_dir = temp_path(file, ".part")?;
     let copied = create_private(&temp_dir).and_then(|()| copy_store_files(data_dir, &temp_dir));
     let saved = match copied {
@@ -29,6 +33,10 @@ pub(super) fn save(
     let _ = fs::remove_dir_all(&temp_dir);
     saved?;
     print_line(format_args!("snapshot saved at {}", file.display()))
+}
+
+fn is_store_file(path: &Path) -> bool {
+    path.file_stem() == Path::new(STORE_FILE).file_stem()
 }
 
 /// Copies a member's store files to the directory `to`. Fails if another process has the store open.
@@ -44,11 +52,13 @@ fn copy_store_files(data_dir: &Path, to: &Path) -> io::Result<()> {
             "another process is using it; to back up a running member, use `etcdctl snapshot save`";
         io::Error::new(io::ErrorKind::ResourceBusy, reason)
     })?;
-    let stem = Path::new(STORE_FILE).file_stem();
     for entry in fs::read_dir(data_dir)? {
         let path = entry?.path();
-        if path.file_stem() == stem && path.is_file() {
-            fs::copy(&path, to.join(path.file_name().unwrap_or_default()))?;
+        if is_store_file(&path) && path.is_file() {
+            let copy = to.join(path.file_name().unwrap_or_default());
+            fs::copy(&path, &copy)?;
+            // The copy is opened for writing, even if the original is read-only.
+            fs::set_permissions(copy, Permissions::from_mode(0o600))?;
         }
     }
     Ok(())

@@ -19,6 +19,25 @@ fn restore(snapshot: &Path, data_dir: &Path, flags: &[&str]) -> Output {
 }
 
 #[test]
+fn restore_ignores_empty_variables_and_hides_the_password_of_a_url() {
+    let directory = tempfile::TempDir::new().unwrap();
+    let (snapshot, data_dir) = (testdata_path("etcd/3.6.db"), directory.path().join("new"));
+    let url = "--initial-advertise-peer-urls=http://root:s3cret@127.0.0.1:2380";
+    let rejected = restore(&snapshot, &data_dir, &[url]);
+    let stderr = String::from_utf8(rejected.stderr).unwrap();
+    assert!(
+        stderr.contains("or a user") && !stderr.contains("s3cret"),
+        "{stderr}"
+    );
+    let mut command = gatehouse();
+    command.args(["snapshot", "restore"]).arg(snapshot);
+    command.env("ETCD_DATA_DIR", data_dir);
+    command.envs(["ETCD_NAME", "ETCD_WAL_DIR", "ETCD_INITIAL_CLUSTER"].map(|name| (name, "")));
+    let output = run_to_exit(command);
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
 fn member_starts_after_a_restore_without_cluster_flags() {
     let mut cluster = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
     let member = &mut cluster.members[0];
@@ -36,7 +55,10 @@ fn member_starts_after_a_restore_without_cluster_flags() {
         &restore(&snapshot, &member.data_dir, &[]),
         "is not empty: it contains `restoring`",
     );
-    fs::remove_dir(unfinished).unwrap();
+    let sibling = format!("{}.restoring", member.data_dir.display());
+    fs::rename(unfinished, &sibling).unwrap();
+    assert_failed(&run_to_exit(member.command()), &sibling);
+    fs::remove_dir(sibling).unwrap();
 
     let output = restore(&snapshot, &member.data_dir, &[]);
     assert!(output.status.success(), "{output:?}");

@@ -7,6 +7,15 @@ use crate::args::table::{FlagDefinition, FlagSupportLevel, FlagValueType};
 use crate::args::usage::usage_error;
 use std::collections::BTreeMap;
 
+/// Flags for which etcd replaces 0 by the default.
+const ZERO_MEANS_DEFAULT: [&str; 5] = [
+    "auth-token-ttl",
+    "bcrypt-cost",
+    "max-concurrent-streams",
+    "snapshot-count",
+    "watch-progress-notify-interval",
+];
+
 /// The value that applies to each flag after all sources, such as the command line and the environment, have been
 /// merged. The map is keyed by flag name.
 #[derive(Debug)]
@@ -70,10 +79,14 @@ impl MergedFlagValues {
         let is_set = move |given: &&UserSuppliedFlagValue| {
             !given.value.is_empty() || !is_text(given.flag.value) || may_be_empty(given.flag.name)
         };
+        let selects_default = |given: &&UserSuppliedFlagValue| {
+            ZERO_MEANS_DEFAULT.contains(&given.flag.name)
+                && (given.value == "0" || given.value == "0s")
+        };
         self.0
             .values()
             .filter(|given| matches!(given.flag.support, FlagSupportLevel::Supported))
-            .filter(is_set)
+            .filter(move |given| is_set(given) && !selects_default(given))
     }
 
     /// Returns a description of each flag that the user gave but that Gatehouse ignores. Each description names the
@@ -83,6 +96,13 @@ impl MergedFlagValues {
     /// Returns a usage error if a value is invalid, or if a flag is unsupported and would be unsafe to ignore.
     pub(super) fn ignored_flags(&self) -> Result<Vec<String>, clap::Error> {
         let mut found = Vec::new();
+        if let Some(given) = self
+            .get("auth-token")
+            .filter(|given| given.value.is_empty())
+        {
+            let why = "it is empty; unlike in etcd, users can still log in with a password";
+            found.push(format!("{} ({why})", given.label()));
+        }
         for given in self.0.values() {
             let FlagDefinition { value, support, .. } = given.flag;
             let (FlagSupportLevel::Ignored {

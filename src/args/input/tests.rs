@@ -50,6 +50,20 @@ fn command_line_follows_the_syntax_of_the_go_flag_package() {
 }
 
 #[test]
+fn zero_selects_the_default_where_it_does_in_etcd() {
+    let args = |line| format!("{:?}", read_all(line, &[]).unwrap().args);
+    let zeros = "--auth-token-ttl=0 --bcrypt-cost=0 --max-concurrent-streams=0 --snapshot-count=0 \
+                 --experimental-watch-progress-notify-interval=0s";
+    assert_eq!(args(zeros), args(""));
+}
+
+#[test]
+fn empty_auth_token_causes_a_warning() {
+    let warnings = read_all("--auth-token=", &[]).unwrap().warnings.concat();
+    assert!(warnings.contains("can still log in"), "{warnings}");
+}
+
+#[test]
 fn command_line_flags_override_environment_variables() {
     let environment = [
         ("ETCD_NAME", "of-variable"),

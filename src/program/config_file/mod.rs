@@ -32,14 +32,24 @@ pub(crate) fn read(
     let mut file = ConfigFileReader { path, warnings };
     let entries =
         yaml::entries(&text).map_err(|(location, reason)| file.error(location, &reason))?;
-    let mut given = Vec::new();
+    let mut given: Vec<UserSuppliedFlagValue> = Vec::new();
     for entry in &entries {
         let key = entry.key.to_lowercase();
         match (&entry.value, blocks::find(&key)) {
             (YamlValue::Null, Some(_)) => {}
             (YamlValue::Mapping(inner), Some(block)) => {
                 for entry in inner {
-                    given.extend(file.flag_input(entry, block.flag(&entry.key.to_lowercase()))?);
+                    let new = file.flag_input(entry, block.flag(&entry.key.to_lowercase()))?;
+                    if let Some(new) = &new
+                        && given
+                            .iter()
+                            .any(|old| old.name == new.name && old.value != new.value)
+                    {
+                        let reason =
+                            format!("an earlier key has set '{}' to another value", new.name);
+                        return Err(file.error(entry.location, &reason));
+                    }
+                    given.extend(new);
                 }
             }
             (_, Some(_)) => {
@@ -177,6 +187,13 @@ impl ConfigFileReader<'_> {
             YamlValue::List(items)
                 if matches!(flag.value, FlagValueType::List | FlagValueType::Urls) =>
             {
+                let has_comma = |item: &YamlValue| matches!(item, YamlValue::Scalar(text) if text.contains(','));
+                // Split at the comma, the name would admit other certificates.
+                if name.contains("-cert-allowed-") && items.iter().any(has_comma) {
+                    return Err(
+                        self.error(entry.value_location, "a name with a comma is not supported")
+                    );
+                }
                 let reason = "a YAML list may contain only scalar values";
                 join_scalars(items).ok_or_else(|| self.error(entry.value_location, reason))?
             }

@@ -199,6 +199,14 @@ fn config_file_errors_name_line_and_column() {
             "duplicate key 'name', first set in line 1 (line 2, column 1 of FILE)",
         ),
         (
+            "peer-transport-security:\n  trusted-ca-file: a\n  peer-trusted-ca-file: ''\n",
+            "an earlier key has set 'peer-trusted-ca-file' to another value (line 3, column 3 of FILE)",
+        ),
+        (
+            "peer-transport-security:\n  allowed-cn: ['Acme, Inc.']\n",
+            "a name with a comma is not supported (line 2, column 15 of FILE)",
+        ),
+        (
             "name: [a]\n",
             "'name' takes one value (line 1, column 7 of FILE)",
         ),
