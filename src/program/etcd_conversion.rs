@@ -102,6 +102,9 @@ fn convert(settings: &ServerSettings) -> Result<(), ProgramError> {
         apply_uncommitted: false,
         bcrypt_cost: config.bcrypt_cost,
     })?;
+    for warning in &etcd.warnings {
+        tracing::warn!("{warning}");
+    }
     if etcd.membership.kind == EtcdDataDirOrigin::Replicated {
         let steps = steps_for_larger_cluster(settings, &etcd.membership);
         return Err(unusable(io::Error::other(steps)));
@@ -117,7 +120,7 @@ fn convert(settings: &ServerSettings) -> Result<(), ProgramError> {
     for note in &etcd.notes {
         tracing::info!("{note}");
     }
-    for warning in etcd.warnings.iter().chain(&remarks) {
+    for warning in &remarks {
         tracing::warn!("{warning}");
     }
     if staging.exists() {

@@ -74,7 +74,9 @@ impl State {
         let is_unfiltered = read.mod_revision == (0, 0) && read.create_revision == (0, 0);
         let listed = match usize::try_from(read.limit) {
             _ if read.count_only => 0,
-            Ok(page) if (1..limit).contains(&page) && is_unfiltered && read.sort.is_none() => page,
+            Ok(page @ 1..) if is_unfiltered && read.sort.is_none() => {
+                page.min(self.keys_in(&read.range))
+            }
             _ => self.keys_in(&read.range),
         };
         // Every response has a count, which looks up each key that has changed after the revision.

@@ -478,7 +478,9 @@ pub(super) async fn check_removed_members(context: &RunContext) -> Result<(), St
     // The cluster forgets the address of a removed member, so that member has to ask.
     let can_reach_a_member = |member| {
         let runs = |peer| cluster.must_serve(peer) || cluster.is_running_learner(peer);
-        (1..=cluster.size()).any(|peer| runs(peer) && recorder.knows(member, peer))
+        let is_initial = |peer| peer <= context.plan.cluster.members;
+        let knows = |peer| recorder.knows(member, peer).unwrap_or(is_initial(peer));
+        (1..=cluster.size()).any(|peer| runs(peer) && knows(peer))
     };
     let is_running = |member: &u64| {
         recorder.is_removed(*member)

@@ -81,10 +81,10 @@ impl MembershipTracker {
         ids.extend(state.members().map(|(id, _)| id));
     }
 
-    /// Whether `machine` has `peer` among its members. A machine that has published no state may know every peer.
-    pub(super) fn knows(&self, machine: u64, peer: u64) -> bool {
-        let ids = self.known_ids.get(&machine);
-        ids.is_none_or(|ids| ids.iter().any(|id| self.machine(*id) == Some(peer)))
+    /// Whether `machine` has `peer` among its members, or `None` if it has published no state.
+    pub(super) fn knows(&self, machine: u64, peer: u64) -> Option<bool> {
+        let ids = self.known_ids.get(&machine)?;
+        Some(ids.iter().any(|id| self.machine(*id) == Some(peer)))
     }
 
     /// Adopts the membership that an etcd member reports, unless another has reported a newer one.

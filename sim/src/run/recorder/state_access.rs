@@ -27,8 +27,8 @@ impl HistoryRecorder {
         self.record().events.iter().any(is_start)
     }
 
-    /// Whether `machine` can contact `peer`, judging by the members in its state.
-    pub(crate) fn knows(&self, machine: u64, peer: u64) -> bool {
+    /// Whether `machine` has `peer` among its members, or `None` if it has published no state.
+    pub(crate) fn knows(&self, machine: u64, peer: u64) -> Option<bool> {
         self.record().members.knows(machine, peer)
     }
 

@@ -139,6 +139,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn commas_in_a_string_do_not_count_as_values() {
+        let commas = ",".repeat(100_001);
+        let is_rejected = |start| has_too_many_values(format!("{start}{commas}").as_bytes());
+        assert_eq!([r#"["\""#, r#"["\\""#].map(is_rejected), [false, true]);
+    }
+
+    #[test]
     fn json_request_may_have_unknown_fields_but_not_unknown_enum_values() {
         let read = |text: &str| {
             let txn = method("etcdserverpb.KV", "Txn").unwrap().input();

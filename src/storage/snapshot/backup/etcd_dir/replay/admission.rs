@@ -48,14 +48,19 @@ impl EtcdPermissionChecks<'_> {
                 });
                 self.is_admin() && (has_keys || self.early_release && grant.perm.is_some())
             }
-            // etcd 3.4 logs the password. Its current releases fail to hash one that bcrypt would cut off.
-            EtcdMutation::UserAdd(pb::AuthUserAddRequest { password, .. })
-            | EtcdMutation::UserChangePassword(pb::AuthUserChangePasswordRequest {
-                password,
-                ..
-            }) => self.is_admin() && (password.len() <= BCRYPT_BYTES_MAX || self.early_release),
+            EtcdMutation::UserAdd(add) if !add.options.is_some_and(|it| it.no_password) => {
+                self.is_admin() && self.can_hash(&add.password, &add.hashed_password)
+            }
+            EtcdMutation::UserChangePassword(change) => {
+                self.is_admin() && self.can_hash(&change.password, &change.hashed_password)
+            }
             _ => self.is_admin(),
         }
+    }
+
+    /// etcd 3.4 logs no hash. Its current releases reject a password that bcrypt would cut off.
+    fn can_hash(&self, password: &str, hashed: &str) -> bool {
+        !hashed.is_empty() || password.len() <= BCRYPT_BYTES_MAX || self.early_release
     }
 
     fn needs_space(&self, txn: &pb::TxnRequest) -> bool {
