@@ -142,8 +142,10 @@ impl Subtree {
         bounds: KeyScanBounds<'_>,
         visit: &mut impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        let changed = self.stats.last_changed;
-        if changed < bounds.since || (self.stats.live == 0 && Some(changed) <= bounds.deleted_by) {
+        if self.stats.last_changed < bounds.since {
+            return ControlFlow::Continue(());
+        }
+        if self.stats.live == 0 && Some(self.stats.last_changed) <= bounds.deleted_by {
             return ControlFlow::Continue(());
         }
         match &*self.node {
