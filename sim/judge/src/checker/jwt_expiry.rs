@@ -20,12 +20,26 @@ const SECOND_US: i64 = 1_000_000;
 /// Whether the call's JWT was expired at some time during the call, according to the clock of the member that handled
 /// the call.
 pub(super) fn may_be_expired(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
-    let signed = call.token.and_then(|login| evidence.run.signed.get(&login));
+    time_past_expiry_us(evidence, call).is_some_and(|(_, most)| most >= -ROUNDING_US)
+}
+
+/// Like [`may_be_expired`], for a JWT that was expired throughout the call.
+pub(super) fn is_expired(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+    time_past_expiry_us(evidence, call).is_some_and(|(least, _)| least >= ROUNDING_US)
+}
+
+/// Returns the least and the most by which the member's clock was past the expiry of the call's JWT during the call.
+fn time_past_expiry_us(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<(i64, i64)> {
+    let expires_us = evidence.run.signed.get(&call.token?)?.expires_us;
     let until_us = (evidence.log.handled_by(call)).map_or(u64::MAX, |end| end.at_us);
-    let (_, latest) = evidence
-        .clocks
-        .reading_range(call.member, call.invoked.at_us, until_us);
-    signed.is_some_and(|signed| latest.saturating_add(ROUNDING_US) >= signed.expires_us)
+    let (earliest, latest) =
+        evidence
+            .clocks
+            .reading_range(call.member, call.invoked.at_us, until_us);
+    Some((
+        earliest.saturating_sub(expires_us),
+        latest.saturating_sub(expires_us),
+    ))
 }
 
 /// Checks JWT expiry against the members' clocks. No member may accept a JWT that has expired on its clock. Each JWT

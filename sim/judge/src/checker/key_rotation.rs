@@ -12,7 +12,6 @@ use super::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, des
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::TokenUse;
 use crate::record::{HistoryEventKind, Op, Outcome};
-use crate::words;
 
 /// Whether the member that handled `call` may have been unable to verify the call's JWT. This is the case if, at some
 /// time during the call, the JWT's signing key was not among the keys that the member trusted.
@@ -29,7 +28,7 @@ pub(super) fn may_be_untrusted(evidence: &IndexedHistory<'_>, call: &ClientCall<
 /// Checks four rules of JWT key rotation:
 /// - A member accepts a JWT only if it trusts the key that signed the JWT.
 /// - A member signs new JWTs with the signing key that it has currently loaded.
-/// - A watch receives no new changes once its member has stopped trusting the key that signed the watch's JWT.
+/// - A stream or a waiting lock call sees no new changes once its member has stopped trusting the key of its JWT.
 /// - Such a watch ends, even if its keys do not change.
 pub(super) fn check<'u>(
     evidence: &IndexedHistory<'_>,
@@ -42,7 +41,7 @@ pub(super) fn check<'u>(
     let accepted = uses.filter_map(|used| check_use(evidence, *used));
     let calls = evidence.run.calls.values();
     let others = calls
-        .filter_map(|call| check_login(evidence, call).or_else(|| check_watch(evidence, call)));
+        .filter_map(|call| check_login(evidence, call).or_else(|| check_late_data(evidence, call)));
     let calls = evidence.run.calls.values();
     let open_watches = calls.filter_map(|call| check_watch_ends(evidence, call));
     for violation in accepted.chain(others).chain(open_watches) {
@@ -111,16 +110,19 @@ fn check_login(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<P
     })
 }
 
-/// Returns a violation if `call` is a watch that kept running after the signing key of its JWT was removed. Once the
-/// watch's member has stopped trusting that signing key, the watch must not receive events for later writes.
-fn check_watch(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<PropertyViolation> {
+/// Returns a violation if `call` is a stream or a waiting lock call whose response depends on a write that was made after
+/// its member had stopped trusting the signing key of its JWT.
+fn check_late_data(
+    evidence: &IndexedHistory<'_>,
+    call: &ClientCall<'_>,
+) -> Option<PropertyViolation> {
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
-    let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {
+    let ((end, _), (revision, write)) = (call.returned?, evidence.last_write_received(call)?);
+    // `docs/jwt.md`: "A call that it accepted before may still finish". A lock call waits only after it has joined.
+    let joined = evidence.first_step_entry(call);
+    if joined.is_some_and(|joined| joined.applied.index >= write.applied.index) {
         return None;
-    };
-    let last = reply.watched.as_ref()?.changes.last()?;
-    let mut entries = evidence.log.entries();
-    let write = entries.find(|entry| entry.applied.kv_revision >= last.revision)?;
+    }
     // While auth is disabled, a member ignores a JWT that it cannot verify, and the caller may watch anonymously.
     let is_late = write.applied.auth_enabled
         && write.first_applied > call.invoked
@@ -129,9 +131,8 @@ fn check_watch(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<P
         event: end.event,
         property: "P13",
         sentence: format!(
-            "{} received {}, which was written after n{} had removed key {key}, the key of its JWT (from call {token})",
+            "{} received revision {revision}, which was written after n{} had removed key {key}, the key of its JWT (from call {token})",
             describe::call(call),
-            words::change(last),
             call.member
         ),
         calls: vec![call.number, token],

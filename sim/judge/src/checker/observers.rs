@@ -27,6 +27,8 @@ struct OpenElectionObserveCall {
     /// Number of elements at the start of `leaders` that the Observe call is allowed to receive. The remaining elements
     /// were written after the caller lost read permission.
     permitted_len: usize,
+    /// Whether the caller has lost that permission. A later grant does not revive the stream.
+    is_revoked: bool,
 }
 
 impl ElectionObserveRpcChecker {
@@ -61,6 +63,7 @@ impl ElectionObserveRpcChecker {
                 watcher: pass.model.watcher(pass.evidence.run.call(*number).caller()),
                 leaders: Vec::new(),
                 permitted_len: 0,
+                is_revoked: false,
             });
         }
         for observer in &mut self.open {
@@ -75,7 +78,8 @@ impl ElectionObserveRpcChecker {
             if leader != observer.leaders.last() {
                 observer.leaders.extend(leader.cloned());
             }
-            if pass.model.check_watch(&observer.watcher, call.op).is_ok() {
+            observer.is_revoked |= pass.model.check_watch(&observer.watcher, call.op).is_err();
+            if !observer.is_revoked {
                 observer.permitted_len = observer.leaders.len();
             }
         }

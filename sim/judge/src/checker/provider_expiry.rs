@@ -5,7 +5,7 @@ use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use super::jwt_expiry::{ROUNDING_US, may_be_expired};
-use crate::record::{HistoryEventKind, IssuedJwt, Op, Outcome};
+use crate::record::{HistoryEventKind, IssuedJwt, Op};
 
 /// Error that ends a stream whose token has expired.
 const EXPIRED: &str = "etcdserver: the watch's token has expired; open it again with a new token";
@@ -46,6 +46,8 @@ struct RunningCall<'e> {
     token: &'e IssuedJwt,
     /// The entry at which the stream was opened, or with which the caller joined the queue of the lock.
     accepted: &'e AgreedLogEntry<'e>,
+    /// Whether the member has certainly used the token. While auth is disabled, it ignores an invalid one.
+    is_identified: bool,
     end_us: u64,
 }
 
@@ -56,11 +58,9 @@ impl<'e> RunningCall<'e> {
         token: &'e IssuedJwt,
         end_us: u64,
     ) -> Option<RunningCall<'e>> {
-        // While auth is disabled, a member ignores a token that is invalid, and the call is anonymous.
         let accepted = match call.op {
             Op::Watch { .. } | Op::WatchWith { .. } | Op::Observe { .. } if call.is_ok() => {
-                let opened = evidence.log.entry(evidence.view_index(call)?);
-                opened.filter(|entry| entry.applied.auth_enabled)?
+                evidence.log.entry(evidence.view_index(call)?)?
             }
             Op::Lock { .. } | Op::Campaign { .. } => {
                 let joined = evidence.first_step_entry(call);
@@ -73,6 +73,8 @@ impl<'e> RunningCall<'e> {
             call,
             token,
             accepted,
+            is_identified: accepted.applied.auth_enabled
+                || matches!(call.op, Op::Lock { .. } | Op::Campaign { .. }),
             end_us,
         })
     }
@@ -89,20 +91,16 @@ impl<'e> RunningCall<'e> {
 
     /// Describes a response that depends on a write after the expiry, if the call got one.
     fn late_data(&self) -> Option<String> {
-        let Some((_, Outcome::Ok(reply))) = self.call.returned else {
+        let (revision, write) = self.evidence.last_write_received(self.call)?;
+        // An anonymous stream ends when auth is enabled.
+        let needs_token = self.is_identified || write.applied.auth_enabled;
+        if !needs_token || write.applied.index <= self.accepted.applied.index {
             return None;
+        }
+        let what = match self.call.op {
+            Op::Lock { .. } | Op::Campaign { .. } => "succeeded at",
+            _ => "received",
         };
-        let (revision, what) = match self.call.op {
-            Op::Lock { .. } | Op::Campaign { .. } => (reply.revision, "succeeded at"),
-            Op::Observe { .. } => (
-                reply.kvs.iter().map(|kv| kv.mod_revision).max()?,
-                "received",
-            ),
-            _ => (reply.watched.as_ref()?.changes.last()?.revision, "received"),
-        };
-        let mut entries = self.evidence.log.entries();
-        let write = entries.find(|entry| entry.applied.kv_revision >= revision);
-        let write = write.filter(|write| write.applied.index > self.accepted.applied.index)?;
         let expired_ms = self.expired_ms(write.first_applied.at_us)?;
         Some(format!(
             "{what} revision {revision}, which was written {expired_ms} ms after its token (from call {}) had expired on n{}'s clock",
@@ -124,7 +122,7 @@ impl<'e> RunningCall<'e> {
             ClusterInstabilityPeriods::of(self.evidence.history)
                 .is_stable_between(since_us.saturating_sub(SLACK_US), self.end_us)
         };
-        (began_us <= since_us && !has_restarted && is_stable()).then(|| {
+        (self.is_identified && began_us <= since_us && !has_restarted && is_stable()).then(|| {
             format!(
                 "was still running {} ms after its token (from call {}) had expired on n{}'s clock",
                 expired_ms.saturating_add_unsigned(SLACK_US / 1_000),

@@ -5,11 +5,13 @@
 //! replay are collected for later checks.
 
 use super::attribution::{self, ExpectedAndActualDecision, disclosure, responses};
+use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{RaftLogReplayState, TokenUse};
 use crate::model::Refusal;
 use crate::record::Outcome;
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -80,12 +82,14 @@ impl ReadResponseChecker {
     }
 
     /// Checks that reads on one member never go back in time. A member must not serve an older state than it has served
-    /// before, even after a restart. A new member must not serve any read before it has caught up.
+    /// before, even after a restart, nor one that it has left long ago. A new member must not serve any read before it
+    /// has caught up.
     fn check_monotonic_reads(
         &mut self,
         evidence: &IndexedHistory<'_>,
         findings: &mut CheckFindings,
     ) {
+        let disturbances = LazyCell::new(|| ClusterInstabilityPeriods::of(evidence.history));
         for call in evidence
             .run
             .calls
@@ -96,15 +100,35 @@ impl ReadResponseChecker {
                 continue;
             };
             let (number, floor) = (&call.number, evidence.bounds.of_call(call.number).floor);
-            if served.index >= floor {
-                continue;
-            }
+            let (member, index) = (served.member, served.index);
+            // A member publishes its state a little after it has reported an entry as applied.
+            let left = evidence
+                .applied_indices
+                .first_reaching(member, index.saturating_add(1), 0);
+            let left = left.filter(|left| {
+                let due_us = left.at_us.saturating_add(SLACK_US);
+                let is_late = |due_us| due_us < call.invoked.at_us;
+                is_late(due_us)
+                    // The faults are healed at the time of the last response.
+                    && disturbances.is_stable_between(left.at_us, end.at_us.saturating_sub(1))
+                    && disturbances
+                        .extend_for_deletions(due_us)
+                        .is_some_and(is_late)
+            });
+            let reason = match left {
+                _ if index < floor => format!(
+                    "either n{member} had already served index {floor}, or the cluster had reached index {floor} \
+                     before this member joined"
+                ),
+                Some(left) => format!(
+                    "n{member} had applied a later one at {}",
+                    describe::time(left)
+                ),
+                None => continue,
+            };
             let sentence = format!(
-                "{} was served from index {}, which is too old: either n{} had already served index {floor}, or \
-                 the cluster had reached index {floor} before this member joined",
-                describe::call(call),
-                served.index,
-                served.member
+                "{} was served from index {index}, which is too old: {reason}",
+                describe::call(call)
             );
             let violation = PropertyViolation {
                 event: end.event,
@@ -112,7 +136,7 @@ impl ReadResponseChecker {
                 sentence,
                 calls: vec![*number],
             };
-            if self.served.binary_search(&(served.index, *number)).is_ok() {
+            if index < floor && self.served.binary_search(&(index, *number)).is_ok() {
                 self.mismatches.insert(*number, violation);
             } else {
                 findings.record(violation);

@@ -1,11 +1,13 @@
-//! Checks histories in every supported Jepsen format against their expected verdicts.
+//! Checks stored histories, in every supported format, against their expected verdicts.
 //!
 //! `examples/` holds small histories. The environment variable `GATEHOUSE_HISTORIES` may name a folder with further
 //! histories, which are then checked too. That folder needs a `verdicts.tsv`, in which each line has a file name, a
 //! tab, and whether the history is linearizable.
 
+use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::jepsen::{DataModel, HistoryFormat, JepsenHistory};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::verdict_of;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -190,4 +192,19 @@ fn verdicts_match_those_of_other_linearizability_checkers() {
     }
     assert!(checked > 0, "verdicts.tsv lists no history");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Each file is the history of a correct run, edited to violate the property with which its name begins.
+#[test]
+fn each_edited_history_violates_its_property() {
+    let files = std::fs::read_dir(folder().with_file_name("violations")).unwrap();
+    let paths: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
+    assert!(!paths.is_empty());
+    for path in paths {
+        let name = path.file_name().unwrap().to_string_lossy();
+        let verdict = verdict_of(&load_history(&path).unwrap());
+        let found = (verdict.kind, verdict.property.as_deref());
+        let expected = (VerdictKind::Violation, name.split('-').next());
+        assert_eq!(found, expected, "{name}: {}", verdict.sentence);
+    }
 }

@@ -25,7 +25,7 @@ pub(crate) use run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
 
 use crate::checker::findings::CheckFindings;
 use crate::clocks::MemberClocks;
-use crate::record::{History, Op, SimpleTokenSettings};
+use crate::record::{History, Op, Outcome, SimpleTokenSettings};
 
 /// A history together with the read-only lookup structures that all checks share.
 ///
@@ -84,5 +84,26 @@ impl<'h> IndexedHistory<'h> {
         }
         let decided_there = call.reveals_state() && (is_read(call.op) || !call.is_ok());
         decided_there.then_some(call.served?.index)
+    }
+
+    /// Returns the latest revision that a stream has delivered, or at which a Lock or Campaign call has succeeded, and
+    /// the entry that wrote it.
+    pub(crate) fn last_write_received(
+        &self,
+        call: &ClientCall<'_>,
+    ) -> Option<(i64, &AgreedLogEntry<'_>)> {
+        let Some((_, Outcome::Ok(reply))) = call.returned else {
+            return None;
+        };
+        let revision = match call.op {
+            Op::Lock { .. } | Op::Campaign { .. } => reply.revision,
+            Op::Observe { .. } => reply.kvs.iter().map(|kv| kv.mod_revision).max()?,
+            _ => reply.watched.as_ref()?.changes.last()?.revision,
+        };
+        let mut entries = self.log.entries();
+        Some((
+            revision,
+            entries.find(|entry| entry.applied.kv_revision >= revision)?,
+        ))
     }
 }

@@ -12,7 +12,7 @@ use super::findings::CheckFindings;
 use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
-use crate::model::Keyspace;
+use crate::model::{Keyspace, Refusal};
 use crate::record::{Op, Outcome, ReturnedKeyValue, place_key};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -145,7 +145,7 @@ impl LockQueueChecker {
             };
             let why = match (call.op, acquire_target(call.op)) {
                 _ if !may_acquire(pass, call) => {
-                    "its user had lost permission for the lock or election before the call's key became first in the queue"
+                    "its user had lost the token or the permission for the lock or election before the call's key became first in the queue"
                         .to_owned()
                 }
                 (_, Some((name, _))) => match keys.holder(name) {
@@ -311,11 +311,14 @@ fn has_own_key(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
 }
 
 /// Whether the user that sent a waiting Lock or Campaign call still has the permissions for that call. The user must be
-/// allowed to read the queue of waiters, and to write the call's own key in this queue.
+/// allowed to read the queue of waiters, and to write the call's own key in this queue. Its token may have expired, but
+/// must not have been revoked.
 fn may_acquire(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let (accounts, user) = (pass.model.accounts(), pass.evidence.run.user_of(call));
     let place = acquire_target(call.op).and_then(|_| call.op.place());
-    !accounts.is_enabled() || place.is_none_or(|place| accounts.may(user, &place))
+    let is_revoked =
+        || pass.model.decide(call.caller().waiting(), call.op) == Err(Refusal::InvalidToken);
+    !accounts.is_enabled() || place.is_none_or(|place| accounts.may(user, &place) && !is_revoked())
 }
 
 /// Whether the outcome of a lock or election call is correct for one state of the key-value store. `keys` is that

@@ -85,7 +85,7 @@ pub(super) fn apply_login(
         );
         return Err(ModelDivergence);
     }
-    compare_answer(findings, entry, call);
+    compare_answer(pass, findings, entry, call);
     Ok(())
 }
 
@@ -160,18 +160,33 @@ fn check_rejected_password(
     })
 }
 
-fn compare_answer(findings: &mut CheckFindings, entry: &AgreedLogEntry<'_>, call: &ClientCall<'_>) {
-    let Some((end, Outcome::Refused { message, .. })) = call.known_outcome() else {
+fn compare_answer(
+    pass: &RaftLogReplayState<'_>,
+    findings: &mut CheckFindings,
+    entry: &AgreedLogEntry<'_>,
+    call: &ClientCall<'_>,
+) {
+    let Some((end, outcome)) = call.known_outcome() else {
         return;
     };
-    if !entry.is_ok() {
-        return;
-    }
-    let sentence = format!(
-        "{} was refused (`{}`), but its token was issued at index {}",
-        describe::call(call),
-        message.escape_debug(),
-        entry.applied.index
+    let (index, deciding) = (
+        entry.applied.index,
+        pass.evidence.log.deciding_entry(call.number),
     );
-    findings.violation(end.event, "P1", &sentence, vec![call.number]);
+    let is_deciding = deciding.is_some_and(|deciding| deciding.applied.index == index);
+    let (property, problem) = match outcome {
+        Outcome::Refused { message, .. } if entry.is_ok() => {
+            let message = message.escape_debug();
+            (
+                "P1",
+                format!("was refused (`{message}`), but its token was issued"),
+            )
+        }
+        Outcome::Ok(_) if is_deciding && !entry.is_ok() => {
+            ("P5", "returned a token, but was refused".to_owned())
+        }
+        _ => return,
+    };
+    let sentence = format!("{} {problem} at index {index}", describe::call(call));
+    findings.violation(end.event, property, &sentence, vec![call.number]);
 }

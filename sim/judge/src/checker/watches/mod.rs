@@ -130,7 +130,10 @@ impl WatchChecker {
                     || key_rotation::may_be_untrusted(pass.evidence, call));
             let ended =
                 watched(call).and_then(|watched| Refusal::from_message(watched.ended.as_ref()?));
-            let watcher = match may_be_ignored && ended == Some(Refusal::UserEmpty) {
+            let was_ignored = may_be_ignored
+                && (ended == Some(Refusal::UserEmpty)
+                    || jwt_expiry::is_expired(pass.evidence, call));
+            let watcher = match was_ignored {
                 true => WatcherIdentity::Anonymous,
                 false => pass.model.watcher(call.caller()),
             };
@@ -323,11 +326,8 @@ impl OpenWatch {
         watched: &WatchCallResult,
         too_late: bool,
     ) -> Option<WatchViolation> {
-        let (end, _) = call.returned?;
-        let reached = pass
-            .evidence
-            .applied_indices
-            .of_member(call.member, end.event);
+        // The applied index at the end of the call may be lower, after a restart.
+        let reached = pass.evidence.applied_indices.max_during(call);
         let lost = self.lost.filter(|lost| lost.index <= reached);
         if let Some(lost) = lost {
             let mut changes = watched.changes.iter();
