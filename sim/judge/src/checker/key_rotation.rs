@@ -118,13 +118,20 @@ fn check_late_data(
 ) -> Option<PropertyViolation> {
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
     let ((end, _), (revision, write)) = (call.returned?, evidence.last_write_received(call)?);
-    // `docs/jwt.md`: "A call that it accepted before may still finish". A lock call waits only after it has joined.
-    let joined = evidence.first_step_entry(call);
-    if joined.is_some_and(|joined| joined.applied.index >= write.applied.index) {
-        return None;
-    }
-    // While auth is disabled, a member ignores a JWT that it cannot verify, and the caller may watch anonymously.
-    let is_late = write.applied.auth_enabled
+    // While auth is disabled, a member ignores a JWT that it cannot verify, and the call is anonymous.
+    let needs_token = match evidence.first_step_entry(call) {
+        // `docs/jwt.md`: "A call that it accepted before may still finish". A lock call waits only after it has joined.
+        Some(joined) => {
+            !joined.applied.user.is_empty() && joined.applied.index < write.applied.index
+        }
+        // A write from before the stream was opened is read in the state at that time.
+        None => {
+            let read_index = call.last_served_index.max(write.applied.index);
+            evidence.log.entry(read_index)?.applied.auth_enabled
+        }
+    };
+    let is_late = needs_token
+        && write.applied.auth_enabled
         && write.first_applied > call.invoked
         && is_untrusted(evidence, (call.member, key), write.first_applied, end);
     is_late.then(|| PropertyViolation {

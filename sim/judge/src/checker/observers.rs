@@ -78,6 +78,8 @@ impl ElectionObserveRpcChecker {
             if leader != observer.leaders.last() {
                 observer.leaders.extend(leader.cloned());
             }
+            // Until its watch is open, the call is like a read followed by a watch from that revision.
+            observer.is_revoked &= index > call.last_served_index;
             observer.is_revoked |= pass.model.check_watch(&observer.watcher, call.op).is_err();
             if !observer.is_revoked {
                 observer.permitted_len = observer.leaders.len();

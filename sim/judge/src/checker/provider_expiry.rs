@@ -93,7 +93,8 @@ impl<'e> RunningCall<'e> {
     fn late_data(&self) -> Option<String> {
         let (revision, write) = self.evidence.last_write_received(self.call)?;
         // An anonymous stream ends when auth is enabled.
-        let needs_token = self.is_identified || write.applied.auth_enabled;
+        let needs_token = self.is_identified
+            || write.applied.auth_enabled && write.applied.index > self.call.last_served_index;
         if !needs_token || write.applied.index <= self.accepted.applied.index {
             return None;
         }

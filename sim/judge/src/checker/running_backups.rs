@@ -43,7 +43,7 @@ impl RunningBackupChecker {
             let first = evidence.log.entry(*indices.first()?)?;
             first.applied.auth_enabled.then_some(RunningBackup {
                 call,
-                start_index: *indices.get(1)?,
+                start_index: *indices.get(1).or(indices.first())?,
                 denial_index: indices.get(2).copied(),
                 caller: None,
                 denied_since: None,

@@ -253,12 +253,15 @@ impl TokenTimeline {
         call: &ClientCall<'_>,
         index: u64,
     ) -> Option<PropertyViolation> {
-        // A serializable read may be served from a stale state in which the token has not expired yet.
-        if call.is_serializable() {
-            return None;
-        }
         let login = call.token?;
         let sent_us = pass.evidence.token_presented_at(call).at_us;
+        // A serializable read may be served from a stale state in which the token has not ended yet.
+        let invalidation = pass.model.token(login).and_then(|token| token.invalidation);
+        let ended = invalidation.and_then(|end| pass.evidence.log.entry(end.index));
+        if call.is_serializable() && ended.is_some_and(|ended| ended.first_applied.at_us <= sent_us)
+        {
+            return None;
+        }
         let reports = self.refreshes.get(&login)?;
         let reported = reports.iter().filter(|at| **at <= sent_us).max()?;
         let earlier = self.presented.get(&login).into_iter().flatten();

@@ -101,29 +101,20 @@ impl ReadResponseChecker {
             };
             let (number, floor) = (&call.number, evidence.bounds.of_call(call.number).floor);
             let (member, index) = (served.member, served.index);
-            // A member publishes its state a little after it has reported an entry as applied.
             let left = evidence
                 .applied_indices
-                .first_reaching(member, index.saturating_add(1), 0);
+                .first_published_beyond(member, index);
+            // A restart can take the member back. The faults are healed at the time of the last response.
             let left = left.filter(|left| {
-                let due_us = left.at_us.saturating_add(SLACK_US);
-                let is_late = |due_us| due_us < call.invoked.at_us;
-                is_late(due_us)
-                    // The faults are healed at the time of the last response.
+                left.at_us.saturating_add(SLACK_US) < call.invoked.at_us
                     && disturbances.is_stable_between(left.at_us, end.at_us.saturating_sub(1))
-                    && disturbances
-                        .extend_for_deletions(due_us)
-                        .is_some_and(is_late)
             });
             let reason = match left {
                 _ if index < floor => format!(
                     "either n{member} had already served index {floor}, or the cluster had reached index {floor} \
                      before this member joined"
                 ),
-                Some(left) => format!(
-                    "n{member} had applied a later one at {}",
-                    describe::time(left)
-                ),
+                Some(left) => format!("n{member} had a later state by {}", describe::time(left)),
                 None => continue,
             };
             let sentence = format!(

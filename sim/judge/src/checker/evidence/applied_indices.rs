@@ -66,6 +66,19 @@ impl AppliedIndices {
         step.map(|(at, _)| *at)
     }
 
+    /// Returns the first event that proves that `member` has published a state beyond `index`. A member reports all
+    /// entries of a batch at once, and publishes their state before it applies the next batch.
+    pub(crate) fn first_published_beyond(
+        &self,
+        member: u64,
+        index: u64,
+    ) -> Option<HistoryEventNumberAndTime> {
+        let steps = self.members.get(&member)?.iter();
+        let mut later = steps.skip_while(|(_, reached)| *reached <= index);
+        let (applied, _) = later.next()?;
+        later.map(|(at, _)| *at).find(|at| at.at_us > applied.at_us)
+    }
+
     /// Returns the member's last reported applied index and the event that reported it.
     pub(crate) fn last(&self, member: u64) -> Option<(HistoryEventNumberAndTime, u64)> {
         self.members.get(&member)?.last().copied()

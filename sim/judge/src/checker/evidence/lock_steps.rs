@@ -15,6 +15,14 @@ impl<'h> ClientCall<'h> {
         self.client.rsplit_once(" by n").map(|(client, _)| client)
     }
 
+    /// Whether a member may have made this request to execute `call`. The history does not tell apart two calls of a
+    /// client that have the same member and token.
+    pub(super) fn is_step_of(&self, call: &ClientCall<'_>) -> bool {
+        (self.step_client(), self.member, self.token)
+            == (Some(call.client), call.member, call.token)
+            && !self.is_queue_cleanup()
+    }
+
     /// Whether this call is an internal request that a member made to execute a client's Lock or Election call.
     pub(crate) fn is_lock_step(&self) -> bool {
         self.step_client().is_some()
@@ -93,11 +101,8 @@ impl IndexedHistory<'_> {
             .calls
             .values()
             .skip_while(|step| step.invoked <= call.invoked);
-        let step = later.take_while(|step| step.invoked < end).find(|step| {
-            (step.step_client(), step.member, step.token)
-                == (Some(call.client), call.member, call.token)
-                && !step.is_queue_cleanup()
-        })?;
+        let mut during = later.take_while(|step| step.invoked < end);
+        let step = during.find(|step| step.is_step_of(call))?;
         self.log.deciding_entry(step.number)
     }
 

@@ -49,6 +49,8 @@ pub(crate) struct ClientCall<'h> {
     /// The member that evaluated this call against its own state, and the log index of that state. If the call was
     /// evaluated several times, this is the last evaluation. It is `None` if no member recorded an evaluation.
     pub(crate) served: Option<ServingMemberAndLogIndex>,
+    /// Log index of the last evaluation, or 0. For an Observe call, it is the index at which its watch was opened.
+    pub(crate) last_served_index: u64,
     /// Number of times that a member evaluated this call against its own state. The number is above 1 if the member
     /// retried the call, for example.
     pub(crate) evaluations: u64,
@@ -258,6 +260,7 @@ impl<'h> ClientCallTable<'h> {
             invoked: position,
             returned: None,
             served: None,
+            last_served_index: 0,
             evaluations: 0,
             proposed: false,
         };
@@ -278,6 +281,7 @@ impl<'h> ClientCallTable<'h> {
             {
                 return;
             }
+            call.last_served_index = index;
             // An Observe call is admitted by its first read. The watch that follows can only end the stream.
             if matches!(call.op, Op::Observe { .. }) && call.evaluations > 1 {
                 return;

@@ -164,6 +164,8 @@ impl<'e> LogReplayer<'_, 'e> {
             true => caller.waiting(),
             false => caller,
         };
+        // An AuthDisable needs its token in the state before its entry.
+        let needs_token = self.pass.needs_token(call);
         let expected = self.pass.model.apply(index, caller, call.op);
         let decision = ExpectedAndActualDecision {
             index,
@@ -177,7 +179,7 @@ impl<'e> LogReplayer<'_, 'e> {
             self.findings.record(violation);
             return Err(ModelDivergence);
         }
-        if reported.is_ok() && self.pass.needs_token(call) && !is_cleanup {
+        if reported.is_ok() && needs_token && !is_cleanup {
             let call = call.number;
             self.pass.uses.push(TokenUse { call, index });
         }
