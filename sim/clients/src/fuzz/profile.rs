@@ -117,11 +117,6 @@ impl FuzzProfile {
             Bug::V2DecidedByReceiver | Bug::V2WatchSkipsHistory | Bug::AuditSkipsV2WatchEnd => {
                 FuzzProfile::V2
             }
-            Bug::MirrorFalseZero
-            | Bug::MirrorCopiesReplacedChange
-            | Bug::MirrorWaitsForPositionKey
-            | Bug::MirrorRevertsMovedClients
-            | Bug::MirrorCopiesLeaseExpiry => FuzzProfile::Mirror,
             Bug::AnonymousWritesProposed
             | Bug::RenewalsUnlimited
             | Bug::WatchScanBlocks
@@ -131,6 +126,7 @@ impl FuzzProfile {
             | Bug::LimitsNotShared
             | Bug::LoginsShareOneQueue
             | Bug::LargeWritesShareOneQueue => FuzzProfile::Greedy,
+            _ if bug.slug().starts_with("mirror-") => FuzzProfile::Mirror,
             // Only sequences show these bugs.
             _ if bug.properties() == ["P34"] => FuzzProfile::Disk,
             // All other bugs need auth changes that race with other calls.
