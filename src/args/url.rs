@@ -188,7 +188,11 @@ impl FromStr for MemberNameAndUrl {
     fn from_str(text: &str) -> Result<MemberNameAndUrl, String> {
         match text.trim().split_once('=') {
             Some((name, url)) if !name.is_empty() => {
-                let url = url.parse().map_err(|reason| format!("'{url}': {reason}"))?;
+                // A password would precede an `@`.
+                let shown = url.rsplit('@').next().unwrap_or_default();
+                let url = url
+                    .parse()
+                    .map_err(|reason| format!("'{shown}': {reason}"))?;
                 Ok(MemberNameAndUrl {
                     name: name.to_owned(),
                     url,

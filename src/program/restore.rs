@@ -3,7 +3,7 @@
 use super::background_sync::with_background_sync;
 use super::data_dir::{STORE_FILE, create_private, move_store_files, rename_durably, temp_path};
 use super::error::ProgramError;
-use super::etcd_files::{self, DATABASE, LockedEtcdDataFiles};
+use super::etcd_files::{self, DATABASE, LockedEtcdDataFiles, MEMBER_DIR};
 use super::output::print_line;
 use super::runtime::run_to_completion;
 use crate::args::commands::backup::{RestoreArgs, RestoreSettings};
@@ -84,6 +84,7 @@ pub(super) fn reject_unfinished(data_dir: &Path) -> io::Result<()> {
     let mut staging = [data_dir.join(STAGING_DIR), sibling.into()].into_iter();
     if let Some(staging) = staging.find(|staging| staging.is_dir())
         && !data_dir.join(STORE_FILE).exists()
+        && !data_dir.join(MEMBER_DIR).is_dir()
     {
         return Err(io::Error::other(format!(
             "a restore into it has not finished; remove {} and run `gatehouse restore` again",

@@ -19,9 +19,12 @@ use std::path::Path;
 pub(super) fn save(
     SnapshotSaveArgs { file, data_dir }: &SnapshotSaveArgs,
 ) -> Result<(), ProgramError> {
-    if is_store_file(file) && file.exists() && file.with_file_name(STORE_FILE).exists() {
-        let reason = io::Error::other("that name belongs to the store in the same directory");
-        return Err(ProgramError::backup(file, BackupError::Failed(reason)));
+    if replaces_store(file, data_dir) {
+        let reason = format!(
+            "{} belongs to the store; choose another name",
+            file.display()
+        );
+        return Err(ProgramError::data_dir(data_dir, io::Error::other(reason)));
     }
     let temp_dir = temp_path(file, ".part")?;
     let copied = create_private(&temp_dir).and_then(|()| copy_store_files(data_dir, &temp_dir));
@@ -35,8 +38,16 @@ pub(super) fn save(
     print_line(format_args!("snapshot saved at {}", file.display()))
 }
 
-fn is_store_file(path: &Path) -> bool {
-    path.file_stem() == Path::new(STORE_FILE).file_stem()
+fn replaces_store(file: &Path, data_dir: &Path) -> bool {
+    let path = |extension| {
+        data_dir
+            .join(STORE_FILE)
+            .with_extension(extension)
+            .canonicalize()
+    };
+    let stored = ["redb", "journal", "blobs", "commits"].map(path);
+    file.canonicalize()
+        .is_ok_and(|file| stored.iter().flatten().any(|path| *path == file))
 }
 
 /// Copies a member's store files to the directory `to`. Fails if another process has the store open.
@@ -52,9 +63,10 @@ fn copy_store_files(data_dir: &Path, to: &Path) -> io::Result<()> {
             "another process is using it; to back up a running member, use `etcdctl snapshot save`";
         io::Error::new(io::ErrorKind::ResourceBusy, reason)
     })?;
+    let stem = Path::new(STORE_FILE).file_stem();
     for entry in fs::read_dir(data_dir)? {
         let path = entry?.path();
-        if is_store_file(&path) && path.is_file() {
+        if path.file_stem() == stem && path.is_file() {
             let copy = to.join(path.file_name().unwrap_or_default());
             fs::copy(&path, &copy)?;
             // The copy is opened for writing, even if the original is read-only.

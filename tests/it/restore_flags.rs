@@ -22,13 +22,14 @@ fn restore(snapshot: &Path, data_dir: &Path, flags: &[&str]) -> Output {
 fn restore_ignores_empty_variables_and_hides_the_password_of_a_url() {
     let directory = tempfile::TempDir::new().unwrap();
     let (snapshot, data_dir) = (testdata_path("etcd/3.6.db"), directory.path().join("new"));
-    let url = "--initial-advertise-peer-urls=http://root:s3cret@127.0.0.1:2380";
-    let rejected = restore(&snapshot, &data_dir, &[url]);
-    let stderr = String::from_utf8(rejected.stderr).unwrap();
-    assert!(
-        stderr.contains("or a user") && !stderr.contains("s3cret"),
-        "{stderr}"
-    );
+    for flag in ["--initial-advertise-peer-urls", "--initial-cluster=default"] {
+        let flag = format!("{flag}=http://root:s3cret@127.0.0.1:2380");
+        let stderr = String::from_utf8(restore(&snapshot, &data_dir, &[&flag]).stderr).unwrap();
+        assert!(
+            stderr.contains("or a user") && !stderr.contains("s3cret"),
+            "{stderr}"
+        );
+    }
     let mut command = gatehouse();
     command.args(["snapshot", "restore"]).arg(snapshot);
     command.env("ETCD_DATA_DIR", data_dir);

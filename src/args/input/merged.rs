@@ -80,8 +80,9 @@ impl MergedFlagValues {
             !given.value.is_empty() || !is_text(given.flag.value) || may_be_empty(given.flag.name)
         };
         let selects_default = |given: &&UserSuppliedFlagValue| {
+            let value = given.flag.value.normalise(&given.value.to_string_lossy());
             ZERO_MEANS_DEFAULT.contains(&given.flag.name)
-                && (given.value == "0" || given.value == "0s")
+                && (given.value == "0" || value.is_ok_and(|value| value == "0ns"))
         };
         self.0
             .values()

@@ -55,6 +55,8 @@ fn zero_selects_the_default_where_it_does_in_etcd() {
     let zeros = "--auth-token-ttl=0 --bcrypt-cost=0 --max-concurrent-streams=0 --snapshot-count=0 \
                  --experimental-watch-progress-notify-interval=0s";
     assert_eq!(args(zeros), args(""));
+    // The configuration file gives a number in this form.
+    assert_eq!(args("--watch-progress-notify-interval=0ns"), args(""));
 }
 
 #[test]

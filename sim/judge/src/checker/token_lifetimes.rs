@@ -255,13 +255,6 @@ impl TokenTimeline {
     ) -> Option<PropertyViolation> {
         let login = call.token?;
         let sent_us = pass.evidence.token_presented_at(call).at_us;
-        // A serializable read may be served from a stale state in which the token has not ended yet.
-        let invalidation = pass.model.token(login).and_then(|token| token.invalidation);
-        let ended = invalidation.and_then(|end| pass.evidence.log.entry(end.index));
-        if call.is_serializable() && ended.is_some_and(|ended| ended.first_applied.at_us <= sent_us)
-        {
-            return None;
-        }
         let reports = self.refreshes.get(&login)?;
         let reported = reports.iter().filter(|at| **at <= sent_us).max()?;
         let earlier = self.presented.get(&login).into_iter().flatten();
@@ -270,7 +263,18 @@ impl TokenTimeline {
         let last_us = presented.max(*reported);
         let since_us = last_us.max(self.disturbances.last_disturbed_at(sent_us));
         let unused_us = sent_us.checked_sub(since_us)?;
-        if unused_us <= self.limits.max_idle_us.saturating_add(SLACK_US) {
+        let limit_us = self.limits.max_idle_us.saturating_add(SLACK_US);
+        if unused_us <= limit_us {
+            return None;
+        }
+        // A serializable read may be served from a stale state in which the token has not ended yet. The state also
+        // stays the same during a large deletion.
+        let invalidation = pass.model.token(login).and_then(|token| token.invalidation);
+        let ended = invalidation.and_then(|end| pass.evidence.log.entry(end.index));
+        let due_us = self.disturbances.extend_for_deletions(since_us + limit_us);
+        let may_be_stale = ended.is_some_and(|ended| ended.first_applied.at_us <= sent_us)
+            || due_us.is_none_or(|due_us| sent_us <= due_us);
+        if call.is_serializable() && may_be_stale {
             return None;
         }
         let entry = pass.evidence.log.deciding_entry(call.number);
