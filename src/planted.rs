@@ -404,9 +404,7 @@ bugs! {
     /// lease in the destination.
     MirrorCopiesLeaseExpiry = "mirror-copies-lease-expiry" [P31],
     /// The mirror copies both changes of a key that one transaction has written and then deleted.
-    MirrorCopiesReplacedChange = "mirror-copies-replaced-change" [P30 P17],
-    /// The mirror's lag stays above zero after a revision that changed only the position of another mirror.
-    MirrorWaitsForPositionKey = "mirror-waits-for-position-key" [P17],
+    MirrorCopiesReplacedChange = "mirror-copies-replaced-change" [P30],
     /// A write without credentials becomes a log entry, and is denied only there.
     AnonymousWritesProposed = "anonymous-writes-proposed" [P32],
     /// A keep-alive stream queues all its renewals at once, before its client is identified.

@@ -134,9 +134,7 @@ impl MirrorSession<'_, '_> {
         revision: i64,
         changes: Vec<KeyChange>,
     ) -> Result<(), MirrorError> {
-        if revision <= self.copied
-            || (changes.is_empty() && planted(Bug::MirrorWaitsForPositionKey))
-        {
+        if revision <= self.copied {
             return Ok(());
         }
         if changes.is_empty() {
