@@ -297,9 +297,12 @@ impl PlanRunner {
         clients.shutdown().await;
         finished_tx.send_replace(true);
         // Wait for active faults, so that each one runs its recovery command.
+        let mut ended = Ok(());
         while let Some(done) = faults.join_next().await {
-            done.map_err(|error| LiveError::Cluster(error.to_string()))??;
+            ended =
+                ended.and(done.unwrap_or_else(|error| Err(LiveError::Cluster(error.to_string()))));
         }
+        ended?;
         if let Err(member) = self.members.wait_until_all_serve(RETRY_TIMEOUT).await {
             return Ok(Some(self.member_down(member)));
         }
@@ -312,7 +315,7 @@ impl PlanRunner {
 }
 
 /// Returns the operations of all steps of `plan`.
-fn operations(plan: &Plan) -> impl Iterator<Item = &Op> {
+pub(crate) fn operations(plan: &Plan) -> impl Iterator<Item = &Op> {
     let client_steps = plan.clients.iter().flat_map(|client| &client.steps);
     plan.setup.iter().chain(client_steps).map(|step| &step.op)
 }

@@ -9,7 +9,7 @@ use crate::interrupt::InterruptFlag;
 use crate::namespace::{PlanNamespace, ROOT, RUN_PREFIX};
 use crate::reproduction::{self, FailedPlan};
 use crate::results::AccumulatedPlanResults;
-use crate::runner::PlanRunner;
+use crate::runner::{PlanRunner, operations};
 use gatehouse_clients::fuzz::{SharedOrDisposableCluster, adapt_to_cluster, generate_live_plan};
 use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_clients::plan::{Plan, PlanStep};
@@ -89,7 +89,11 @@ async fn run_plans(
         let plan = next_plan(scenario, seed, &cluster.runner)?;
         results.show_progress(&format!("{} {seed}", plan.name));
         let run = cluster.run_plan(&plan, seed).await?;
-        if cluster.runner.interrupt.is_set() && run.result.verdict.kind == VerdictKind::Undecided {
+        let has_finding = !matches!(
+            run.result.verdict.kind,
+            VerdictKind::Ok | VerdictKind::Undecided
+        );
+        if cluster.runner.interrupt.is_set() && !has_finding {
             // The plan was cut short, perhaps before its first call.
             break;
         }
@@ -239,8 +243,7 @@ fn add_auth_setup(plan: &mut Plan) {
 }
 
 fn disables_auth(plan: &Plan) -> bool {
-    let mut steps = plan.clients.iter().flat_map(|client| &client.steps);
-    steps.any(|step| is_auth_disable(&step.op))
+    operations(plan).any(is_auth_disable)
 }
 
 fn is_auth_disable(op: &Op) -> bool {
@@ -250,8 +253,8 @@ fn is_auth_disable(op: &Op) -> bool {
 /// Adapts a scenario to a real cluster, where only client responses can be observed. Returns the number of steps
 /// removed.
 fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usize, LiveError> {
-    let steps = plan.clients.iter().flat_map(|client| &client.steps);
-    let unsupported = |reason: &str| Err(LiveError::Usage(format!("{}: {reason}", plan.name)));
+    let name = plan.name.clone();
+    let unsupported = |reason: &str| Err(LiveError::Usage(format!("{name}: {reason}")));
     if plan.cluster.tls || plan.cluster.signed_tokens.is_some() {
         return unsupported(
             "the scenario needs certificates or signing keys that only simulated members have",
@@ -265,7 +268,11 @@ fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usiz
     if plan.mirror.is_some() {
         return unsupported("the scenario runs a mirror between two simulated clusters");
     }
-    for step in steps {
+    // The set-up may create root. It is sent with the real root's token, so it could lock out the cluster's owner.
+    let is_shared = cluster_use == SharedOrDisposableCluster::Shared;
+    let setup = plan.setup.iter();
+    let setup = setup.filter(|step| is_shared && !matches!(step.op, Op::UserAdd { .. }));
+    for step in setup.chain(plan.clients.iter().flat_map(|client| &client.steps)) {
         let is_about_root = match &step.op {
             Op::UserAdd { user, .. }
             | Op::UserDelete { user }
@@ -280,5 +287,9 @@ fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usiz
             );
         }
     }
-    Ok(adapt_to_cluster(plan, cluster_use))
+    let removed = adapt_to_cluster(plan, cluster_use);
+    if removed > 0 && plan.clients.is_empty() {
+        return unsupported("none of its clients' steps can be checked on this cluster");
+    }
+    Ok(removed)
 }

@@ -109,12 +109,15 @@ impl FaultCommands {
             what: format!("{what} n{member}"),
         });
         let mut shell = Command::new("sh");
-        shell.arg("-c").arg(command);
+        // Ctrl-C reaches the command too, and must not cut a recovery short.
+        shell.arg("-c").arg(format!("trap '' INT; {command}"));
         shell.env("MEMBER", member.to_string());
         shell.env("ENDPOINT", members.url(member));
         shell.stdin(Stdio::null()).stdout(Stdio::null());
         let result = tokio::task::spawn_blocking(move || shell.status()).await;
-        let failed = |reason: String| LiveError::Usage(format!("--on {what}={command}: {reason}"));
+        // The command is not shown, because it may contain a password.
+        let failed =
+            |reason: String| LiveError::Usage(format!("--on {what} for n{member}: {reason}"));
         match result {
             Ok(Ok(status)) if status.success() => Ok(()),
             Ok(Ok(status)) => Err(failed(status.to_string())),
