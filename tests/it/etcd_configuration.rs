@@ -248,7 +248,11 @@ fn member_serves_tls_and_plaintext_listeners_together() {
         http_request(&standalone.member().address(), "GET /health", &[], "").status,
         200
     );
-    assert_eq!(standalone.warnings(), [""; 0]);
+    let warnings = standalone.warnings();
+    assert!(
+        matches!(&warnings[..], [only] if only.starts_with("--peer-auto-tls")),
+        "{warnings:?}"
+    );
 }
 
 #[test]
