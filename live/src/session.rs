@@ -145,8 +145,8 @@ fn load_scenarios(
     files: &[PathBuf],
     cluster_use: SharedOrDisposableCluster,
 ) -> Result<Vec<Scenario>, LiveError> {
-    let mut loaded = scenarios::from_files(files)?;
-    for scenario in &mut loaded {
+    let mut loaded = Vec::new();
+    for mut scenario in scenarios::from_files(files)? {
         let steps = adapt(Arc::make_mut(&mut scenario.plan), cluster_use)?;
         if steps > 0 {
             let name = &scenario.plan.name;
@@ -154,6 +154,13 @@ fn load_scenarios(
                 "{name}: skipping {steps} steps that cannot be checked from client responses alone"
             );
         }
+        if steps == 0 || !scenario.plan.clients.is_empty() {
+            loaded.push(scenario);
+        }
+    }
+    if loaded.is_empty() && !files.is_empty() {
+        let reason = "no scenario has a client step that can be checked on this cluster";
+        return Err(LiveError::Usage(reason.to_owned()));
     }
     Ok(loaded)
 }
@@ -268,10 +275,12 @@ fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usiz
     if plan.mirror.is_some() {
         return unsupported("the scenario runs a mirror between two simulated clusters");
     }
-    // The set-up may create root. It is sent with the real root's token, so it could lock out the cluster's owner.
+    // The set-up may create root and its role. It is sent with the real root's token, so it could lock out the cluster's owner.
     let is_shared = cluster_use == SharedOrDisposableCluster::Shared;
     let setup = plan.setup.iter();
-    let setup = setup.filter(|step| is_shared && !matches!(step.op, Op::UserAdd { .. }));
+    let setup = setup.filter(|step| {
+        is_shared && !matches!(step.op, Op::UserAdd { .. } | Op::GrantPermission { .. })
+    });
     for step in setup.chain(plan.clients.iter().flat_map(|client| &client.steps)) {
         let is_about_root = match &step.op {
             Op::UserAdd { user, .. }
@@ -287,9 +296,5 @@ fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usiz
             );
         }
     }
-    let removed = adapt_to_cluster(plan, cluster_use);
-    if removed > 0 && plan.clients.is_empty() {
-        return unsupported("none of its clients' steps can be checked on this cluster");
-    }
-    Ok(removed)
+    Ok(adapt_to_cluster(plan, cluster_use))
 }

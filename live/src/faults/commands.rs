@@ -109,8 +109,7 @@ impl FaultCommands {
             what: format!("{what} n{member}"),
         });
         let mut shell = Command::new("sh");
-        // Ctrl-C reaches the command too, and must not cut a recovery short.
-        shell.arg("-c").arg(format!("trap '' INT; {command}"));
+        shell.arg("-c").arg(command);
         shell.env("MEMBER", member.to_string());
         shell.env("ENDPOINT", members.url(member));
         shell.stdin(Stdio::null()).stdout(Stdio::null());
