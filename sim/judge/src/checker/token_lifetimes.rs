@@ -264,17 +264,20 @@ impl TokenTimeline {
         let since_us = last_us.max(self.disturbances.last_disturbed_at(sent_us));
         let unused_us = sent_us.checked_sub(since_us)?;
         let limit_us = self.limits.max_idle_us.saturating_add(SLACK_US);
-        if unused_us <= limit_us {
+        // `docs/design.md`: "plus the time to commit the entries". They wait for a large deletion.
+        if unused_us <= limit_us
+            || sent_us
+                <= self
+                    .disturbances
+                    .extend_for_deletions(since_us + limit_us)?
+        {
             return None;
         }
-        // A serializable read may be served from a stale state in which the token has not ended yet. The state also
-        // stays the same during a large deletion.
+        // A serializable read may be served from a stale state in which the token has not ended yet.
         let invalidation = pass.model.token(login).and_then(|token| token.invalidation);
         let ended = invalidation.and_then(|end| pass.evidence.log.entry(end.index));
-        let due_us = self.disturbances.extend_for_deletions(since_us + limit_us);
-        let may_be_stale = ended.is_some_and(|ended| ended.first_applied.at_us <= sent_us)
-            || due_us.is_none_or(|due_us| sent_us <= due_us);
-        if call.is_serializable() && may_be_stale {
+        if call.is_serializable() && ended.is_some_and(|ended| ended.first_applied.at_us <= sent_us)
+        {
             return None;
         }
         let entry = pass.evidence.log.deciding_entry(call.number);
