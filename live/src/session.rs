@@ -260,8 +260,7 @@ fn is_auth_disable(op: &Op) -> bool {
 /// Adapts a scenario to a real cluster, where only client responses can be observed. Returns the number of steps
 /// removed.
 fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usize, LiveError> {
-    let name = plan.name.clone();
-    let unsupported = |reason: &str| Err(LiveError::Usage(format!("{name}: {reason}")));
+    let unsupported = |reason: &str| Err(LiveError::Usage(format!("{}: {reason}", plan.name)));
     if plan.cluster.tls || plan.cluster.signed_tokens.is_some() {
         return unsupported(
             "the scenario needs certificates or signing keys that only simulated members have",
@@ -275,7 +274,8 @@ fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usiz
     if plan.mirror.is_some() {
         return unsupported("the scenario runs a mirror between two simulated clusters");
     }
-    // The set-up may create root and its role. It is sent with the real root's token, so it could lock out the cluster's owner.
+    // The set-up may create root and its role. It is sent with the real root's token, so other changes of root
+    // could lock out the cluster's owner.
     let is_shared = cluster_use == SharedOrDisposableCluster::Shared;
     let setup = plan.setup.iter();
     let setup = setup.filter(|step| {
