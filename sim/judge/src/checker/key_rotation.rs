@@ -122,7 +122,10 @@ fn check_late_data(
     let needs_token = match evidence.first_step_entry(call) {
         // `docs/jwt.md`: "A call that it accepted before may still finish". A lock call waits only after it has joined.
         Some(joined) => {
-            !joined.applied.user.is_empty() && joined.applied.index < write.applied.index
+            let writer = write.call.map(|writer| evidence.run.call(writer));
+            !joined.applied.user.is_empty()
+                && joined.applied.index < write.applied.index
+                && !writer.is_some_and(|step| step.is_step_of(call))
         }
         // A write from before the stream was opened is read in the state at that time.
         None => {

@@ -17,7 +17,7 @@ impl<'h> ClientCall<'h> {
 
     /// Whether a member may have made this request to execute `call`. The history does not tell apart two calls of a
     /// client that have the same member and token.
-    pub(super) fn is_step_of(&self, call: &ClientCall<'_>) -> bool {
+    pub(crate) fn is_step_of(&self, call: &ClientCall<'_>) -> bool {
         (self.step_client(), self.member, self.token)
             == (Some(call.client), call.member, call.token)
             && !self.is_queue_cleanup()

@@ -87,7 +87,7 @@ impl<'h> IndexedHistory<'h> {
     }
 
     /// Returns the latest revision that a stream has delivered, or at which a Lock or Campaign call has succeeded, and
-    /// the entry that wrote it. Returns `None` for a lock call's own write, because such a call has not waited.
+    /// the entry that wrote it.
     pub(crate) fn last_write_received(
         &self,
         call: &ClientCall<'_>,
@@ -102,9 +102,6 @@ impl<'h> IndexedHistory<'h> {
         };
         let mut entries = self.log.entries();
         let write = entries.find(|entry| entry.applied.kv_revision >= revision)?;
-        let writer = write.call.map(|writer| self.run.call(writer));
-        let is_own = matches!(call.op, Op::Lock { .. } | Op::Campaign { .. })
-            && writer.is_some_and(|step| step.is_step_of(call));
-        (!is_own).then_some((revision, write))
+        Some((revision, write))
     }
 }
