@@ -47,6 +47,19 @@ macro_rules! tunables {
             });
         }
 
+        /// Returns a value of the simulation on this thread.
+        ///
+        /// # Panics
+        /// Panics if [`ALL`] has no value called `name`.
+        #[cfg(simulated)]
+        #[must_use]
+        pub fn get(name: &str) -> usize {
+            match name {
+                $(stringify!($name) => $name(),)+
+                _ => panic!("there is no tuning value {name}"),
+            }
+        }
+
         $(
             $(#[doc = $text])+
             #[inline(always)]

@@ -92,11 +92,13 @@ impl RunContext {
     ///
     /// - Without spares, every member may be chosen, because clients cannot know which members are down.
     /// - With spares, the member must have been added to the cluster and must still take part in the run. A spare that
-    ///   starts before it is added may wait for ever, and so would its clients.
+    ///   starts before it is added, or is removed before it has joined, may wait for ever, and so would its clients.
     fn is_eligible(&self, member: u64) -> bool {
         let cluster = &self.plan.cluster;
         let has_been_added = member <= cluster.members || self.recorder.raft_id(member).is_some();
-        cluster.spares == 0 || (has_been_added && !self.cluster.is_out_of_service(member))
+        let cannot_join = self.recorder.is_removed(member) && !self.recorder.has_started(member);
+        cluster.spares == 0
+            || (has_been_added && !cannot_join && !self.cluster.is_out_of_service(member))
     }
 }
 

@@ -7,6 +7,7 @@ use gatehouse::window::{ServerDelayPoint, set_delay_fn};
 use gatehouse_clients::plan::Plan;
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::marks::CoverageCounts;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -16,6 +17,26 @@ use tokio::time::{Instant, sleep_until};
 /// Shorter delays need no record. The checker allows a fault-free cluster two extra seconds in its time limits (see
 /// `sim/judge/src/checker/disturbances.rs`), which is enough to absorb them.
 const UNRECORDED_DELAY_MS_MAX: u64 = 1_000;
+
+/// Longest time between two delays of a member's event loop for which they count as one. It covers a disk sync.
+const DELAY_GAP_MAX: Duration = Duration::from_millis(20);
+
+/// The latest series of consecutive delays of each member's event loop, as its start and end.
+#[derive(Default)]
+struct EventLoopDelays(BTreeMap<u64, (Instant, Instant)>);
+
+impl EventLoopDelays {
+    /// Adds a delay that begins now, and returns the length of its series.
+    fn add(&mut self, member: u64, delay: Duration) -> Duration {
+        let now = Instant::now();
+        let (start, end) = self.0.entry(member).or_insert((now, now));
+        if now > *end + DELAY_GAP_MAX {
+            *start = now;
+        }
+        *end = now + delay;
+        *end - *start
+    }
+}
 
 /// Tracks the delays that the simulator injects into the server. It counts how often the server reaches each delay
 /// window (a point in the code where a delay can be added). It also remembers when the long delays end. Clones share
@@ -45,6 +66,7 @@ impl InjectedDelayTracker {
         let held: Vec<_> = plan.windows.clone();
         // Delays can overload a member for as long as clients retry, so the cluster needs time to recover from them.
         let (duration, mut end) = (Duration::from_millis(plan.limit_ms / 2), None);
+        let mut event_loop_delays = EventLoopDelays::default();
         set_delay_fn(Some(Box::new(move |window, member| {
             counter.count(window);
             let subject =
@@ -69,7 +91,11 @@ impl InjectedDelayTracker {
             if !delay.is_zero() {
                 recorder.note_delay(subject(&recorder), delay, false);
             }
-            if hold && ms > UNRECORDED_DELAY_MS_MAX {
+            let length = match window {
+                ServerDelayPoint::CommitToPublish if hold => event_loop_delays.add(member, delay),
+                _ => delay,
+            };
+            if length > Duration::from_millis(UNRECORDED_DELAY_MS_MAX) {
                 recorder.fault(format!("hold n{member} in {} for {ms} ms", window.name()));
                 // The remaining windows delay only a single request, which the liveness check need not wait for.
                 if matches!(

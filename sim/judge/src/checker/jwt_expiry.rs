@@ -32,10 +32,10 @@ pub(super) fn is_expired(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -
 fn time_past_expiry_us(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<(i64, i64)> {
     let expires_us = evidence.run.signed.get(&call.token?)?.expires_us;
     let until_us = (evidence.log.handled_by(call)).map_or(u64::MAX, |end| end.at_us);
-    let (earliest, latest) =
-        evidence
-            .clocks
-            .reading_range(call.member, call.invoked.at_us, until_us);
+    let sent_us = evidence.token_presented_at(call).at_us;
+    let (earliest, latest) = evidence
+        .clocks
+        .reading_range(call.member, sent_us, until_us);
     Some((
         earliest.saturating_sub(expires_us),
         latest.saturating_sub(expires_us),

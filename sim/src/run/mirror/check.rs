@@ -117,7 +117,7 @@ impl Checker<'_> {
             matches!(&call.request, ClientRequest::Write(changes) if changes.iter().any(|(key, _)| *key == write.key))
         });
         let zeros = self.evidence.zeros.iter();
-        let zeros = zeros.filter(|zero| written.is_none_or(|call| zero.measured < call.sent));
+        let zeros = zeros.filter(|zero| written.is_none_or(|call| zero.reported <= call.sent));
         let awaited = zeros.map(|zero| self.acknowledged_at(zero.measured)).max();
         let deletions = in_source().filter(|event| event.state.is_none());
         let absent = deletions

@@ -54,6 +54,7 @@ pub(super) struct ClientCall {
 /// A report of `0 revisions behind`.
 pub(super) struct ZeroLagReport {
     pub(super) measured: Duration,
+    pub(super) reported: Duration,
     pub(super) conflicts: u64,
     /// A revision that the destination had reached when the mirror reported.
     pub(super) earliest: i64,

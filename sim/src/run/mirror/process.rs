@@ -91,6 +91,7 @@ fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
             measured: now()
                 .saturating_sub(measured.elapsed())
                 .max(previous.unwrap_or_default()),
+            reported: now(),
             conflicts: progress.conflicts,
             earliest,
             latest: None,

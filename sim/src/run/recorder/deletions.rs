@@ -1,12 +1,10 @@
 //! Measures how long each member takes for a large deletion, because that time delays the expiry of leases.
 
 use gatehouse::state::{AppliedEntry, StoreWrite};
+use gatehouse::tuning;
 use gatehouse_judge::record::HistoryEventKind;
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// Number of keys from which a simulated member treats a deletion as large.
-const LARGE_DELETION_KEYS: usize = 8;
 
 /// Deletions that take less time than this are not recorded. They fit into the checker's margin.
 const RECORDED_TIME_MIN: Duration = Duration::from_millis(100);
@@ -41,7 +39,8 @@ impl DeletionTimer {
     pub(super) fn published(&mut self, member: u64, now: Duration) -> Option<HistoryEventKind> {
         let UnpublishedDeletion { started, keys } = self.0.remove(&member)?;
         let time = now.saturating_sub(started);
-        (keys >= LARGE_DELETION_KEYS && time >= RECORDED_TIME_MIN).then(|| {
+        let is_large = keys >= tuning::get("large_deletion_keys");
+        (is_large && time >= RECORDED_TIME_MIN).then(|| {
             let what = format!("n{member} deleted {keys} keys in {} ms", time.as_millis());
             HistoryEventKind::Fault { what }
         })

@@ -13,7 +13,7 @@ use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::{Keyspace, Refusal};
-use crate::record::{Op, Outcome, ReturnedKeyValue, place_key};
+use crate::record::{HistoryEventKind, Op, Outcome, ReturnedKeyValue, place_key};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -72,7 +72,7 @@ impl LockQueueChecker {
             } else if error_text(outcome) == Some(SESSION_EXPIRED) {
                 let last = evidence.bounds.of_call(call.number).high;
                 checker.expired.entry(last).or_default().push(call.number);
-            } else if acquire_target(call.op).is_some() && !is_unknown_to_member(outcome) {
+            } else if acquire_target(call.op).is_some() && !is_unknown_to_member(evidence, call) {
                 checker.add_if_unanswered(evidence, &disturbances, call);
                 // Check only in a stable cluster: a disturbed member may clean up late, and a crashed one never does.
                 let deadline_us = end.at_us.saturating_add(SLACK_US);
@@ -249,12 +249,38 @@ fn acquire_target(op: &Op) -> Option<(&str, i64)> {
     }
 }
 
-/// Whether the outcome is etcd's "request timed out" error.
+/// Whether the member's response to `call` was etcd's "request timed out" error, even if the client gave up while the
+/// response was in flight.
 ///
-/// This error means that even the member does not know whether the call's key was added to the queue of waiters. For
-/// example, the member may have skipped the call's log entry by installing a snapshot.
-fn is_unknown_to_member(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Unknown { message, .. } if message == "etcdserver: request timed out")
+/// This error means that even the member does not know whether the call's key was added to the queue of waiters. A
+/// member that installs a snapshot returns it at once for each proposal that it has not applied.
+fn is_unknown_to_member(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+    let Some((end, Outcome::Unknown { message, .. })) = call.returned else {
+        return false;
+    };
+    if message == "etcdserver: request timed out" {
+        return true;
+    }
+    let steps = evidence.run.calls.values();
+    let mut steps = steps.filter(|step| step.invoked > call.invoked && step.is_step_of(call));
+    let Some(step) = steps.next() else {
+        return false;
+    };
+    let index = evidence.log.deciding_entry(step.number);
+    let index = index.map(|entry| entry.applied.index);
+    let later = evidence.history.events.iter().skip(step.invoked.event);
+    let mut until_sent =
+        later.take_while(|event| event.at_us <= end.at_us.saturating_add(IN_FLIGHT_US));
+    let is_installed = until_sent.find_map(|event| match &event.what {
+        HistoryEventKind::Installed(installed) if installed.member == call.member => Some(true),
+        HistoryEventKind::Applied(applied)
+            if (applied.member, Some(applied.index)) == (call.member, index) =>
+        {
+            Some(false)
+        }
+        _ => None,
+    });
+    is_installed == Some(true)
 }
 
 /// Whether a Lock or Campaign call with an unknown outcome may in fact have succeeded. This is the case if the call's
