@@ -126,7 +126,7 @@ impl LogEntryApplier {
         self.wait_until_durable(number).await?;
         log.set_hard_state(hard_state);
         log.installed(snapshot);
-        proposals.fail_sent_after_snapshot();
+        proposals.snapshot_installed();
         self.restore(image, observer);
         self.compare_derived(log)?;
         Ok(AppliedBatchResults {

@@ -260,7 +260,7 @@ impl EventLoop {
         self.stop_if_removed()?;
         self.probe_peers_if_idle();
         self.tick_snapshots()?;
-        self.proposals.prune();
+        self.proposals.prune(self.peers.election_ticks());
         self.proposals.retry_dropped();
         if let Some(context) = self.barriers.tick() {
             self.metrics.slow_reads.add(1);

@@ -106,6 +106,7 @@ pub(in crate::node) struct ProposalTracker {
     /// Request ids of the proposals that the leader dropped without appending them. They are resent later, because an
     /// immediate retry would be dropped too.
     dropped: Vec<u64>,
+    ticks_since_snapshot: u32,
 }
 
 impl ProposalTracker {
@@ -197,16 +198,16 @@ impl ProposalTracker {
         }
     }
 
-    /// Fails all proposals that have already been sent to a leader. Called after this member has installed a snapshot,
-    /// which makes the outcome of those proposals unknown. The log entry of such a proposal may be included in the
-    /// snapshot, may follow the snapshot, or may have been lost.
-    pub(in crate::node) fn fail_sent_after_snapshot(&mut self) {
-        self.waiting.retain(|_, waiting| {
+    /// Records that this member has installed a snapshot. The log entry of a proposal that was already sent may be
+    /// included in the snapshot, may follow it, or may have been lost, so the proposal is never sent again. It is still
+    /// answered if its entry is applied before [`Self::prune`] fails it.
+    pub(in crate::node) fn snapshot_installed(&mut self) {
+        self.ticks_since_snapshot = 0;
+        for waiting in self.waiting.values() {
             if waiting.sent_in.is_some() {
                 waiting.proposal.stage.mark_outcome_unknown();
             }
-            waiting.sent_in.is_none()
-        });
+        }
     }
 
     /// Returns whether this member has proposed the request with id `request_id` and has not applied that request yet.
@@ -227,10 +228,15 @@ impl ProposalTracker {
         self.waiting.is_empty() && self.unsent.is_empty() && self.dropped.is_empty()
     }
 
-    /// Removes the proposals whose callers have stopped waiting.
-    pub(in crate::node) fn prune(&mut self) {
+    /// Removes the proposals whose callers have stopped waiting, and fails those whose entry has not followed a snapshot
+    /// within an election timeout. Called on every tick.
+    pub(in crate::node) fn prune(&mut self, election_ticks: u32) {
+        self.ticks_since_snapshot = self.ticks_since_snapshot.saturating_add(1);
+        let is_overdue = self.ticks_since_snapshot > election_ticks;
         self.waiting
-            .retain(|_, waiting| !waiting.proposal.answer.is_closed());
+            .retain(|_, UnansweredProposal { proposal, .. }| {
+                !(proposal.answer.is_closed() || is_overdue && proposal.stage.is_outcome_unknown())
+            });
     }
 }
 
@@ -322,7 +328,10 @@ mod tests {
         assert_eq!(sent(&mut proposals, 2), [7, 8]);
         proposals.mark_dropped(8, 2);
         let _waiting = add(&mut proposals, 9);
-        proposals.fail_sent_after_snapshot();
+        proposals.snapshot_installed();
+        proposals.prune(1);
+        assert!(proposals.is_waiting(7));
+        proposals.prune(1);
         assert_eq!(
             sent_before.try_recv(),
             Err(oneshot::error::TryRecvError::Closed)
@@ -333,10 +342,21 @@ mod tests {
     }
 
     #[test]
+    fn proposal_that_a_snapshot_may_include_is_not_resent() {
+        let mut proposals = ProposalTracker::default();
+        let _caller = add(&mut proposals, 7);
+        assert_eq!(sent(&mut proposals, 2), [7]);
+        proposals.snapshot_installed();
+        proposals.term_began(3);
+        assert_eq!(sent(&mut proposals, 3), [0_u64; 0]);
+        assert!(proposals.is_idle());
+    }
+
+    #[test]
     fn proposal_is_removed_once_its_caller_stops_waiting() {
         let mut proposals = ProposalTracker::default();
         drop(add(&mut proposals, 7));
-        proposals.prune();
+        proposals.prune(1);
         assert_eq!(sent(&mut proposals, 2), [0_u64; 0]);
         assert!(proposals.applied(7).is_none());
     }

@@ -51,7 +51,7 @@ impl ProposalSendState {
         self.has_forward_failed.load(Ordering::SeqCst)
     }
 
-    /// Records that this member will never learn whether the proposal was applied. The proposal is not sent again.
+    /// Records that this member may never learn whether the proposal was applied. The proposal is not sent again.
     pub(in crate::node) fn mark_outcome_unknown(&self) {
         let update = |stage| (stage != ABANDONED).then_some(OUTCOME_UNKNOWN);
         let _ = self

@@ -7,7 +7,7 @@
 //! would block all other waiters. In a stable cluster, a call whose key is first in the queue must get its response.
 
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
-use super::evidence::{ClientCall, IndexedHistory, describe};
+use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
@@ -249,38 +249,28 @@ fn acquire_target(op: &Op) -> Option<(&str, i64)> {
     }
 }
 
-/// Whether the member's response to `call` was etcd's "request timed out" error, even if the client gave up while the
-/// response was in flight.
+/// Whether the member's response to `call` is etcd's "request timed out" error, which means that even the member does
+/// not know whether the call's key was added to the queue of waiters.
 ///
-/// This error means that even the member does not know whether the call's key was added to the queue of waiters. A
-/// member that installs a snapshot returns it at once for each proposal that it has not applied.
+/// The client may give up before it gets that response. The history then shows that the member skipped the call's log
+/// entry by installing a snapshot.
 fn is_unknown_to_member(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
-    let Some((end, Outcome::Unknown { message, .. })) = call.returned else {
+    let Some((_, Outcome::Unknown { message, .. })) = call.returned else {
         return false;
     };
-    if message == "etcdserver: request timed out" {
-        return true;
-    }
-    let steps = evidence.run.calls.values();
-    let mut steps = steps.filter(|step| step.invoked > call.invoked && step.is_step_of(call));
-    let Some(step) = steps.next() else {
-        return false;
+    let is_skipped = |entry: &AgreedLogEntry<'_>| {
+        let reached = |member, index| member == call.member && index >= entry.applied.index;
+        let mut later = evidence.history.events.iter().skip(call.invoked.event);
+        later.find_map(|event| match &event.what {
+            HistoryEventKind::Installed(to) if reached(to.member, to.index) => Some(true),
+            HistoryEventKind::Applied(to) if reached(to.member, to.index) => Some(false),
+            _ => None,
+        }) == Some(true)
     };
-    let index = evidence.log.deciding_entry(step.number);
-    let index = index.map(|entry| entry.applied.index);
-    let later = evidence.history.events.iter().skip(step.invoked.event);
-    let mut until_sent =
-        later.take_while(|event| event.at_us <= end.at_us.saturating_add(IN_FLIGHT_US));
-    let is_installed = until_sent.find_map(|event| match &event.what {
-        HistoryEventKind::Installed(installed) if installed.member == call.member => Some(true),
-        HistoryEventKind::Applied(applied)
-            if (applied.member, Some(applied.index)) == (call.member, index) =>
-        {
-            Some(false)
-        }
-        _ => None,
-    });
-    is_installed == Some(true)
+    let mut steps = evidence.run.calls.values();
+    let first_step = steps.find(|step| step.invoked > call.invoked && step.is_step_of(call));
+    let entry = first_step.and_then(|step| evidence.log.deciding_entry(step.number));
+    message == "etcdserver: request timed out" || entry.is_some_and(is_skipped)
 }
 
 /// Whether a Lock or Campaign call with an unknown outcome may in fact have succeeded. This is the case if the call's
