@@ -4,7 +4,7 @@ use crate::catalogue::{Mutant, repository_files};
 use crate::error::MutantsError;
 use crate::sites::insert_switches;
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -50,12 +50,14 @@ pub(crate) fn build(
     let (copy, invalid_file) = (directory.join("source"), directory.join("invalid.txt"));
     let known_invalid = fs::read_to_string(&invalid_file).unwrap_or_default();
     let mut invalid: BTreeSet<String> = known_invalid.lines().map(str::to_owned).collect();
+    // The positions of the mutants refer to these contents, which the user may edit during the build.
+    let files = read_repository(root)?;
     loop {
         let valid: Vec<_> = mutants
             .iter()
             .filter(|each| !invalid.contains(&each.name))
             .collect();
-        write_copy(root, &copy, &valid)?;
+        write_copy(&files, &copy, &valid)?;
         let errors = match compile(recipe, &copy, &directory)? {
             Ok(program) => return Ok(MutatedProgram { program, invalid }),
             Err(errors) => errors,
@@ -82,33 +84,60 @@ pub(crate) fn build(
     }
 }
 
-/// Makes `copy` a copy of the repository, with the switches of `mutants`.
-fn write_copy(root: &Path, copy: &Path, mutants: &[&Mutant]) -> Result<(), MutantsError> {
-    let mut files = repository_files(root)?;
-    files.retain(|file| !file.starts_with('.'));
+enum RepositoryFile {
+    Regular(Vec<u8>),
+    Link(PathBuf),
+}
+
+fn read_repository(root: &Path) -> Result<BTreeMap<String, RepositoryFile>, MutantsError> {
+    let read = |name: String| {
+        let path = root.join(&name);
+        let file = match fs::read_link(&path) {
+            Ok(destination) => RepositoryFile::Link(destination),
+            Err(_) => RepositoryFile::Regular(
+                fs::read(&path).map_err(|error| MutantsError::file(&path, error))?,
+            ),
+        };
+        Ok((name, file))
+    };
+    let names = repository_files(root)?.into_iter();
+    names
+        .filter(|name| !name.starts_with('.'))
+        .map(read)
+        .collect()
+}
+
+/// Makes `copy` a copy of `files`, with the switches of `mutants`.
+fn write_copy(
+    files: &BTreeMap<String, RepositoryFile>,
+    copy: &Path,
+    mutants: &[&Mutant],
+) -> Result<(), MutantsError> {
     let list = copy.join(".copied");
     for earlier in fs::read_to_string(&list).unwrap_or_default().lines() {
-        if !files.iter().any(|file| file == earlier) {
+        if !files.contains_key(earlier) {
             // The file may have been removed by an interrupted earlier call.
             let _ = fs::remove_file(copy.join(earlier));
         }
     }
-    write_if_changed(&list, files.join("\n").as_bytes())?;
-    for file in &files {
-        let path = root.join(file);
-        if let Ok(destination) = fs::read_link(&path) {
-            write_link(&copy.join(file), &destination)?;
-            continue;
-        }
-        let mut contents = fs::read(&path).map_err(|error| MutantsError::file(&path, error))?;
-        let in_file = mutants.iter().filter(|mutant| mutant.file == *file);
+    let names: Vec<&str> = files.keys().map(String::as_str).collect();
+    write_if_changed(&list, names.join("\n").as_bytes())?;
+    for (name, file) in files {
+        let in_file = mutants.iter().filter(|mutant| mutant.file == *name);
         let sites: Vec<_> = in_file
             .map(|mutant| (mutant.number, &mutant.site))
             .collect();
-        if !sites.is_empty() {
-            contents = insert_switches(&String::from_utf8_lossy(&contents), &sites).into_bytes();
+        let path = copy.join(name);
+        match file {
+            RepositoryFile::Link(destination) => write_link(&path, destination)?,
+            RepositoryFile::Regular(contents) if sites.is_empty() => {
+                write_if_changed(&path, contents)?
+            }
+            RepositoryFile::Regular(contents) => {
+                let mutated = insert_switches(&String::from_utf8_lossy(contents), &sites);
+                write_if_changed(&path, mutated.as_bytes())?;
+            }
         }
-        write_if_changed(&copy.join(file), &contents)?;
     }
     Ok(())
 }
