@@ -7,7 +7,7 @@ use gatehouse::window::{ServerDelayPoint, set_delay_fn};
 use gatehouse_clients::plan::Plan;
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::marks::CoverageCounts;
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -18,23 +18,27 @@ use tokio::time::{Instant, sleep_until};
 /// `sim/judge/src/checker/disturbances.rs`), which is enough to absorb them.
 const UNRECORDED_DELAY_MS_MAX: u64 = 1_000;
 
-/// Longest time between two delays of a member's event loop for which they count as one. It covers a disk sync.
-const DELAY_GAP_MAX: Duration = Duration::from_millis(20);
+/// Period within which the stalls of members add up. It equals the checker's margin.
+const STALL_PERIOD: Duration = Duration::from_secs(2);
 
-/// The latest series of consecutive delays of each member's event loop, as its start and end.
+/// Shorter stalls do not add up: a request meets only a few of them, and they leave no backlog.
+const COUNTED_STALL_MIN: Duration = Duration::from_millis(50);
+
+/// The recent intervals in which any member was stalled, in order and without overlap.
 #[derive(Default)]
-struct EventLoopDelays(BTreeMap<u64, (Instant, Instant)>);
+struct RecentStalls(VecDeque<(Instant, Instant)>);
 
-impl EventLoopDelays {
-    /// Adds a delay that begins now, and returns the length of its series.
-    fn add(&mut self, member: u64, delay: Duration) -> Duration {
-        let now = Instant::now();
-        let (start, end) = self.0.entry(member).or_insert((now, now));
-        if now > *end + DELAY_GAP_MAX {
-            *start = now;
+impl RecentStalls {
+    /// Adds a stall that begins now. Returns the stalled time within the [`STALL_PERIOD`] up to its end.
+    fn add(&mut self, delay: Duration) -> Duration {
+        let (now, end) = (Instant::now(), Instant::now() + delay);
+        match self.0.back_mut() {
+            Some((_, last_end)) if *last_end >= now => *last_end = end.max(*last_end),
+            _ => self.0.push_back((now, end)),
         }
-        *end = now + delay;
-        *end - *start
+        self.0.retain(|(_, to)| *to + STALL_PERIOD > end);
+        let within = |(from, to): &(Instant, Instant)| (*to - *from).min(*to + STALL_PERIOD - end);
+        self.0.iter().map(within).sum()
     }
 }
 
@@ -66,7 +70,7 @@ impl InjectedDelayTracker {
         let held: Vec<_> = plan.windows.clone();
         // Delays can overload a member for as long as clients retry, so the cluster needs time to recover from them.
         let (duration, mut end) = (Duration::from_millis(plan.limit_ms / 2), None);
-        let mut event_loop_delays = EventLoopDelays::default();
+        let mut stalls = RecentStalls::default();
         set_delay_fn(Some(Box::new(move |window, member| {
             counter.count(window);
             let subject =
@@ -91,17 +95,18 @@ impl InjectedDelayTracker {
             if !delay.is_zero() {
                 recorder.note_delay(subject(&recorder), delay, false);
             }
-            let length = match window {
-                ServerDelayPoint::CommitToPublish if hold => event_loop_delays.add(member, delay),
-                _ => delay,
+            // The other windows delay only a single request, which the liveness check need not wait for.
+            let is_stall = matches!(
+                window,
+                ServerDelayPoint::CommitToPublish | ServerDelayPoint::SnapshotPartToNext
+            );
+            let length = match is_stall && delay >= COUNTED_STALL_MIN {
+                true => stalls.add(delay),
+                false => delay,
             };
             if length > Duration::from_millis(UNRECORDED_DELAY_MS_MAX) {
                 recorder.fault(format!("hold n{member} in {} for {ms} ms", window.name()));
-                // The remaining windows delay only a single request, which the liveness check need not wait for.
-                if matches!(
-                    window,
-                    ServerDelayPoint::CommitToPublish | ServerDelayPoint::SnapshotPartToNext
-                ) {
+                if is_stall {
                     let mut stats = counter.stats();
                     stats.stalled_until = stats.stalled_until.max(Some(Instant::now() + delay));
                 }

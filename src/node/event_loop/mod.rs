@@ -305,6 +305,9 @@ impl EventLoop {
             }
             if message.get_msg_type() == MessageType::MsgAppend {
                 self.lease_keeper.append_received(&message, &self.raft);
+                if message.commit > self.raft.raft.raft_log.last_index() {
+                    self.proposals.lags_behind();
+                }
             }
             // Raft rejects stale or unexpected messages, which are normal on a network.
             if let Err(reason) = self.raft.step(message) {

@@ -106,7 +106,7 @@ pub(in crate::node) struct ProposalTracker {
     /// Request ids of the proposals that the leader dropped without appending them. They are resent later, because an
     /// immediate retry would be dropped too.
     dropped: Vec<u64>,
-    ticks_since_snapshot: u32,
+    ticks_since_catch_up: u32,
 }
 
 impl ProposalTracker {
@@ -202,12 +202,17 @@ impl ProposalTracker {
     /// included in the snapshot, may follow it, or may have been lost, so the proposal is never sent again. It is still
     /// answered if its entry is applied before [`Self::prune`] fails it.
     pub(in crate::node) fn snapshot_installed(&mut self) {
-        self.ticks_since_snapshot = 0;
+        self.ticks_since_catch_up = 0;
         for waiting in self.waiting.values() {
             if waiting.sent_in.is_some() {
                 waiting.proposal.stage.mark_outcome_unknown();
             }
         }
+    }
+
+    /// Records that the leader has committed entries which this member has yet to receive.
+    pub(in crate::node) fn lags_behind(&mut self) {
+        self.ticks_since_catch_up = 0;
     }
 
     /// Returns whether this member has proposed the request with id `request_id` and has not applied that request yet.
@@ -229,10 +234,10 @@ impl ProposalTracker {
     }
 
     /// Removes the proposals whose callers have stopped waiting, and fails those whose entry has not followed a snapshot
-    /// within an election timeout. Called on every tick.
+    /// within an election timeout of catching up. Called on every tick.
     pub(in crate::node) fn prune(&mut self, election_ticks: u32) {
-        self.ticks_since_snapshot = self.ticks_since_snapshot.saturating_add(1);
-        let is_overdue = self.ticks_since_snapshot > election_ticks;
+        self.ticks_since_catch_up = self.ticks_since_catch_up.saturating_add(1);
+        let is_overdue = self.ticks_since_catch_up > election_ticks;
         self.waiting
             .retain(|_, UnansweredProposal { proposal, .. }| {
                 !(proposal.answer.is_closed() || is_overdue && proposal.stage.is_outcome_unknown())

@@ -28,7 +28,10 @@ pub(super) fn may_ignore_token(
     let Some(signed) = evidence.run.signed.get(&login) else {
         return pass.last_auth_disabled >= issued;
     };
-    let seen = evidence.bounds.of_call(call.number).local_low;
+    let sent = evidence
+        .origin_of(call)
+        .map_or(call.number, |origin| origin.number);
+    let seen = evidence.bounds.of_call(sent).local_low;
     let then = evidence.log.entry(seen);
     let revision = then.map_or(0, |entry| entry.applied.auth_revision);
     signed.forged

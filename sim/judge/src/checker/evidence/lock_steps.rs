@@ -72,14 +72,15 @@ impl<'h> ClientCall<'h> {
 
 impl IndexedHistory<'_> {
     /// Returns the earliest history event at which the member may have checked the token of `call`.
-    ///
-    /// Normally this is the event in which `call` was sent. However, `call` may be an internal request that a member
-    /// made to execute a client's Lock or Election call. The result is then the event in which the client sent its own
-    /// call, because the member checks the token before it makes any internal request.
     pub(crate) fn token_presented_at(&self, call: &ClientCall<'_>) -> HistoryEventNumberAndTime {
-        let Some(client) = call.step_client() else {
-            return call.invoked;
-        };
+        self.origin_of(call)
+            .map_or(call.invoked, |origin| origin.invoked)
+    }
+
+    /// If `call` is a step, returns the earliest Lock or Election call that may have caused it. The member checks the
+    /// token of that call before it makes any step.
+    pub(crate) fn origin_of(&self, call: &ClientCall<'_>) -> Option<&ClientCall<'_>> {
+        let client = call.step_client()?;
         let calls = self.run.calls.values();
         let earlier = calls.take_while(|origin| origin.invoked < call.invoked);
         let origins = earlier.filter(|origin| {
@@ -89,8 +90,7 @@ impl IndexedHistory<'_> {
                     .known_outcome()
                     .is_none_or(|(end, _)| end > call.invoked)
         });
-        let sent = origins.map(|origin| origin.invoked).min();
-        sent.unwrap_or(call.invoked)
+        origins.min_by_key(|origin| origin.invoked)
     }
 
     /// Returns the log entry with which a member began to execute the Lock or Election call `call`.
