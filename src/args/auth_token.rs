@@ -3,11 +3,11 @@
 
 use super::duration::duration;
 use gatehouse::credential::jwt::{Jwt, JwtClaimRequirements, JwtSettings, KeyFileReader};
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use gatehouse::platform::read_file_or_pipe;
+use std::io;
+use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
-use std::{fs, io};
 
 /// Value of the `--auth-token` flag. It selects the kind of token that a login returns.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,28 +128,15 @@ impl JwtOptions {
     /// # Errors
     /// Returns a message that names the invalid file or option. The message never includes key material.
     pub(crate) fn load(&self) -> Result<Jwt, String> {
-        Jwt::load(&self.0, DiskKeyFiles::default())
+        Jwt::load(&self.0, DiskKeyFiles)
     }
 }
 
-#[derive(Default)]
-struct DiskKeyFiles {
-    /// Cached contents of the key files that are not regular files. The cache is needed because key files are polled
-    /// for changes, but a pipe such as `/dev/stdin` can be read only once.
-    pipes: BTreeMap<PathBuf, Vec<u8>>,
-}
+struct DiskKeyFiles;
 
 impl KeyFileReader for DiskKeyFiles {
     fn read(&mut self, path: &Path) -> io::Result<Vec<u8>> {
-        if let Some(contents) = self.pipes.get(path) {
-            return Ok(contents.clone());
-        }
-        let is_regular = fs::metadata(path)?.is_file();
-        let contents = fs::read(path)?;
-        if !is_regular {
-            self.pipes.insert(path.to_owned(), contents.clone());
-        }
-        Ok(contents)
+        read_file_or_pipe(path)
     }
 }
 

@@ -17,10 +17,6 @@ use std::fmt;
 use std::sync::Arc;
 use tokio::time::{Instant, timeout};
 
-/// Maximum length of a password, in bytes. The limit exists because bcrypt ignores everything after the first 72 bytes.
-/// As in etcd, an attempt to set a longer password fails. A login with a longer password always fails too.
-const PASSWORD_BYTES_MAX: usize = 72;
-
 /// Lowest cost factor that bcrypt allows. At this cost, hashing one password takes about a millisecond.
 const LOWEST_COST: u32 = 4;
 
@@ -44,7 +40,7 @@ impl PlainPassword {
 
     /// Whether the password is longer than 72 bytes. bcrypt would ignore the bytes beyond that limit.
     fn is_too_long(&self) -> bool {
-        self.0.len() > PASSWORD_BYTES_MAX
+        self.0.len() > PasswordHash::PASSWORD_BYTES_MAX
     }
 }
 

@@ -12,6 +12,7 @@ mod cost;
 mod dedicated_thread;
 mod disk;
 mod hangup;
+mod key_file;
 mod memory;
 mod net;
 #[cfg(not(simulated))]
@@ -58,11 +59,13 @@ pub use blocking::blocking;
 #[doc(hidden)]
 pub use dedicated_thread::spawn_on_own_thread;
 #[doc(hidden)]
-pub use disk::STORE_FILE;
-#[doc(hidden)]
 pub use disk::{
     CommitRegisterSlot, DatabaseCommitCounterFileHandle, DiskFile, REGISTER_BYTES, REPLACE,
 };
+#[doc(hidden)]
+pub use disk::{STORE_FILE, is_store_file};
+#[doc(hidden)]
+pub use key_file::read_file_or_pipe;
 #[doc(hidden)]
 pub use net::{CertificatePolicy, ClientAddressCheck, TlsSide};
 #[doc(hidden)]

@@ -17,9 +17,6 @@ use tokio::sync::oneshot;
 /// Name of the file in the data directory that holds the bcrypt hash of the new password.
 const RESET_FILE: &str = "root-password.reset";
 
-/// Maximum length of a password, in bytes. bcrypt ignores the rest.
-const PASSWORD_BYTES_MAX: usize = 72;
-
 /// Maximum number of bytes that are read from standard input. It is well above the maximum length of a password, so
 /// that a password that is too long is detected.
 const INPUT_BYTES_MAX: u64 = 1024;
@@ -58,9 +55,10 @@ fn read_password(input: impl Read) -> Result<String, String> {
         Err("it is empty".to_owned())
     } else if password.contains(['\r', '\n', '\0']) {
         Err("the password must be one line of UTF-8 text".to_owned())
-    } else if password.len() > PASSWORD_BYTES_MAX {
+    } else if password.len() > PasswordHash::PASSWORD_BYTES_MAX {
         Err(format!(
-            "the password is longer than {PASSWORD_BYTES_MAX} bytes"
+            "the password is longer than {} bytes",
+            PasswordHash::PASSWORD_BYTES_MAX
         ))
     } else {
         Ok(password.to_owned())

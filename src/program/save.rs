@@ -6,7 +6,7 @@ use super::output::print_line;
 use super::runtime::run_to_completion;
 use crate::args::commands::backup::SnapshotSaveArgs;
 use gatehouse::node::{self, BackupStream};
-use gatehouse::platform::Disk;
+use gatehouse::platform::{Disk, is_store_file};
 use gatehouse::storage::BackupError;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
@@ -19,9 +19,9 @@ use std::path::Path;
 pub(super) fn save(
     SnapshotSaveArgs { file, data_dir }: &SnapshotSaveArgs,
 ) -> Result<(), ProgramError> {
-    if replaces_store(file, data_dir) {
+    if is_store_file(file) || file.canonicalize().is_ok_and(|file| is_store_file(&file)) {
         let reason = format!(
-            "{} belongs to the store; choose another name",
+            "{} belongs to the store of a member; choose another name",
             file.display()
         );
         return Err(ProgramError::data_dir(data_dir, io::Error::other(reason)));
@@ -36,18 +36,6 @@ pub(super) fn save(
     let _ = fs::remove_dir_all(&temp_dir);
     saved?;
     print_line(format_args!("snapshot saved at {}", file.display()))
-}
-
-fn replaces_store(file: &Path, data_dir: &Path) -> bool {
-    let path = |extension| {
-        data_dir
-            .join(STORE_FILE)
-            .with_extension(extension)
-            .canonicalize()
-    };
-    let stored = ["redb", "journal", "blobs", "commits"].map(path);
-    file.canonicalize()
-        .is_ok_and(|file| stored.iter().flatten().any(|path| *path == file))
 }
 
 /// Copies a member's store files to the directory `to`. Fails if another process has the store open.

@@ -7,6 +7,9 @@ use bytes::Bytes;
 pub struct PasswordHash(pub Bytes);
 
 impl PasswordHash {
+    /// Maximum length of a new password in bytes, as in etcd. bcrypt ignores the rest of a longer one.
+    pub const PASSWORD_BYTES_MAX: usize = 72;
+
     /// Stands in a log entry for a hash that was not valid base64. The state machine rejects it for a user with a
     /// password.
     pub(crate) const MALFORMED: PasswordHash =

@@ -198,12 +198,14 @@ fn cluster_without_quorum_can_be_restored_from_a_single_data_directory() {
     for member in &mut old.members {
         member.kill();
     }
-    let (mut overwrite, data_dir) = (gatehouse(), &old.members[0].data_dir);
-    overwrite
-        .args(["snapshot", "save"])
-        .arg(data_dir.join("member.redb"));
-    overwrite.arg("--data-dir").arg(data_dir);
-    assert_failed(&run_to_exit(overwrite), "belongs to the store");
+    for (member, name) in old.members.iter().zip(["member.redb", "member.journal"]) {
+        let mut overwrite = gatehouse();
+        overwrite
+            .args(["snapshot", "save"])
+            .arg(member.data_dir.join(name));
+        overwrite.arg("--data-dir").arg(&old.members[0].data_dir);
+        assert_failed(&run_to_exit(overwrite), "belongs to the store");
+    }
     // The temporary file's path is occupied by something that the command did not create.
     let occupied = old.directory().join("backup.db.part");
     fs::create_dir(&occupied).unwrap();

@@ -7,15 +7,6 @@ use crate::args::table::{FlagDefinition, FlagSupportLevel, FlagValueType};
 use crate::args::usage::usage_error;
 use std::collections::BTreeMap;
 
-/// Flags for which etcd replaces 0 by the default.
-const ZERO_MEANS_DEFAULT: [&str; 5] = [
-    "auth-token-ttl",
-    "bcrypt-cost",
-    "max-concurrent-streams",
-    "snapshot-count",
-    "watch-progress-notify-interval",
-];
-
 /// The value that applies to each flag after all sources, such as the command line and the environment, have been
 /// merged. The map is keyed by flag name.
 #[derive(Debug)]
@@ -81,7 +72,7 @@ impl MergedFlagValues {
         };
         let selects_default = |given: &&UserSuppliedFlagValue| {
             let value = given.flag.value.normalise(&given.value.to_string_lossy());
-            ZERO_MEANS_DEFAULT.contains(&given.flag.name)
+            given.flag.zero_is_default
                 && (given.value == "0" || value.is_ok_and(|value| value == "0ns"))
         };
         self.0

@@ -12,6 +12,15 @@ pub(crate) struct FlagDefinition {
     pub(super) releases: EtcdReleaseRange,
     pub(crate) value: FlagValueType,
     pub(crate) support: FlagSupportLevel,
+    /// Whether the value 0 selects the default, as in etcd.
+    pub(crate) zero_is_default: bool,
+}
+
+impl FlagDefinition {
+    pub(super) const fn with_zero_as_default(mut self) -> FlagDefinition {
+        self.zero_is_default = true;
+        self
+    }
 }
 
 /// The range of etcd releases that have a particular flag. The two fields are the minor versions of the first and the
@@ -61,6 +70,7 @@ pub(super) const fn supported(
     let support = FlagSupportLevel::Supported;
     FlagDefinition {
         name,
+        zero_is_default: false,
         releases,
         value,
         support,
@@ -74,6 +84,7 @@ pub(super) const fn renamed(
 ) -> FlagDefinition {
     FlagDefinition {
         name,
+        zero_is_default: false,
         releases,
         value: FlagValueType::Text,
         support: FlagSupportLevel::AliasOf(to),
@@ -89,6 +100,7 @@ pub(super) const fn ignored(
 ) -> FlagDefinition {
     FlagDefinition {
         name,
+        zero_is_default: false,
         releases,
         value,
         support: FlagSupportLevel::Ignored {
@@ -107,6 +119,7 @@ pub(super) const fn rejected(
 ) -> FlagDefinition {
     FlagDefinition {
         name,
+        zero_is_default: false,
         releases,
         value,
         support: FlagSupportLevel::Rejected {

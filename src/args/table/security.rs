@@ -39,8 +39,8 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     rejected("ca-file", BEFORE_4, Text, &[""], "use --trusted-ca-file and --client-cert-auth"),
     rejected("peer-ca-file", BEFORE_4, Text, &[""], "use --peer-trusted-ca-file"),
     supported("auth-token", ALL, Text),
-    supported("auth-token-ttl", ALL, Count),
-    supported("bcrypt-cost", ALL, Count),
+    supported("auth-token-ttl", ALL, Count).with_zero_as_default(),
+    supported("bcrypt-cost", ALL, Count).with_zero_as_default(),
     supported("cors", ALL, List),
     supported("host-whitelist", ALL, List),
 ];

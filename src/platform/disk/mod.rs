@@ -33,8 +33,8 @@ mod space;
 pub(crate) use append_file::AppendFile;
 pub use backend::DiskFile;
 pub(crate) use data_file::DataFile;
-pub use data_file::STORE_FILE;
-use data_file::{BLOBS_EXTENSION, JOURNAL_EXTENSION};
+use data_file::{BLOBS_EXTENSION, JOURNAL_EXTENSION, REGISTER_EXTENSION};
+pub use data_file::{STORE_FILE, is_store_file};
 pub use file::REPLACE;
 #[cfg(simulated)]
 pub use injected_errors::DiskOperation;
@@ -54,10 +54,6 @@ use sim_file::SimFile;
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
-
-/// File extension of the small file that counts the store's database commits. A member uses the count to detect that
-/// its store has lost commits. Apart from the extension, the file has the same name as the database file.
-const REGISTER_EXTENSION: &str = "commits";
 
 /// The disk of one member. Clones refer to the same disk.
 #[derive(Clone, Debug)]

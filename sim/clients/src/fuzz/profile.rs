@@ -126,7 +126,7 @@ impl FuzzProfile {
             | Bug::LimitsNotShared
             | Bug::LoginsShareOneQueue
             | Bug::LargeWritesShareOneQueue => FuzzProfile::Greedy,
-            _ if bug.slug().starts_with("mirror-") => FuzzProfile::Mirror,
+            _ if matches!(bug.properties(), ["P30" | "P31"]) => FuzzProfile::Mirror,
             // Only sequences show these bugs.
             _ if bug.properties() == ["P34"] => FuzzProfile::Disk,
             // All other bugs need auth changes that race with other calls.

@@ -11,7 +11,7 @@ use gatehouse_clients::rng::{Rng, RngPurpose};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::request_op::Request;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -219,10 +219,15 @@ async fn send(
     Ok(match *request {
         ClientRequest::Write(ref changes) => {
             // Only in nested transactions can a key be written and then deleted.
-            let nested = changes.iter().cloned().map(|change| pb::RequestOp {
-                request: Some(Request::RequestTxn(transaction(vec![operation(change)]))),
+            let keys: BTreeSet<&String> = changes.iter().map(|(key, _)| key).collect();
+            let nest = |operation| pb::RequestOp {
+                request: Some(Request::RequestTxn(transaction(vec![operation]))),
+            };
+            let operations = changes.iter().cloned().map(operation);
+            let txn = transaction(match keys.len() < changes.len() {
+                true => operations.map(nest).collect(),
+                false => operations.collect(),
             });
-            let txn = transaction(nested.collect());
             KvClient::new(channel).txn(txn).await?.into_inner().header
         }
         ClientRequest::Grant(id) => {

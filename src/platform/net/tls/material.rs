@@ -6,15 +6,15 @@ use super::provider::{provider, signing_key};
 use super::rules::TlsVersionsAndCipherSuites;
 use super::verifier::{CertificateVerifier, ServerVerifier, TlsSide, check_hosts, parse};
 use super::x509::{Certificate, Rejection, RevocationList};
+use crate::platform::key_file::read_file_or_pipe;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, ServerConfig};
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// ALPN protocol id of HTTP/2, which members and gRPC clients use.
 const HTTP_2: &[u8] = b"h2";
@@ -282,24 +282,6 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
         .strip_prefix("\u{feff}".as_bytes())
         .map(<[u8]>::to_vec)
         .unwrap_or(bytes))
-}
-
-/// Reads a pipe only once: a second read would find it empty, or wait for ever.
-fn read_file_or_pipe(path: &Path) -> std::io::Result<Vec<u8>> {
-    static PIPES: Mutex<BTreeMap<PathBuf, Vec<u8>>> = Mutex::new(BTreeMap::new());
-    let pipes = || PIPES.lock().unwrap_or_else(PoisonError::into_inner);
-    if path.is_file() {
-        return std::fs::read(path);
-    }
-    if let Some(bytes) = pipes().get(path) {
-        return Ok(bytes.clone());
-    }
-    let bytes = std::fs::read(path)?;
-    // A regular file may have been absent for a moment, while it was replaced.
-    if std::fs::metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
-        pipes().insert(path.to_owned(), bytes.clone());
-    }
-    Ok(bytes)
 }
 
 fn pem_blocks<T: PemObject>(path: &Path, text: &[u8]) -> Result<Vec<T>, TlsError> {

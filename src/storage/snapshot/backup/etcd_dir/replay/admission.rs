@@ -8,10 +8,9 @@ use super::keys::KeySpace;
 use super::range::{KeyInterval, both_branches};
 use crate::pb::authpb::permission::Type as Access;
 use crate::pb::etcdserverpb as pb;
+use crate::state::PasswordHash;
 use bytes::Bytes;
 use pb::request_op::Request as TxnOp;
-
-const BCRYPT_BYTES_MAX: usize = 72;
 
 /// Reproduces the alarm and permission checks that etcd makes before it executes one request from its log.
 #[derive(Clone, Copy)]
@@ -60,7 +59,9 @@ impl EtcdPermissionChecks<'_> {
 
     /// etcd 3.4 logs no hash. Its current releases reject a password that bcrypt would cut off.
     fn can_hash(&self, password: &str, hashed: &str) -> bool {
-        !hashed.is_empty() || password.len() <= BCRYPT_BYTES_MAX || self.early_release
+        !hashed.is_empty()
+            || password.len() <= PasswordHash::PASSWORD_BYTES_MAX
+            || self.early_release
     }
 
     fn needs_space(&self, txn: &pb::TxnRequest) -> bool {
