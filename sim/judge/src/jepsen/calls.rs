@@ -2,6 +2,7 @@
 //! in progress.
 
 use super::event::{JepsenEvent, JepsenEventType};
+use super::keys::check_same_key;
 use super::parse_error::JepsenParseError;
 use crate::linearizability::{History, Model, PendingCallHandle};
 use std::collections::BTreeMap;
@@ -70,6 +71,9 @@ pub(super) fn build_history<M: Model>(
                 call.f.escape_debug()
             );
             return Err(JepsenParseError::new(event.f_at, what));
+        }
+        if event.stage == JepsenEventType::Ok {
+            check_same_key(call, event)?;
         }
         if event.stage != JepsenEventType::Info {
             match decoder.decode_completion(call, event)? {

@@ -1,7 +1,7 @@
 //! The types of object that a Jepsen history can describe, and their detection from the calls.
 
 use super::event::{JepsenEvent, JepsenEventType};
-use super::multi_register::is_transaction;
+use super::multi_register::transaction_length;
 use super::parse_error::JepsenParseError;
 
 /// The kind of data object that a Jepsen history tests.
@@ -56,11 +56,10 @@ impl DataModel {
     /// `MultiRegister`. Otherwise it is the kind that supports the operations of the most events. If several kinds tie,
     /// the one that comes first in `ALL` is returned.
     pub(super) fn guess(events: &[JepsenEvent<'_>]) -> DataModel {
-        let mut invoked = events
+        let invoked = events
             .iter()
-            .filter(|event| event.stage == JepsenEventType::Invoke)
-            .peekable();
-        if invoked.peek().is_some() && invoked.all(is_transaction) {
+            .filter(|event| event.stage == JepsenEventType::Invoke);
+        if invoked.map(transaction_length).sum::<Option<usize>>() > Some(0) {
             return DataModel::MultiRegister;
         }
         let unknown = |object: &DataModel| {

@@ -165,7 +165,7 @@ fn parse(
         // If values have both a key and a version, the key comes first.
         has_versions = versions::split_versions(&mut events);
         if !has_versions {
-            split_keys(&mut events);
+            split_keys(&mut events)?;
             has_versions = versions::split_versions(&mut events);
         }
     }
@@ -184,7 +184,7 @@ fn parse(
         }
         DataModel::KeyValue => Box::new((
             KeyValue,
-            build_history(text, &events, &KeyValueEventDecoder)?,
+            build_history(text, &events, &KeyValueEventDecoder::of(&events))?,
         )),
         DataModel::Mutex => Box::new((Mutex, build_history(text, &events, &MutexEventDecoder)?)),
         DataModel::MultiRegister => Box::new((

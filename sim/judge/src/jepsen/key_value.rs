@@ -10,7 +10,16 @@ use crate::objects::{
 };
 
 /// Decodes Jepsen's `:get`, `:put` and `:append` events as calls to a key-value store.
-pub(super) struct KeyValueEventDecoder;
+pub(super) struct KeyValueEventDecoder {
+    has_appends: bool,
+}
+
+impl KeyValueEventDecoder {
+    pub(super) fn of(events: &[JepsenEvent<'_>]) -> KeyValueEventDecoder {
+        let has_appends = events.iter().any(|event| event.f == "append");
+        KeyValueEventDecoder { has_appends }
+    }
+}
 
 impl JepsenEventDecoder<KeyValue> for KeyValueEventDecoder {
     fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<KeyValueCall, JepsenParseError> {
@@ -31,10 +40,17 @@ impl JepsenEventDecoder<KeyValue> for KeyValueEventDecoder {
         if ended.stage == JepsenEventType::Fail {
             return Ok(JepsenCallResult::Withdrawn);
         }
-        Ok(JepsenCallResult::Answer(match begun.f.as_ref() {
-            "get" => KeyValueResponse::Value(content(ended.required_value()?)),
-            _ => KeyValueResponse::Done,
-        }))
+        if begun.f != "get" {
+            return Ok(JepsenCallResult::Answer(KeyValueResponse::Done));
+        }
+        let value = ended.required_value()?;
+        if self.has_appends && matches!(value.kind, EdnValue::List(_)) {
+            let what = "the model kv appends to strings, not to lists";
+            return Err(JepsenParseError::new(value.at, what));
+        }
+        Ok(JepsenCallResult::Answer(KeyValueResponse::Value(content(
+            value,
+        ))))
     }
 }
 

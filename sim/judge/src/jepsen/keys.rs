@@ -4,36 +4,64 @@
 //! `[key value]` pair in `:value`.
 
 use super::edn::{EdnValue, EdnValueWithOffset};
-use super::event::{JepsenEvent, JepsenEventType};
+use super::event::{JepsenEvent, JepsenEventType, abbreviate};
+use super::parse_error::JepsenParseError;
 use crate::text::Text;
 
-/// If every event's `:value` is a `[key value]` pair, splits each pair into the event's key and value. Otherwise
-/// changes nothing.
-pub(super) fn split_keys(events: &mut [JepsenEvent<'_>]) {
-    if events.is_empty() || !events.iter().all(is_keyed) {
-        return;
+/// If the `:value` of every `:invoke` is a `[key value]` pair, splits each pair into the event's key and value.
+/// Otherwise changes nothing. Fails for an `:ok` event that has neither such a pair nor `nil`.
+pub(super) fn split_keys(events: &mut [JepsenEvent<'_>]) -> Result<(), JepsenParseError> {
+    let mut invokes = events
+        .iter()
+        .filter(|event| event.stage == JepsenEventType::Invoke);
+    if events.iter().any(|event| event.key.is_some()) || !invokes.all(is_keyed) {
+        return Ok(());
     }
     for event in events {
-        let value = event.value.take().map(|form| form.kind);
-        if let Some(EdnValue::List(mut pair)) = value {
-            event.value = pair.pop();
-            event.key = pair.pop();
+        match event.value.take() {
+            Some(EdnValueWithOffset {
+                kind: EdnValue::List(mut pair),
+                ..
+            }) if pair.len() == 2 => {
+                event.value = pair.pop();
+                event.key = pair.pop();
+            }
+            Some(value) if event.stage == JepsenEventType::Ok => {
+                if !value.is_nil() {
+                    let what = "expected `[key value]`, as in every `:invoke`";
+                    return Err(JepsenParseError::new(value.at, what));
+                }
+                event.value = Some(value);
+            }
+            // A `:fail` or `:info` event often has no usable value.
+            _ => {}
         }
     }
+    Ok(())
 }
 
-/// Returns whether the event's `:value` can be read as a `[key value]` pair. There are two special cases:
-///
-/// - The value of a compare-and-set is itself a pair. Its `:value` must therefore look like `[key [old new]]`.
-/// - A `:fail` or `:info` event often has no usable value. The result is `true` if such an event has no pair.
+/// Returns whether the `:value` of an `:invoke` can be read as a `[key value]` pair. The value of a compare-and-set is
+/// itself a pair, so its `:value` must look like `[key [old new]]`.
 fn is_keyed(event: &JepsenEvent<'_>) -> bool {
-    let may_lack_value = matches!(event.stage, JepsenEventType::Fail | JepsenEventType::Info);
-    match event.value.as_ref().and_then(pair) {
-        Some([_, value]) => {
-            let is_cas = event.f == "cas" && event.stage == JepsenEventType::Invoke;
-            event.key.is_none() && (!is_cas || pair(value).is_some())
+    let pair_of_event = event.value.as_ref().and_then(pair);
+    pair_of_event.is_some_and(|[_, value]| event.f != "cas" || pair(value).is_some())
+}
+
+/// Fails if the `:ok` event `ended` names another key than its `:invoke`.
+pub(super) fn check_same_key(
+    begun: &JepsenEvent<'_>,
+    ended: &JepsenEvent<'_>,
+) -> Result<(), JepsenParseError> {
+    match (&begun.key, &ended.key) {
+        (Some(invoked), Some(completed)) if key(begun) != key(ended) => {
+            let what = format!(
+                "the call was invoked for the key `{}` but completed for `{}`",
+                abbreviate(&invoked.canonical()),
+                abbreviate(&completed.canonical())
+            );
+            Err(JepsenParseError::new(completed.at, what))
         }
-        None => may_lack_value,
+        _ => Ok(()),
     }
 }
 

@@ -18,10 +18,12 @@ pub(super) fn is_event(line: &str) -> bool {
     // If the first word is a number, any keyword is accepted as the event type. A misspelt type is then reported as an
     // error, instead of the line being skipped.
     let is_number = process.bytes().all(|byte| byte.is_ascii_digit());
+    let lacks_colon = matches!(stage, "invoke" | "ok" | "fail" | "info")
+        && words.next().is_some_and(|f| f.starts_with(':'));
     matches!(stage, ":invoke" | ":ok" | ":fail" | ":info")
         && process != ":type"
         && process != "{:type"
-        || is_number && stage.starts_with(':')
+        || is_number && (stage.starts_with(':') || lacks_colon)
 }
 
 /// Returns the byte range of each line of `text` that is not blank, without trailing whitespace.
@@ -98,6 +100,13 @@ fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>,
         Some(_) => Some(reader.form()?),
         None => None,
     };
+    if stage == JepsenEventType::Invoke && reader.peek()?.is_some() {
+        let what = format!("unexpected `{}` after the value", abbreviate(reader.rest()));
+        return Err(JepsenParseError::new(
+            text.len() - reader.rest().len(),
+            what,
+        ));
+    }
     // If a `:fail` event ends with an error, the call did not fail because of a comparison. Its value then says nothing
     // about the register, and is dropped.
     let has_reason = stage == JepsenEventType::Fail && reader.peek()?.is_some();

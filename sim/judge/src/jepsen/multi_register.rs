@@ -32,9 +32,9 @@ impl JepsenEventDecoder<MultiRegister> for MultiRegisterEventDecoder {
     }
 }
 
-/// Returns whether the `:value` of `event` is a transaction with at least one read or write.
-pub(super) fn is_transaction(event: &JepsenEvent<'_>) -> bool {
-    transaction(event).is_ok_and(|(call, _)| !call.accesses.is_empty())
+/// Returns the number of reads and writes in the `:value` of `event`, or `None` if that is not a transaction.
+pub(super) fn transaction_length(event: &JepsenEvent<'_>) -> Option<usize> {
+    Some(transaction(event).ok()?.0.accesses.len())
 }
 
 /// Decodes the `:value` of `event` as a transaction. Returns the call, and the value that the event gives for each read

@@ -173,6 +173,9 @@ impl<'h, M: Model> HistoryMinimiser<'h, M> {
             let (before, mut is_minimal) = (set.len(), true);
             let ids: Vec<usize> = set.iter().copied().collect();
             for chunk in ids.chunks(size) {
+                if self.steps_left == 0 {
+                    break;
+                }
                 let smaller: BTreeSet<usize> = set
                     .iter()
                     .copied()

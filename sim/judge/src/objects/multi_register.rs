@@ -2,7 +2,7 @@
 
 use crate::linearizability::Model;
 use crate::text::Text;
-use std::collections::BTreeMap;
+use imbl::OrdMap;
 
 /// The value of a register that has not been written.
 const EMPTY: &str = "nil";
@@ -34,10 +34,10 @@ impl Model for MultiRegister {
     type Call = MultiRegisterCall;
     /// The response to a transaction: for each of its reads and writes, in order, the value that was read or written.
     type Answer = Vec<Text>;
-    type State = BTreeMap<String, String>;
+    type State = OrdMap<String, String>;
 
     fn begin(&self) -> Self::State {
-        BTreeMap::new()
+        OrdMap::new()
     }
 
     fn step(

@@ -76,6 +76,10 @@ pub(crate) fn finds_order_quickly(
 /// Searches for a linearization of `history` under `assumptions`, and returns the result as a verdict.
 pub(crate) fn check_order(history: &History, assumptions: &CallFactsFromOtherCheckers) -> Verdict {
     match find_order_assuming(history, assumptions, FULL_BUDGET) {
+        SearchOutcome::Ordered if is_unanswered(history) => {
+            let sentence = "no informative responses: the outcome of every call is unknown";
+            undecided("history", sentence.to_owned(), Vec::new())
+        }
         SearchOutcome::Ordered => Verdict::ok(),
         SearchOutcome::Impossible(explanation) => violation(explanation),
         SearchOutcome::Misfit { call, sentence } => undecided("P4", sentence, vec![call]),
@@ -88,6 +92,21 @@ pub(crate) fn check_order(history: &History, assumptions: &CallFactsFromOtherChe
         }
         SearchOutcome::Unreadable { call, sentence } => undecided("history", sentence, vec![call]),
     }
+}
+
+/// Whether the history has calls, but none with a known outcome.
+fn is_unanswered(history: &History) -> bool {
+    let events = || history.events.iter().map(|event| &event.what);
+    let is_known = |what: &HistoryEventKind| {
+        matches!(
+            what,
+            HistoryEventKind::Return {
+                outcome: Outcome::Ok(_) | Outcome::Refused { .. },
+                ..
+            }
+        )
+    };
+    events().any(|what| matches!(what, HistoryEventKind::Invoke { .. })) && !events().any(is_known)
 }
 
 /// Returns a violation if any call was rejected with etcd's error "revision of auth store is old". That error is always

@@ -208,3 +208,19 @@ fn each_edited_history_violates_its_property() {
         assert_eq!(found, expected, "{name}: {}", verdict.sentence);
     }
 }
+
+/// Each file has only the clients' calls, and its name begins with its verdict.
+#[test]
+fn each_client_only_history_has_its_verdict() {
+    let files = std::fs::read_dir(folder().with_file_name("client-only")).unwrap();
+    let paths: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
+    assert!(!paths.is_empty());
+    for path in paths {
+        let name = path.file_name().unwrap().to_string_lossy();
+        let verdict = verdict_of(&load_history(&path).unwrap());
+        assert!(
+            name.starts_with(&format!("{:?}-", verdict.kind)),
+            "{name}: {verdict:?}"
+        );
+    }
+}

@@ -13,7 +13,23 @@ fn read_result(text: &[u8], object: Option<DataModel>) -> String {
 }
 
 /// Invalid file contents, each with the expected start of its error message.
-const DEFECTS: [(&str, &str); 21] = [
+const DEFECTS: [(&str, &str); 25] = [
+    (
+        "0 :invoke :read [0 nil]\n0 :ok :read [1 1]",
+        "file:2:14: the call was invoked for the key `0` but completed for `1`",
+    ),
+    (
+        "0 :invoke :read [0 nil]\n0 :ok :read 1",
+        "file:2:13: expected `[key value]`",
+    ),
+    (
+        "0 :invoke :read nil0 :ok :read 9",
+        "file:1:22: unexpected `:ok :read 9` after the value",
+    ),
+    (
+        "0 :invoke :append [0 1]\n1 :invoke :get [0 nil]\n1 :ok :get [0 [1]]",
+        "file:3:15: the model kv appends to strings",
+    ),
     ("", "file:1:1: the file is empty"),
     (" \n", "file:1:1: the file is empty"),
     ("seeds = [1]", "file:1:1: unrecognised format: expected"),
@@ -198,4 +214,20 @@ fn truncated_or_corrupted_input_never_causes_a_panic() {
             read_result(&changed, None);
         }
     }
+}
+
+#[test]
+fn irregular_events_do_not_change_the_verdict() {
+    use crate::verdict::VerdictKind;
+    let nil_response = "0 :invoke :write [0 1]\n0 :ok :write nil\n0 :invoke :read [0 nil]\n0 :ok :read [0 1]\n\
+                        0 :invoke :read [1 nil]\n0 :ok :read nil";
+    let empty_transaction = "0 :invoke :write [[:w :x 1]]\n0 :ok :write [[:w :x 1]]\n0 :invoke :read []\n0 :ok :read []";
+    let missing_colon = "0 :invoke :read nil\n:nemesis :info :start nil\n0 ok :read 9";
+    let kind = |text: &str| {
+        let history = JepsenHistory::read(Path::new("file"), text.as_bytes(), None);
+        history.map(|history| history.judge_briefly()).ok()
+    };
+    assert_eq!(kind(nil_response), Some(VerdictKind::Ok));
+    assert_eq!(kind(empty_transaction), Some(VerdictKind::Ok));
+    assert_eq!(kind(missing_colon), Some(VerdictKind::Violation));
 }

@@ -9,6 +9,9 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Bound;
 
+/// Number of writes after which the matching gives up and prunes nothing. A corrupt response can imply any number.
+const MATCHED_WRITES_MAX: usize = 4096;
+
 /// An interval of revisions, and the number of times that unanswered calls must have written one key during that
 /// interval. The interval starts just after revision `low` and ends with revision `high`.
 #[derive(Clone, Copy, Debug)]
@@ -142,11 +145,8 @@ impl InferredKeyFacts<'_> {
                     if created <= low {
                         return false; // The pair would have had to be created earlier.
                     }
-                    push(
-                        low,
-                        created.saturating_sub(1),
-                        deletions(low, created.saturating_sub(1)),
-                    );
+                    // One transaction can delete the key and create it again.
+                    push(low, created.saturating_sub(1), deletions(low, created));
                     let is_attributed = self.writers.contains_key(&created);
                     push(
                         created.saturating_sub(1),
@@ -185,7 +185,7 @@ impl InferredKeyFacts<'_> {
         let mut waiting = intervals.iter().filter(needed).peekable();
         let mut open: BinaryHeap<Reverse<(i64, i64)>> = BinaryHeap::new();
         let mut slot = from;
-        loop {
+        for _ in 0..MATCHED_WRITES_MAX {
             if open.is_empty() {
                 let Some(next) = waiting.peek() else {
                     return true;
@@ -206,6 +206,7 @@ impl InferredKeyFacts<'_> {
                 open.push(Reverse((high, count - 1)));
             }
         }
+        true
     }
 
     /// Returns the first unattributed revision after `revision`. A revision is unattributed if the responses do not

@@ -106,9 +106,11 @@ pub(super) struct LinearizationSearch<'p, 'g, 'c, 'h> {
     /// Counts the successful AuthStatus calls that are not yet in the linearization. The map's key is the auth revision
     /// that the calls returned.
     auth_status_calls: BTreeMap<u64, u32>,
-    /// Number of calls that are not yet in the linearization and that failed with etcd's error "required revision is a
-    /// future revision".
-    future_revision_errors: u32,
+    /// Number of calls that are not yet in the linearization and that asked for a future or a compacted revision. Such
+    /// an error can reveal a write that no response shows.
+    revision_errors: u32,
+    /// Number of these errors that a write can prevent: all for a future revision, and those of transactions.
+    preventable_errors: u32,
     /// One entry for each AuthStatus call that is not yet in the linearization, keyed by the call's index. The value is
     /// a pair. Its first element is the auth revision that the call returned. Its second element is the number of auth
     /// changes that must still be linearized before the call.
@@ -170,7 +172,8 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
             writers: BTreeMap::new(),
             remaining_by_revision: BTreeMap::new(),
             auth_status_calls: BTreeMap::new(),
-            future_revision_errors: 0,
+            revision_errors: 0,
+            preventable_errors: 0,
             pending_auth_changes: BTreeMap::new(),
             extra_changes_allowed: BTreeMap::new(),
             extra_changes_made: 0,
@@ -579,7 +582,7 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
             }
             let last = self.readers.last_key_value().map(|(last, _)| *last);
             let last_write = self.writers.last_key_value().map(|(last, _)| *last);
-            if !is_known && last.max(last_write) <= Some(revision) {
+            if !is_known && last.max(last_write) <= Some(revision) && self.revision_errors == 0 {
                 return false; // No call would observe the write.
             }
         }
@@ -623,7 +626,7 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
     /// This is safe if moving the call from any later position to the current one can never make a valid order invalid.
     fn is_safe_to_place(&self, id: usize, before: &SearchState, after: &SearchState) -> bool {
         if after.model.kv_revision() != before.model.kv_revision() {
-            return self.future_revision_errors == 0;
+            return self.preventable_errors == 0;
         }
         let movers = self.token_invalidators.get(&id);
         movers.is_some_and(|movers| movers.iter().all(|mover| self.placed[*mover]))

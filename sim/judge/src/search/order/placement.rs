@@ -83,12 +83,15 @@ impl LinearizationSearch<'_, '_, '_, '_> {
                 adjust_count(&mut self.auth_status_calls, auth.revision, is_pending);
                 self.set_auth_status_pending(id, auth.revision, is_pending);
             }
-            CallOutcomeForLinearization::Refused(Refusal::FutureRevision) => {
-                self.future_revision_errors = if is_pending {
-                    self.future_revision_errors + 1
-                } else {
-                    self.future_revision_errors - 1
-                };
+            CallOutcomeForLinearization::Refused(
+                refusal @ (Refusal::FutureRevision | Refusal::Compacted),
+            ) => {
+                let adjust =
+                    |count: &mut u32| *count = if is_pending { *count + 1 } else { *count - 1 };
+                adjust(&mut self.revision_errors);
+                if refusal == Refusal::FutureRevision || matches!(call.op, Op::Txn { .. }) {
+                    adjust(&mut self.preventable_errors);
+                }
             }
             CallOutcomeForLinearization::Done(_) | CallOutcomeForLinearization::Unknown
                 if self.must_bump_auth_revision(id) =>
