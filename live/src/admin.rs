@@ -37,7 +37,7 @@ pub(crate) struct InitialAuthState {
     /// Whether the root user existed.
     pub(crate) has_root: bool,
     /// Whether the role `root` existed before the first test plan ran.
-    has_root_role: bool,
+    pub(crate) has_root_role: bool,
 }
 
 impl AdminClient {

@@ -52,30 +52,39 @@ pub(crate) struct Disagreement {
     pub(crate) key: Option<String>,
 }
 
+/// The members could not be compared, because one did not respond.
+pub(crate) struct UnreadableMembers;
+
 impl AdminClient {
     /// Compares the members' revisions and authentication state, and the keys, users and roles in the namespace
-    /// `names`. Returns a violation if repeated comparisons all show the same difference. Returns `None` otherwise, or
-    /// if a member cannot be read.
-    pub(crate) async fn find_disagreement(&self, names: &PlanNamespace) -> Option<Disagreement> {
+    /// `names`. Returns a violation if repeated comparisons all show the same difference.
+    ///
+    /// The auth revision needs AuthStatus, which a member of etcd 3.4 cannot apply if a newer member logs it.
+    pub(crate) async fn find_disagreement(
+        &self,
+        names: &PlanNamespace,
+        with_auth_revision: bool,
+    ) -> Result<Option<Disagreement>, UnreadableMembers> {
         let start = Instant::now();
         let mut readings: Vec<Differences> = Vec::new();
         while start.elapsed() < CHECK_TIMEOUT && !self.is_abandoned() {
             let channels = self.channels.iter();
-            let states = channels.map(|channel| read_state(channel, self.password(), names));
+            let states = channels
+                .map(|channel| read_state(channel, self.password(), names, with_auth_revision));
             if let Ok(Ok(states)) = timeout(READING_TIMEOUT, try_join_all(states)).await {
                 readings.push(differences(&states));
                 let persistent = persistent_differences(&readings);
                 if persistent.is_empty() && readings.iter().any(Differences::is_empty) {
-                    return None;
+                    return Ok(None);
                 }
                 // Other clients of a shared cluster can make the revisions differ in every reading.
                 if readings.len() >= CONFIRMING_READINGS {
-                    return (!persistent.is_empty()).then(|| disagreement(&persistent));
+                    return Ok((!persistent.is_empty()).then(|| disagreement(&persistent)));
                 }
             }
             sleep(READING_DELAY).await;
         }
-        None
+        Err(UnreadableMembers)
     }
 }
 
@@ -87,6 +96,7 @@ async fn read_state(
     channel: &Channel,
     password: &str,
     names: &PlanNamespace,
+    with_auth_revision: bool,
 ) -> Result<MemberState, Status> {
     let auth = || AuthClient::new(channel.clone());
     let login = pb::AuthenticateRequest {
@@ -114,6 +124,9 @@ async fn read_state(
 
     let is_compared = |name: &String| name == ROOT || names.has_name(name);
     let revision = async {
+        if !with_auth_revision {
+            return Ok(None);
+        }
         let request = with_token(Request::new(pb::AuthStatusRequest {}), token.clone());
         match auth().auth_status(request).await {
             Ok(status) => Ok(Some(status.into_inner().auth_revision.to_string())),

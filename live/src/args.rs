@@ -112,8 +112,8 @@ pub(crate) struct Args {
     pub(crate) seed: u64,
     /// Shell command that injects or ends a fault. FAULT is kill, restart, pause, resume, partition or heal. In the
     /// command, $MEMBER is the member's number and $ENDPOINT is its URL. May be given several times
-    #[arg(long, value_name = "FAULT=COMMAND", value_parser = parse_fault_command)]
-    on: Vec<(String, String)>,
+    #[arg(long, value_name = "FAULT=COMMAND")]
+    on: Vec<String>,
     /// Stop at the first safety violation
     #[arg(long)]
     pub(crate) until_violation: bool,
@@ -155,17 +155,19 @@ fn parse_minutes(text: &str) -> Result<Duration, String> {
     duration.ok_or_else(|| "must be a positive, finite number of minutes".to_owned())
 }
 
-fn parse_fault_command(text: &str) -> Result<(String, String), String> {
-    let (fault, command) = text.split_once('=').ok_or("expected FAULT=COMMAND")?;
+/// Parses a value of `--on`. The error does not quote it, because a command may contain a password.
+fn parse_fault_command(text: &str) -> Result<(String, String), LiveError> {
     let names = FAULT_KINDS.iter().flat_map(|(begin, end)| [*begin, *end]);
     let names: Vec<&str> = names.collect();
-    if !names.contains(&fault) {
-        return Err(format!(
-            "unknown fault \"{fault}\"; expected one of {}",
+    match text.split_once('=') {
+        Some((fault, command)) if names.contains(&fault) => {
+            Ok((fault.to_owned(), command.to_owned()))
+        }
+        _ => Err(LiveError::Usage(format!(
+            "--on: expected FAULT=COMMAND, where FAULT is one of {}",
             names.join(", ")
-        ));
+        ))),
     }
-    Ok((fault.to_owned(), command.to_owned()))
 }
 
 fn parse_server_flag(text: &str) -> Result<String, String> {
@@ -186,7 +188,8 @@ impl Args {
     /// [`LiveError::Server`] if `--server` is a directory.
     pub(crate) fn cluster(&self) -> Result<ClusterUnderTestSpec, LiveError> {
         let Some(program) = &self.server else {
-            let commands = FaultCommands(self.on.iter().cloned().collect());
+            let commands = self.on.iter().map(|text| parse_fault_command(text));
+            let commands = FaultCommands(commands.collect::<Result<_, _>>()?);
             let members = Arc::new(self.admin_client()?);
             return Ok(ClusterUnderTestSpec::Endpoints(members, commands));
         };

@@ -1,7 +1,7 @@
 //! Runs one test plan on a real cluster: the set-up, the clients and faults, and the check of the history.
 
 use crate::admin::InitialAuthState;
-use crate::agreement::Disagreement;
+use crate::agreement::{Disagreement, MEMBER_AGREEMENT};
 use crate::error::LiveError;
 use crate::faults::{FaultInjector, inject};
 use crate::interrupt::InterruptFlag;
@@ -86,18 +86,9 @@ impl PlanRunner {
             LiveClusterEnvironment::new((Arc::clone(&plan), seed), members, names.clone(), before);
         let site = Arc::new(site);
         let mut outcome = self.execute(&site).await;
-        let disagreement = match outcome {
-            Ok(None) => self.members.find_disagreement(&names).await,
-            _ => None,
-        };
         let recorded = site.take_recorded();
-        if let Some(Disagreement { mut verdict, key }) = disagreement {
-            if let Some(key) = key {
-                let writers = key_writers::describe(&key, &recorded.events);
-                verdict.sentence = format!("{}; {writers}", verdict.sentence);
-            }
-            let is_down = true;
-            outcome = Ok(Some(RunFailure { verdict, is_down }));
+        if let Ok(None) = outcome {
+            outcome = Ok(self.compare_members(&names, &recorded.events).await);
         }
         let mut is_cluster_down = matches!(&outcome, Ok(Some(run_failure)) if run_failure.is_down);
         // Remove the plan's data even if the run failed.
@@ -140,6 +131,29 @@ impl PlanRunner {
             history,
             is_cluster_down,
         })
+    }
+
+    /// Checks that the members agree after a plan whose history is `events`.
+    async fn compare_members(&self, names: &PlanNamespace, events: &[Event]) -> Option<RunFailure> {
+        // A running cluster of etcd may have members of several releases, also beside the given endpoints.
+        let is_uniform = self.cluster_use == SharedOrDisposableCluster::Disposable
+            || self.rules == RuleSet::Gatehouse;
+        let Ok(disagreement) = self.members.find_disagreement(names, is_uniform).await else {
+            let sentence =
+                "the members could not be compared after the plan, because one did not respond";
+            return Some(run_failure(
+                VerdictKind::Undecided,
+                MEMBER_AGREEMENT,
+                sentence.to_owned(),
+            ));
+        };
+        let Disagreement { mut verdict, key } = disagreement?;
+        if let Some(key) = key {
+            let writers = key_writers::describe(&key, events);
+            verdict.sentence = format!("{}; {writers}", verdict.sentence);
+        }
+        let is_down = true;
+        Some(RunFailure { verdict, is_down })
     }
 
     /// Checks whether a member has stopped serving requests, which would explain why `plan` could not run. If so,

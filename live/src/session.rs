@@ -14,7 +14,7 @@ use gatehouse_clients::fuzz::{SharedOrDisposableCluster, adapt_to_cluster, gener
 use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_clients::plan::{Plan, PlanStep};
 use gatehouse_judge::live::RuleSet;
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{Op, PasswordForm};
 use gatehouse_judge::verdict::VerdictKind;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -127,6 +127,14 @@ fn next_plan(
         Some(scenario) => Arc::clone(&scenario.plan),
         None => Arc::new(generate_plan(seed, runner)),
     };
+    let changes_root_role =
+        |op: &Op| matches!(op, Op::GrantPermission { role, .. } if role == ROOT);
+    if runner.initial.has_root_role && operations(&plan).any(changes_root_role) {
+        return Err(LiveError::Usage(format!(
+            "{}: cannot run this plan, because it changes the cluster's role root",
+            plan.name
+        )));
+    }
     if !runner.initial.other_users.is_empty() {
         if disables_auth(&plan) {
             return Err(LiveError::Usage(format!(
@@ -147,6 +155,7 @@ fn load_scenarios(
 ) -> Result<Vec<Scenario>, LiveError> {
     let mut loaded = Vec::new();
     for mut scenario in scenarios::from_files(files)? {
+        let is_checkable = has_checkable_client_step(&scenario.plan, cluster_use);
         let steps = adapt(Arc::make_mut(&mut scenario.plan), cluster_use)?;
         if steps > 0 {
             let name = &scenario.plan.name;
@@ -154,7 +163,7 @@ fn load_scenarios(
                 "{name}: skipping {steps} steps that cannot be checked from client responses alone"
             );
         }
-        if steps == 0 || !scenario.plan.clients.is_empty() {
+        if steps == 0 || is_checkable {
             loaded.push(scenario);
         }
     }
@@ -163,6 +172,16 @@ fn load_scenarios(
         return Err(LiveError::Usage(reason.to_owned()));
     }
     Ok(loaded)
+}
+
+fn has_checkable_client_step(plan: &Plan, cluster_use: SharedOrDisposableCluster) -> bool {
+    let mut plan = plan.clone();
+    // A step with a label would be replaced, not removed.
+    for step in plan.clients.iter_mut().flat_map(|client| &mut client.steps) {
+        step.when.label = None;
+    }
+    adapt_to_cluster(&mut plan, cluster_use);
+    !plan.clients.is_empty()
 }
 
 fn warn_about_skipped_faults(scenarios: &[Scenario], faults: &FaultInjector) {
@@ -279,7 +298,14 @@ fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usiz
     let is_shared = cluster_use == SharedOrDisposableCluster::Shared;
     let setup = plan.setup.iter();
     let setup = setup.filter(|step| {
-        is_shared && !matches!(step.op, Op::UserAdd { .. } | Op::GrantPermission { .. })
+        is_shared
+            && match &step.op {
+                // Only a plain password stands for that of `--user`.
+                Op::UserAdd { password, .. } => {
+                    !matches!(PasswordForm::of(password), PasswordForm::Plain(_))
+                }
+                op => !matches!(op, Op::GrantPermission { .. }),
+            }
     });
     for step in setup.chain(plan.clients.iter().flat_map(|client| &client.steps)) {
         let is_about_root = match &step.op {

@@ -318,7 +318,10 @@ fn lease_or_maintenance(op: &Op, leases: &GrantedLeases) -> Option<Vec<EtcdctlAr
         Op::Defragment {} => fixed("defrag"),
         Op::Status {} => fixed("endpoint status"),
         Op::HashKv {} => fixed("endpoint hashkv"),
-        Op::Snapshot {} => fixed("snapshot save snapshot.db"),
+        Op::Snapshot {} => {
+            let file = EtcdctlArgument::Variable("$(mktemp -d)/snapshot.db".to_owned());
+            [fixed("snapshot save"), vec![file]].concat()
+        }
         _ => return None,
     })
 }

@@ -8,7 +8,7 @@ use crate::namespace::ROOT;
 use crate::shrink::{FailedRun, recorded_calls};
 use gatehouse_clients::findings::PlanFailure;
 use gatehouse_judge::calls::Call;
-use gatehouse_judge::record::{Op, Outcome};
+use gatehouse_judge::record::{Op, Outcome, PasswordForm};
 use gatehouse_judge::words;
 use std::collections::BTreeSet;
 
@@ -16,6 +16,10 @@ use std::collections::BTreeSet;
 /// The exit code of `etcdctl` does not tell, because it treats the end of the input as an error.
 const WATCH_STATUS: &str =
     "case $output in *'watch was canceled'*) false ;; *'request line: EOF'*) ;; *) false ;; esac";
+
+/// Shell command that ends the script unless the cluster has no keys and needs no login.
+const EMPTY_CLUSTER_CHECK: &str = "output=$(etcdctl \"--endpoints=$1\" get --from-key '' --keys-only --limit=1) && \
+                                   [ -z \"$output\" ] || no_result 'it needs an empty cluster'";
 
 /// Returns a POSIX shell script that repeats the calls of `run` on an empty cluster, and checks whether they show
 /// `failure` again. `run` must have no concurrent calls.
@@ -54,6 +58,7 @@ pub(crate) fn script(run: &FailedRun, failure: &PlanFailure) -> Result<String, S
             "n{member}=${{{position}}}; [ -n \"$n{member}\" ] || no_result 'argument {position} must be the URL of a member'"
         ));
     }
+    lines.push(EMPTY_CLUSTER_CHECK.to_owned());
     let mut leases = GrantedLeases::new();
     // Each command logs in by itself.
     let steps = (1..).zip(&calls).filter(|(position, call)| {
@@ -121,6 +126,13 @@ fn command_line(
     leases: &GrantedLeases,
 ) -> Result<String, UnsendableCall> {
     let command = command(call.op, leases)?;
+    if let Op::Login { password, .. }
+    | Op::UserAdd { password, .. }
+    | Op::ChangePassword { password, .. } = call.op
+        && !matches!(PasswordForm::of(password), PasswordForm::Plain(_))
+    {
+        return Err(format!("the password `{password}`"));
+    }
     let mut words = vec![EtcdctlArgument::Variable(format!(
         "--endpoints=$n{}",
         call.member
@@ -173,7 +185,9 @@ mod tests {
 
     /// Runs `script` with a fake `etcdctl`, whose body is `etcdctl`. Returns the exit code and the output.
     fn execute(script: &str, etcdctl: &str, urls: &[&str]) -> (i32, String) {
-        let program = format!("etcdctl() {{ {etcdctl}; }}; sleep() {{ :; }}\n{script}");
+        let first_key = r#"case $* in *'--keys-only --limit=1') printf %s "$key"; return ;; esac"#;
+        let program =
+            format!("key=; etcdctl() {{ {first_key}; {etcdctl}; }}; sleep() {{ :; }}\n{script}");
         let mut shell = Command::new("sh");
         let output = shell.args(["-c", &program, "sh"]).args(urls).output();
         let output = output.unwrap();
@@ -292,6 +306,13 @@ mod tests {
     }
 
     #[test]
+    fn script_refuses_a_cluster_that_has_keys() {
+        let text = script_of(&[json!({"do": "put", "key": "a", "value": "1"})]).unwrap();
+        let (code, output) = execute(&format!("key=a\n{text}"), "echo written", &["URL"]);
+        assert!(code == 2 && !output.contains("written"), "{output}");
+    }
+
+    #[test]
     fn shell_syntax_in_keys_and_names_reaches_etcdctl_unchanged() {
         let text = "-a b'\"$(echo x)`echo y`\\;*";
         let output = output_of(&[
@@ -368,6 +389,10 @@ mod tests {
             (
                 json!({"do": "unlock", "name": "a", "lease": 1}),
                 "the call `unlock`",
+            ),
+            (
+                json!({"do": "change-password", "user": "a", "password": "@hash:p"}),
+                "the password `@hash:p`",
             ),
             (
                 json!({"do": "get", "key": "a\0"}),

@@ -11,8 +11,6 @@ use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::HistoryEventKind;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
-use std::time::Duration;
-use tokio::time::sleep;
 
 /// The faults that `--on` supports. Each entry holds the name of the fault and the name of the action that ends it,
 /// such as `kill` and `restart`.
@@ -74,23 +72,30 @@ impl FaultCommands {
         fault_actions(kind).is_some_and(|(begin, ..)| self.0.contains_key(begin))
     }
 
-    /// Runs the shell command that injects a fault of this kind. After `duration`, runs the command that ends it.
+    /// Runs the shell command that injects a fault of this kind. Once `wait_for_end` has returned, or if that command
+    /// fails halfway, runs the command that ends the fault.
     pub(super) async fn inject(
         &self,
         site: &dyn ClientEnvironment,
         members: &AdminClient,
         kind: &FaultKind,
-        duration: Duration,
+        wait_for_end: impl Future<Output = ()>,
         rng: &mut Rng,
     ) -> Result<(), LiveError> {
         let Some((begin, end, chosen)) = fault_actions(kind) else {
             return Ok(());
         };
         let member = site.choose(&chosen, &mut 0, rng);
-        self.run(site, members, begin, member).await?;
-        let Some(end) = end else { return Ok(()) };
-        sleep(duration).await;
-        self.run(site, members, end, member).await
+        let begun = self.run(site, members, begin, member).await;
+        let Some(end) = end else { return begun };
+        if begun.is_ok() {
+            wait_for_end.await;
+        }
+        let ended = self.run(site, members, end, member).await;
+        if ended.is_err() {
+            eprintln!("the fault `{begin}` may still be active at n{member}");
+        }
+        begun.and(ended)
     }
 
     /// Runs the shell command for the action `what` (such as `kill` or `restart`) on `member`, and records the action

@@ -90,9 +90,9 @@ pub(crate) async fn inject(
     }
     match &injector {
         FaultInjector::Commands(commands) => {
-            let duration = duration.unwrap_or_default();
+            let end = local::wait_for_end(duration, &mut is_over);
             commands
-                .inject(&*site, &members, &fault.kind, duration, &mut rng)
+                .inject(&*site, &members, &fault.kind, end, &mut rng)
                 .await
         }
         FaultInjector::Local(cluster, _) => {

@@ -153,8 +153,18 @@ impl LocalClusterFaultContext<'_> {
     async fn inject_link_fault(&mut self, kind: &FaultKind) {
         let all: Vec<u64> = (1..=self.cluster.count()).collect();
         let both = LinkDirection::Both;
+        // A scenario may name more members than the cluster has.
+        let wrap = |members: &[u64]| {
+            Vec::from_iter(
+                members
+                    .iter()
+                    .map(|member| member.saturating_sub(1) % self.cluster.count() + 1),
+            )
+        };
         let (links, delay_ms) = match kind {
-            FaultKind::Partition { a, b, direction } => (links(a, b, *direction), None),
+            FaultKind::Partition { a, b, direction } => {
+                (links(&wrap(a), &wrap(b), *direction), None)
+            }
             FaultKind::CutOff { member, direction } => {
                 (links(&all, &[self.choose(member)], *direction), None)
             }
@@ -167,7 +177,7 @@ impl LocalClusterFaultContext<'_> {
                 b,
                 ms,
                 direction,
-            } => (links(a, b, *direction), Some(ms)),
+            } => (links(&wrap(a), &wrap(b), *direction), Some(ms)),
             FaultKind::Latency { ms } => (links(&all, &all, LinkDirection::OneWay), Some(ms)),
             _ => return,
         };
@@ -190,10 +200,8 @@ impl LocalClusterFaultContext<'_> {
         self.cluster.remove_link_fault(self.number);
     }
 
-    /// Waits until the fault's duration has passed or the clients have finished, whichever comes first.
     async fn wait_for_end(&mut self) {
-        let duration = self.duration.unwrap_or(Duration::MAX);
-        let _ = timeout(duration, self.is_over.wait_for(|is_over| *is_over)).await;
+        wait_for_end(self.duration, &mut self.is_over).await;
     }
 
     fn choose(&mut self, member: &MemberSelector) -> u64 {
@@ -203,6 +211,12 @@ impl LocalClusterFaultContext<'_> {
     fn record(&self, what: String) {
         self.site.event(HistoryEventKind::Fault { what });
     }
+}
+
+/// Waits until a fault's `duration` has passed or the clients have finished, whichever comes first.
+pub(super) async fn wait_for_end(duration: Option<Duration>, is_over: &mut watch::Receiver<bool>) {
+    let duration = duration.unwrap_or(Duration::MAX);
+    let _ = timeout(duration, is_over.wait_for(|is_over| *is_over)).await;
 }
 
 /// Returns the links from each member in `senders` to each other member in `receivers`, as pairs of member numbers.
