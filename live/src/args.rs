@@ -189,7 +189,7 @@ impl Args {
     pub(crate) fn cluster(&self) -> Result<ClusterUnderTestSpec, LiveError> {
         let Some(program) = &self.server else {
             let commands = self.on.iter().map(|text| parse_fault_command(text));
-            let commands = FaultCommands(commands.collect::<Result<_, _>>()?);
+            let commands = FaultCommands::new(commands.collect::<Result<_, _>>()?);
             let members = Arc::new(self.admin_client()?);
             return Ok(ClusterUnderTestSpec::Endpoints(members, commands));
         };

@@ -108,6 +108,7 @@ impl TestCluster {
             }
         };
         let initial = members.read_auth_state().await?;
+        let is_detected = rules.is_none();
         let rules = match rules {
             Some(rules) => rules,
             None => members.detect_rules().await?,
@@ -122,6 +123,8 @@ impl TestCluster {
                 faults,
                 interrupt,
                 rules,
+                may_mix_etcd_releases: matches!(choice, ClusterUnderTestSpec::Endpoints(..))
+                    && !(is_detected && rules == RuleSet::Gatehouse),
             },
             choice,
             background,

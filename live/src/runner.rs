@@ -61,6 +61,8 @@ pub(crate) struct PlanRunner {
     pub(crate) interrupt: InterruptFlag,
     pub(crate) rules: RuleSet,
     pub(crate) cluster_use: SharedOrDisposableCluster,
+    /// Whether the cluster may have members of several etcd releases, also beside the given endpoints.
+    pub(crate) may_mix_etcd_releases: bool,
 }
 
 impl PlanRunner {
@@ -135,10 +137,11 @@ impl PlanRunner {
 
     /// Checks that the members agree after a plan whose history is `events`.
     async fn compare_members(&self, names: &PlanNamespace, events: &[Event]) -> Option<RunFailure> {
-        // A running cluster of etcd may have members of several releases, also beside the given endpoints.
-        let is_uniform = self.cluster_use == SharedOrDisposableCluster::Disposable
-            || self.rules == RuleSet::Gatehouse;
-        let Ok(disagreement) = self.members.find_disagreement(names, is_uniform).await else {
+        let Ok(disagreement) = self
+            .members
+            .find_disagreement(names, !self.may_mix_etcd_releases)
+            .await
+        else {
             let sentence =
                 "the members could not be compared after the plan, because one did not respond";
             return Some(run_failure(

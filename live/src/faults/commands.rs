@@ -2,15 +2,16 @@
 //! the cluster.
 
 use crate::error::LiveError;
-use crate::members::AdminClient;
+use crate::members::{AdminClient, locked};
 use gatehouse_clients::environment::ClientEnvironment;
 use gatehouse_clients::plan::{
     Fault, FaultKind, FaultTime, MemberRole, MemberSelector as Chosen, RandomRange,
 };
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::HistoryEventKind;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex};
 
 /// The faults that `--on` supports. Each entry holds the name of the fault and the name of the action that ends it,
 /// such as `kill` and `restart`.
@@ -34,11 +35,21 @@ const DURATION_MS: RandomRange = RandomRange {
 /// Probability that a generated plan contains a given kind of fault.
 const FAULT_PROBABILITY: f64 = 0.5;
 
-/// Shell commands from `--on`, keyed by the name of the fault or recovery action.
+/// Shell commands from `--on`. Clones share the set of active faults.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct FaultCommands(pub(crate) BTreeMap<String, String>);
+pub(crate) struct FaultCommands {
+    /// The commands, keyed by the name of the fault or recovery action.
+    commands: BTreeMap<String, String>,
+    /// The recovery action and the member of each active fault.
+    active: Arc<Mutex<BTreeSet<(&'static str, u64)>>>,
+}
 
 impl FaultCommands {
+    pub(crate) fn new(commands: BTreeMap<String, String>) -> FaultCommands {
+        let active = Arc::default();
+        FaultCommands { commands, active }
+    }
+
     /// Generates random faults for the plan with this seed. A kind of fault is used only if the user has given a shell
     /// command for it with `--on`.
     pub(super) fn generate_faults(&self, seed: u64) -> Vec<Fault> {
@@ -50,7 +61,7 @@ impl FaultCommands {
                 *rng.pick(&[MemberRole::Any, MemberRole::Leader])
                     .expect("the list of members to choose from is a constant and is not empty"),
             );
-            if is_included && self.0.contains_key(kind) {
+            if is_included && self.commands.contains_key(kind) {
                 let kind = match kind {
                     "kill" => FaultKind::Kill { member },
                     "pause" => FaultKind::Pause { member },
@@ -69,7 +80,12 @@ impl FaultCommands {
 
     /// Returns whether the user has given a shell command that injects this kind of fault.
     pub(super) fn supports(&self, kind: &FaultKind) -> bool {
-        fault_actions(kind).is_some_and(|(begin, ..)| self.0.contains_key(begin))
+        match kind {
+            FaultKind::Heal {} => !self.commands.is_empty(),
+            kind => {
+                fault_actions(kind).is_some_and(|(begin, ..)| self.commands.contains_key(begin))
+            }
+        }
     }
 
     /// Runs the shell command that injects a fault of this kind. Once `wait_for_end` has returned, or if that command
@@ -83,19 +99,37 @@ impl FaultCommands {
         rng: &mut Rng,
     ) -> Result<(), LiveError> {
         let Some((begin, end, chosen)) = fault_actions(kind) else {
-            return Ok(());
+            // Only `heal` is supported without actions of its own. It ends all faults.
+            let (active, mut healed) = (locked(&self.active).clone(), Ok(()));
+            for fault in active {
+                healed = healed.and(self.end(site, members, fault).await);
+            }
+            return healed;
         };
         let member = site.choose(&chosen, &mut 0, rng);
+        // A `restart` or `resume` of the plan ends an earlier fault.
+        locked(&self.active).remove(&(begin, member));
         let begun = self.run(site, members, begin, member).await;
         let Some(end) = end else { return begun };
+        locked(&self.active).insert((end, member));
         if begun.is_ok() {
             wait_for_end.await;
         }
-        let ended = self.run(site, members, end, member).await;
-        if ended.is_err() {
-            eprintln!("the fault `{begin}` may still be active at n{member}");
+        begun.and(self.end(site, members, (end, member)).await)
+    }
+
+    /// Runs the recovery `action` on `member`, unless its fault has ended already.
+    async fn end(
+        &self,
+        site: &dyn ClientEnvironment,
+        members: &AdminClient,
+        (action, member): (&'static str, u64),
+    ) -> Result<(), LiveError> {
+        if !locked(&self.active).remove(&(action, member)) {
+            return Ok(());
         }
-        begun.and(ended)
+        let ended = self.run(site, members, action, member).await;
+        ended.inspect_err(|_| eprintln!("a fault may still be active at n{member}"))
     }
 
     /// Runs the shell command for the action `what` (such as `kill` or `restart`) on `member`, and records the action
@@ -107,7 +141,7 @@ impl FaultCommands {
         what: &str,
         member: u64,
     ) -> Result<(), LiveError> {
-        let Some(command) = self.0.get(what) else {
+        let Some(command) = self.commands.get(what) else {
             return Ok(());
         };
         site.event(HistoryEventKind::Fault {

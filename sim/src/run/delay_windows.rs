@@ -21,7 +21,7 @@ const UNRECORDED_DELAY_MS_MAX: u64 = 1_000;
 /// Period within which the stalls of members add up. It equals the checker's margin.
 const STALL_PERIOD: Duration = Duration::from_secs(2);
 
-/// Shorter stalls do not add up: a request meets only a few of them, and they leave no backlog.
+/// Shorter stalls of an event loop do not add up: a request meets only a few of them, and they leave no backlog.
 const COUNTED_STALL_MIN: Duration = Duration::from_millis(50);
 
 /// The recent intervals in which any member was stalled, in order and without overlap.
@@ -100,9 +100,10 @@ impl InjectedDelayTracker {
                 window,
                 ServerDelayPoint::CommitToPublish | ServerDelayPoint::SnapshotPartToNext
             );
-            let length = match is_stall && delay >= COUNTED_STALL_MIN {
-                true => stalls.add(delay),
-                false => delay,
+            let length = match window {
+                ServerDelayPoint::CommitToPublish if delay < COUNTED_STALL_MIN => delay,
+                _ if is_stall && hold => stalls.add(delay),
+                _ => delay,
             };
             if length > Duration::from_millis(UNRECORDED_DELAY_MS_MAX) {
                 recorder.fault(format!("hold n{member} in {} for {ms} ms", window.name()));

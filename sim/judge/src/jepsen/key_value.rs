@@ -8,16 +8,18 @@ use super::parse_error::JepsenParseError;
 use crate::objects::{
     AppendableString, KeyValue, KeyValueCall, KeyValueOperation, KeyValueResponse,
 };
+use std::collections::BTreeSet;
 
 /// Decodes Jepsen's `:get`, `:put` and `:append` events as calls to a key-value store.
 pub(super) struct KeyValueEventDecoder {
-    has_appends: bool,
+    appended_keys: BTreeSet<String>,
 }
 
 impl KeyValueEventDecoder {
     pub(super) fn of(events: &[JepsenEvent<'_>]) -> KeyValueEventDecoder {
-        let has_appends = events.iter().any(|event| event.f == "append");
-        KeyValueEventDecoder { has_appends }
+        let appends = events.iter().filter(|event| event.f == "append");
+        let appended_keys = appends.map(|event| key(event).to_string()).collect();
+        KeyValueEventDecoder { appended_keys }
     }
 }
 
@@ -44,7 +46,9 @@ impl JepsenEventDecoder<KeyValue> for KeyValueEventDecoder {
             return Ok(JepsenCallResult::Answer(KeyValueResponse::Done));
         }
         let value = ended.required_value()?;
-        if self.has_appends && matches!(value.kind, EdnValue::List(_)) {
+        if matches!(value.kind, EdnValue::List(_))
+            && self.appended_keys.contains(key(begun).as_str())
+        {
             let what = "the model kv appends to strings, not to lists";
             return Err(JepsenParseError::new(value.at, what));
         }

@@ -9,12 +9,13 @@ use super::parse_error::JepsenParseError;
 use crate::text::Text;
 
 /// If the `:value` of every `:invoke` is a `[key value]` pair, splits each pair into the event's key and value.
-/// Otherwise changes nothing. Fails for an `:ok` event that has neither such a pair nor `nil`.
+/// Otherwise changes nothing. Fails if the model needs the value of an `:ok` event, which is neither such a pair nor
+/// `nil`.
 pub(super) fn split_keys(events: &mut [JepsenEvent<'_>]) -> Result<(), JepsenParseError> {
     let mut invokes = events
         .iter()
         .filter(|event| event.stage == JepsenEventType::Invoke);
-    if events.iter().any(|event| event.key.is_some()) || !invokes.all(is_keyed) {
+    if !invokes.all(|event| event.key.is_none() && is_keyed(event)) {
         return Ok(());
     }
     for event in events {
@@ -27,7 +28,7 @@ pub(super) fn split_keys(events: &mut [JepsenEvent<'_>]) -> Result<(), JepsenPar
                 event.key = pair.pop();
             }
             Some(value) if event.stage == JepsenEventType::Ok => {
-                if !value.is_nil() {
+                if !value.is_nil() && matches!(&*event.f, "read" | "get" | "write" | "cas") {
                     let what = "expected `[key value]`, as in every `:invoke`";
                     return Err(JepsenParseError::new(value.at, what));
                 }

@@ -15,7 +15,10 @@ pub(super) fn split_versions(events: &mut [JepsenEvent<'_>]) -> bool {
         return false;
     }
     for event in events {
-        let value = event.value.take().map(|form| form.kind);
+        let value = event
+            .value
+            .take_if(|form| !form.is_nil())
+            .map(|form| form.kind);
         if let Some(EdnValue::List(mut pair)) = value {
             event.value = pair.pop();
             event.version = pair.pop().and_then(|form| form.canonical().parse().ok());
@@ -39,7 +42,7 @@ fn may_have_version(event: &JepsenEvent<'_>) -> bool {
         (JepsenEventType::Ok, Some([version, _])) => {
             version.is_nil() || version.canonical().parse::<u64>().is_ok()
         }
-        (JepsenEventType::Ok, None) => false,
+        (JepsenEventType::Ok, None) => event.value.as_ref().is_none_or(|value| value.is_nil()),
         (JepsenEventType::Fail | JepsenEventType::Info, _) => true,
     }
 }

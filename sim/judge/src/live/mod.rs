@@ -77,6 +77,9 @@ pub fn check(history: &History, rules: RuleSet) -> Report {
         });
     } else {
         check_calls(&IndexedHistory::of(history, rules), &mut findings);
+        if let Some(verdict) = crate::search::check_unanswered(history) {
+            findings.add_undecided(verdict);
+        }
     }
     findings.into_report(history)
 }

@@ -36,7 +36,8 @@ pub mod workload;
 pub(crate) use calls::CallFactsFromOtherCheckers;
 pub use explain::NonLinearizabilityExplanation;
 pub(crate) use verdicts::{
-    check_client_only, check_order, cross_check, finds_order_quickly, is_client_only,
+    check_client_only, check_order, check_unanswered, cross_check, finds_order_quickly,
+    is_client_only,
 };
 
 #[expect(deprecated, reason = "earlier releases had these paths")]

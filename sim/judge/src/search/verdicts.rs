@@ -52,7 +52,9 @@ pub(crate) fn is_client_only(history: &History) -> bool {
 
 /// Checks a history using only the clients' requests and responses. Events that the members recorded are not used.
 pub(crate) fn check_client_only(history: &History) -> Verdict {
-    if let Some(verdict) = find_old_revision_rejection(history) {
+    if let Some(verdict) =
+        check_unanswered(history).or_else(|| find_old_revision_rejection(history))
+    {
         return verdict;
     }
     check_order(history, &CallFactsFromOtherCheckers::default())
@@ -76,10 +78,6 @@ pub(crate) fn finds_order_quickly(
 /// Searches for a linearization of `history` under `assumptions`, and returns the result as a verdict.
 pub(crate) fn check_order(history: &History, assumptions: &CallFactsFromOtherCheckers) -> Verdict {
     match find_order_assuming(history, assumptions, FULL_BUDGET) {
-        SearchOutcome::Ordered if is_unanswered(history) => {
-            let sentence = "no informative responses: the outcome of every call is unknown";
-            undecided("history", sentence.to_owned(), Vec::new())
-        }
         SearchOutcome::Ordered => Verdict::ok(),
         SearchOutcome::Impossible(explanation) => violation(explanation),
         SearchOutcome::Misfit { call, sentence } => undecided("P4", sentence, vec![call]),
@@ -94,8 +92,8 @@ pub(crate) fn check_order(history: &History, assumptions: &CallFactsFromOtherChe
     }
 }
 
-/// Whether the history has calls, but none with a known outcome.
-fn is_unanswered(history: &History) -> bool {
+/// Returns the verdict `undecided` if the history has calls, but none with a known outcome.
+pub(crate) fn check_unanswered(history: &History) -> Option<Verdict> {
     let events = || history.events.iter().map(|event| &event.what);
     let is_known = |what: &HistoryEventKind| {
         matches!(
@@ -106,7 +104,10 @@ fn is_unanswered(history: &History) -> bool {
             }
         )
     };
-    events().any(|what| matches!(what, HistoryEventKind::Invoke { .. })) && !events().any(is_known)
+    let has_calls = events().any(|what| matches!(what, HistoryEventKind::Invoke { .. }));
+    let sentence = "no informative responses: the outcome of every call is unknown";
+    (has_calls && !events().any(is_known))
+        .then(|| undecided("history", sentence.to_owned(), Vec::new()))
 }
 
 /// Returns a violation if any call was rejected with etcd's error "revision of auth store is old". That error is always

@@ -228,6 +228,12 @@ fn irregular_events_do_not_change_the_verdict() {
         history.map(|history| history.judge_briefly()).ok()
     };
     assert_eq!(kind(nil_response), Some(VerdictKind::Ok));
+    let versions = "0 :invoke :write [0 [nil 3]]\n0 :ok :write nil\n0 :invoke :read [0 [nil nil]]\n0 :ok :read [0 [1 3]]";
+    assert_eq!(kind(versions), Some(VerdictKind::Ok));
+    assert_eq!(
+        kind("0 :invoke :acquire [1 nil]\n0 :ok :acquire 17"),
+        Some(VerdictKind::Ok)
+    );
     assert_eq!(kind(empty_transaction), Some(VerdictKind::Ok));
     assert_eq!(kind(missing_colon), Some(VerdictKind::Violation));
 }
