@@ -52,12 +52,14 @@ pub(crate) fn is_client_only(history: &History) -> bool {
 
 /// Checks a history using only the clients' requests and responses. Events that the members recorded are not used.
 pub(crate) fn check_client_only(history: &History) -> Verdict {
-    if let Some(verdict) =
-        check_unanswered(history).or_else(|| find_old_revision_rejection(history))
-    {
+    if let Some(verdict) = find_old_revision_rejection(history) {
         return verdict;
     }
-    check_order(history, &CallFactsFromOtherCheckers::default())
+    let verdict = check_order(history, &CallFactsFromOtherCheckers::default());
+    match verdict.kind {
+        VerdictKind::Ok => check_unanswered(history).unwrap_or(verdict),
+        _ => verdict,
+    }
 }
 
 /// Returns whether a short search finds a linearization of `history` under `assumptions`. Serializable reads are
