@@ -293,8 +293,11 @@ impl AuditedCallDetails {
         let caller = state.zip(self.user.as_ref());
         let is_auth_on = state.is_some_and(State::auth_enabled);
         let (decision, reason) = match error {
-            // `UserEmpty` is also the error for adding a user with an empty name, which is not a denial.
-            ApplyError::UserEmpty if is_auth_on && self.user.is_none() => {
+            // `UserEmpty` is also the error for adding a user with an empty name, which is not a denial. A stream may
+            // end for a state in which auth was on, although it is off again in `state`.
+            ApplyError::UserEmpty
+                if self.user.is_none() && (is_auth_on || self.call != "UserAdd") =>
+            {
                 (DENIED, Some("no credential"))
             }
             // A certificate may name a user who does not exist.
