@@ -118,6 +118,8 @@ struct AuditedCallDetails {
     /// why, for example which permission was missing.
     state: Option<State>,
     is_finished: bool,
+    /// Whether the denial that ended the call's stream has been recorded, perhaps before its client has read it.
+    is_stream_denied: bool,
 }
 
 impl CallAuditRecorder {
@@ -141,6 +143,7 @@ impl CallAuditRecorder {
             position: None,
             state: None,
             is_finished: false,
+            is_stream_denied: false,
         }))))
     }
 
@@ -209,6 +212,7 @@ impl CallAuditRecorder {
         self.update(|facts| {
             let was_finished = std::mem::replace(&mut facts.is_finished, true);
             match outcome() {
+                _ if facts.is_stream_denied => {}
                 CallOutcome::Allowed if was_finished => {}
                 CallOutcome::Allowed => facts.record("allowed", None, None),
                 CallOutcome::Rejected(error) => {
@@ -224,6 +228,12 @@ impl CallAuditRecorder {
             // This value lives as long as its stream, so it must not keep an old state in memory.
             facts.state = None;
         });
+    }
+
+    /// Records that `state` has denied a running stream with `error`, whether or not its client ever reads that error.
+    pub(crate) fn deny_stream(&self, error: &ApplyError, state: &State) {
+        self.finish(|| CallOutcome::Rejected(error.clone()), || state.clone());
+        self.update(|facts| facts.is_stream_denied = true);
     }
 
     /// Adds a "permission denied" record to the audit log for a v2 API call. It is for callers whose credentials are
@@ -292,12 +302,14 @@ impl AuditedCallDetails {
         let state = self.state.as_ref();
         let caller = state.zip(self.user.as_ref());
         let is_auth_on = state.is_some_and(State::auth_enabled);
+        let is_anonymous = self
+            .user
+            .as_ref()
+            .is_none_or(|user| user.as_str().is_empty());
         let (decision, reason) = match error {
             // `UserEmpty` is also the error for adding a user with an empty name, which is not a denial. A stream may
             // end for a state in which auth was on, although it is off again in `state`.
-            ApplyError::UserEmpty
-                if self.user.is_none() && (is_auth_on || self.call != "UserAdd") =>
-            {
+            ApplyError::UserEmpty if is_anonymous && (is_auth_on || self.call != "UserAdd") => {
                 (DENIED, Some("no credential"))
             }
             // A certificate may name a user who does not exist.

@@ -1,6 +1,7 @@
 //! Tests of the maintenance roles on real members: with `etcdctl` and JSON, in a rolling upgrade, and in snapshots that
 //! are restored in Gatehouse and in etcd.
 
+use crate::audit;
 use crate::backup::restore_command;
 use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcd::EtcdVersion;
@@ -18,7 +19,7 @@ const INACTIVE: &str = "role `gatehouse:compact` allows no maintenance calls";
 /// Each of the last three has the matching maintenance role, such as `gatehouse:compact`. Every user has the password
 /// `pw`.
 fn start_with_roles() -> GatehouseCluster {
-    let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
+    let cluster = audit::start(audit::prepare(1, "auth"));
     let client = GrpcTestClient::anonymous(&cluster.addresses());
     block_on(async {
         for user in ["root", "compact", "backup", "maintain"] {
@@ -142,7 +143,7 @@ fn only_administrators_see_the_digest_field_of_hashkv_responses() {
 
 #[test]
 fn revoking_the_backup_role_aborts_running_snapshot_streams() {
-    let cluster = start_with_roles();
+    let mut cluster = start_with_roles();
     let address = cluster.addresses();
     block_on(async {
         let root = GrpcTestClient::anonymous(&address)
@@ -177,6 +178,8 @@ fn revoking_the_backup_role_aborts_running_snapshot_streams() {
         let has_free_slot = async { while holder.snapshot().await.is_err() {} };
         let waited = tokio::time::timeout(crate::harness::WAIT_TIMEOUT, has_free_slot).await;
         waited.expect("the revocation frees the slots");
+        // This client never reads its error.
+        streams.pop();
         for (_, mut chunks) in streams {
             let end = loop {
                 match chunks.message().await {
@@ -187,6 +190,9 @@ fn revoking_the_backup_role_aborts_running_snapshot_streams() {
             assert_eq!(grpc_error(end), Some((7, DENIED.to_owned())));
         }
     });
+    let records = audit::parse(&audit::stop_and_read(&mut cluster.members[0]));
+    let denied = serde_json::json!({"call": "Snapshot", "decision": "denied"});
+    assert_eq!(audit::matching(&records, &denied).len(), 3);
 }
 
 #[test]

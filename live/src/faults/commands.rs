@@ -9,7 +9,7 @@ use gatehouse_clients::plan::{
 };
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::HistoryEventKind;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
@@ -40,8 +40,8 @@ const FAULT_PROBABILITY: f64 = 0.5;
 pub(crate) struct FaultCommands {
     /// The commands, keyed by the name of the fault or recovery action.
     commands: BTreeMap<String, String>,
-    /// The recovery action and the member of each active fault.
-    active: Arc<Mutex<BTreeSet<(&'static str, u64)>>>,
+    /// The recovery action and the member of each active fault, by its position in the plan.
+    active: Arc<Mutex<BTreeMap<u64, (&'static str, u64)>>>,
 }
 
 impl FaultCommands {
@@ -94,40 +94,42 @@ impl FaultCommands {
         &self,
         site: &dyn ClientEnvironment,
         members: &AdminClient,
-        kind: &FaultKind,
+        (kind, number): (&FaultKind, u64),
         wait_for_end: impl Future<Output = ()>,
         rng: &mut Rng,
     ) -> Result<(), LiveError> {
         let Some((begin, end, chosen)) = fault_actions(kind) else {
             // Only `heal` is supported without actions of its own. It ends all faults.
             let (active, mut healed) = (locked(&self.active).clone(), Ok(()));
-            for fault in active {
-                healed = healed.and(self.end(site, members, fault).await);
+            for number in active.into_keys() {
+                healed = healed.and(self.end(site, members, number).await);
             }
             return healed;
         };
         let member = site.choose(&chosen, &mut 0, rng);
-        // A `restart` or `resume` of the plan ends an earlier fault.
-        locked(&self.active).remove(&(begin, member));
         let begun = self.run(site, members, begin, member).await;
-        let Some(end) = end else { return begun };
-        locked(&self.active).insert((end, member));
+        let Some(end) = end else {
+            // A `restart` or `resume` of the plan ends earlier faults.
+            return begun
+                .inspect(|()| locked(&self.active).retain(|_, fault| *fault != (begin, member)));
+        };
+        locked(&self.active).insert(number, (end, member));
         if begun.is_ok() {
             wait_for_end.await;
         }
-        begun.and(self.end(site, members, (end, member)).await)
+        begun.and(self.end(site, members, number).await)
     }
 
-    /// Runs the recovery `action` on `member`, unless its fault has ended already.
+    /// Runs the recovery action of the fault `number`, unless the fault has ended already.
     async fn end(
         &self,
         site: &dyn ClientEnvironment,
         members: &AdminClient,
-        (action, member): (&'static str, u64),
+        number: u64,
     ) -> Result<(), LiveError> {
-        if !locked(&self.active).remove(&(action, member)) {
+        let Some((action, member)) = locked(&self.active).remove(&number) else {
             return Ok(());
-        }
+        };
         let ended = self.run(site, members, action, member).await;
         ended.inspect_err(|_| eprintln!("a fault may still be active at n{member}"))
     }

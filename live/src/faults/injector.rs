@@ -92,7 +92,7 @@ pub(crate) async fn inject(
         FaultInjector::Commands(commands) => {
             let end = local::wait_for_end(duration, &mut is_over);
             commands
-                .inject(&*site, &members, &fault.kind, end, &mut rng)
+                .inject(&*site, &members, (&fault.kind, number), end, &mut rng)
                 .await
         }
         FaultInjector::Local(cluster, _) => {

@@ -12,15 +12,26 @@ use std::collections::BTreeSet;
 
 /// Decodes Jepsen's `:get`, `:put` and `:append` events as calls to a key-value store.
 pub(super) struct KeyValueEventDecoder {
-    appended_keys: BTreeSet<String>,
+    has_appends: bool,
+    /// The keys to which a call has put a list.
+    list_keys: BTreeSet<String>,
 }
 
 impl KeyValueEventDecoder {
     pub(super) fn of(events: &[JepsenEvent<'_>]) -> KeyValueEventDecoder {
-        let appends = events.iter().filter(|event| event.f == "append");
-        let appended_keys = appends.map(|event| key(event).to_string()).collect();
-        KeyValueEventDecoder { appended_keys }
+        let puts_list = |event: &&JepsenEvent<'_>| {
+            event.f == "put" && event.value.as_ref().is_some_and(is_list)
+        };
+        let list_keys = events.iter().filter(puts_list);
+        KeyValueEventDecoder {
+            has_appends: events.iter().any(|event| event.f == "append"),
+            list_keys: list_keys.map(|event| key(event).to_string()).collect(),
+        }
     }
+}
+
+fn is_list(form: &EdnValueWithOffset<'_>) -> bool {
+    matches!(form.kind, EdnValue::List(_))
 }
 
 impl JepsenEventDecoder<KeyValue> for KeyValueEventDecoder {
@@ -46,9 +57,7 @@ impl JepsenEventDecoder<KeyValue> for KeyValueEventDecoder {
             return Ok(JepsenCallResult::Answer(KeyValueResponse::Done));
         }
         let value = ended.required_value()?;
-        if matches!(value.kind, EdnValue::List(_))
-            && self.appended_keys.contains(key(begun).as_str())
-        {
+        if self.has_appends && is_list(value) && !self.list_keys.contains(key(begun).as_str()) {
             let what = "the model kv appends to strings, not to lists";
             return Err(JepsenParseError::new(value.at, what));
         }

@@ -5,7 +5,9 @@
 //! because a client that has stopped reading asks for no further chunk.
 
 use super::backup_chunks::BackupChunkStream;
+use crate::api::service::call::CallContext;
 use crate::api::service::error::ApiError;
+use crate::audit::CallAuditRecorder;
 use crate::node::{Node, NodeError};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
@@ -34,18 +36,19 @@ pub(in crate::api) struct SnapshotRpcResponseStream(mpsc::Receiver<NextChunk>);
 
 impl SnapshotRpcResponseStream {
     /// Starts sending the backup `chunks`. The stream ends with an error if the caller `revocable` loses the permission
-    /// to take backups. `call_id` is the request id of the Snapshot call.
+    /// to take backups. `call` is the Snapshot call.
     pub(super) fn spawn(
         chunks: BackupChunkStream,
         node: Node,
         revocable: Option<Caller>,
-        call_id: String,
+        call: &CallContext,
     ) -> SnapshotRpcResponseStream {
+        let (call_id, audit) = (call.id().to_owned(), call.audit().clone());
         let (sender, receiver) = mpsc::channel(1);
         tokio::spawn(async move {
             let denied = async {
                 match &revocable {
-                    Some(caller) => wait_for_denial(&node, caller, &call_id).await,
+                    Some(caller) => wait_for_denial(&node, caller, &call_id, &audit).await,
                     None => std::future::pending().await,
                 }
             };
@@ -116,7 +119,12 @@ async fn forward(
 
 /// Waits until `caller` loses the permission to take backups, or until the member stops. Returns the error with which
 /// the running backup must end.
-async fn wait_for_denial(node: &Node, caller: &Caller, call_id: &str) -> ApiError {
+async fn wait_for_denial(
+    node: &Node,
+    caller: &Caller,
+    call_id: &str,
+    audit: &CallAuditRecorder,
+) -> ApiError {
     let denied = node.wait_for_view(|view| check_running_backup(&view.state, caller).is_err());
     let Some(view) = denied.await else {
         return NodeError::Stopped.into();
@@ -126,7 +134,9 @@ async fn wait_for_denial(node: &Node, caller: &Caller, call_id: &str) -> ApiErro
         index: view.applied_index(),
     });
     let error = check_running_backup(&view.state, caller).err();
-    error.unwrap_or(ApplyError::PermissionDenied).into()
+    let error = error.unwrap_or(ApplyError::PermissionDenied);
+    audit.deny_stream(&error, &view.state);
+    error.into()
 }
 
 /// Checks that `caller` may continue to receive a backup that has already started.

@@ -205,9 +205,11 @@ impl Api {
         };
         // As in etcd, an administrator's backup is sent to the end without further permission checks.
         let revocable = state.check_admin(&caller).is_err().then_some(caller);
-        let (node, id) = (self.node.clone(), call.id().to_owned());
         Ok(Some(SnapshotRpcResponseStream::spawn(
-            chunks, node, revocable, id,
+            chunks,
+            self.node.clone(),
+            revocable,
+            call,
         )))
     }
 
