@@ -107,11 +107,13 @@ impl FaultCommands {
             return healed;
         };
         let member = site.choose(&chosen, &mut 0, rng);
+        // A `restart` or `resume` of the plan ends earlier faults, unless it fails.
+        let ended: Vec<_> = locked(&self.active)
+            .extract_if(.., |_, fault| *fault == (begin, member))
+            .collect();
         let begun = self.run(site, members, begin, member).await;
         let Some(end) = end else {
-            // A `restart` or `resume` of the plan ends earlier faults.
-            return begun
-                .inspect(|()| locked(&self.active).retain(|_, fault| *fault != (begin, member)));
+            return begun.inspect_err(|_| locked(&self.active).extend(ended));
         };
         locked(&self.active).insert(number, (end, member));
         if begun.is_ok() {

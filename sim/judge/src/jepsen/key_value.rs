@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 /// Decodes Jepsen's `:get`, `:put` and `:append` events as calls to a key-value store.
 pub(super) struct KeyValueEventDecoder {
     has_appends: bool,
-    /// The keys to which a call has put a list.
+    /// The keys to which a call has put a list, and none has appended.
     list_keys: BTreeSet<String>,
 }
 
@@ -22,10 +22,13 @@ impl KeyValueEventDecoder {
         let puts_list = |event: &&JepsenEvent<'_>| {
             event.f == "put" && event.value.as_ref().is_some_and(is_list)
         };
-        let list_keys = events.iter().filter(puts_list);
+        let name = |event: &JepsenEvent<'_>| key(event).to_string();
+        let put: BTreeSet<String> = events.iter().filter(puts_list).map(name).collect();
+        let appends = events.iter().filter(|event| event.f == "append");
+        let appended: BTreeSet<String> = appends.map(name).collect();
         KeyValueEventDecoder {
-            has_appends: events.iter().any(|event| event.f == "append"),
-            list_keys: list_keys.map(|event| key(event).to_string()).collect(),
+            has_appends: !appended.is_empty(),
+            list_keys: &put - &appended,
         }
     }
 }

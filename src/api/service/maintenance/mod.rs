@@ -205,6 +205,8 @@ impl Api {
         };
         // As in etcd, an administrator's backup is sent to the end without further permission checks.
         let revocable = state.check_admin(&caller).is_err().then_some(caller);
+        // The stream's task may record a denial at once, which must follow this record.
+        self.audit_end(call.audit(), None);
         Ok(Some(SnapshotRpcResponseStream::spawn(
             chunks,
             self.node.clone(),
