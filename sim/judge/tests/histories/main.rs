@@ -194,13 +194,19 @@ fn verdicts_match_those_of_other_linearizability_checkers() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+fn histories_in(name: &str) -> Vec<PathBuf> {
+    let files = std::fs::read_dir(folder().with_file_name(name)).expect("the folder exists");
+    let paths: Vec<PathBuf> = files
+        .map(|file| file.expect("the folder is readable").path())
+        .collect();
+    assert!(!paths.is_empty());
+    paths
+}
+
 /// Each file is the history of a correct run, edited to violate the property with which its name begins.
 #[test]
 fn each_edited_history_violates_its_property() {
-    let files = std::fs::read_dir(folder().with_file_name("violations")).unwrap();
-    let paths: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
-    assert!(!paths.is_empty());
-    for path in paths {
+    for path in histories_in("violations") {
         let name = path.file_name().unwrap().to_string_lossy();
         let verdict = verdict_of(&load_history(&path).unwrap());
         let found = (verdict.kind, verdict.property.as_deref());
@@ -212,10 +218,7 @@ fn each_edited_history_violates_its_property() {
 /// Each file has only the clients' calls, and its name begins with its verdict.
 #[test]
 fn each_client_only_history_has_its_verdict() {
-    let files = std::fs::read_dir(folder().with_file_name("client-only")).unwrap();
-    let paths: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
-    assert!(!paths.is_empty());
-    for path in paths {
+    for path in histories_in("client-only") {
         let name = path.file_name().unwrap().to_string_lossy();
         let verdict = verdict_of(&load_history(&path).unwrap());
         assert!(
