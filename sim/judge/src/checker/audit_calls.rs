@@ -70,8 +70,6 @@ fn first_record(
     let index = match (call.op, evidence.log.deciding_entry(call.number)) {
         (_, Some(entry)) => Some(entry.applied.index),
         (Op::Login { .. }, None) => call.served.map(|served| served.index),
-        // The index at which a running backup is stopped is not checked.
-        (Op::Snapshot {}, None) if !call.is_ok() => None,
         (_, None) => evidence.view_index(call),
     };
     if let Some(entry) = index.and_then(|index| evidence.log.entry(index)) {

@@ -267,10 +267,8 @@ fn is_unknown_to_member(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) ->
             _ => None,
         }) == Some(true)
     };
-    let mut steps = evidence.run.calls.values();
-    let first_step = steps.find(|step| step.invoked > call.invoked && step.is_step_of(call));
-    let entry = first_step.and_then(|step| evidence.log.deciding_entry(step.number));
-    message == "etcdserver: request timed out" || entry.is_some_and(is_skipped)
+    message == "etcdserver: request timed out"
+        || evidence.first_step_entry(call).is_some_and(is_skipped)
 }
 
 /// Whether a Lock or Campaign call with an unknown outcome may in fact have succeeded. This is the case if the call's
