@@ -396,6 +396,11 @@ impl State {
         self.kv.recount()
     }
 
+    /// Whether the key index still holds a version that a compaction has made obsolete. It visits every version.
+    pub(crate) fn has_obsolete_versions(&self) -> bool {
+        self.kv.has_obsolete_versions()
+    }
+
     /// Returns all live leases by id, without a permission check. Used to track lease expiry.
     pub fn leases(&self) -> BTreeMap<i64, LeaseRecord> {
         self.kv.leases.records()

@@ -481,6 +481,11 @@ impl PeerTransport {
         true
     }
 
+    /// Whether a snapshot transfer has started since the last [`PeerTransport::end_transfers`].
+    pub(in crate::node) fn has_transfers(&self) -> bool {
+        self.links.values().any(|link| link.transfer.is_some())
+    }
+
     /// Aborts all snapshot transfers. The event loop receives no [`EventLoopInput::SnapshotSent`] for them.
     pub(in crate::node) fn end_transfers(&mut self) {
         self.links

@@ -225,6 +225,14 @@ impl OpenWatches {
             registry.watches.len(),
             "each watch must be indexed by its user"
         );
+        let mut entries = Vec::new();
+        registry.by_range.assert_consistent(&mut entries);
+        let indexed = BTreeSet::from_iter(entries.iter().map(|(_, number)| number));
+        let mut watches = registry.watches.iter();
+        assert!(
+            watches.all(|(id, watch)| indexed.contains(id) || !watch.queue.accepts_changes()),
+            "each watch that accepts changes must be indexed by its range"
+        );
     }
 
     /// Returns the current counts of streams, watches and queued changes.

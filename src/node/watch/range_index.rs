@@ -73,6 +73,27 @@ impl RangeIndex {
         }
     }
 
+    /// Asserts the order, balance and summary of every node, and appends the start and watch of each to `entries`.
+    pub(super) fn assert_consistent<'a>(&'a self, entries: &mut Vec<(&'a Bytes, u64)>) {
+        let Some(node) = &self.0 else { return };
+        node.children[0].assert_consistent(entries);
+        let entry = (&node.range.start, node.watch);
+        assert!(entries.last() < Some(&entry), "the ranges must be sorted");
+        entries.push(entry);
+        node.children[1].assert_consistent(entries);
+        let [left, right] = node.children.each_ref().map(RangeIndex::height);
+        assert!(
+            left.abs_diff(right) <= 1 && node.height == 1 + left.max(right),
+            "the tree of ranges must be balanced"
+        );
+        let children = node.children.iter().filter_map(|child| child.0.as_deref());
+        let ends = children.map(|child| &child.highest_end);
+        assert!(
+            ends.chain([&node.range.end]).max() == Some(&node.highest_end),
+            "a node must know the highest end of its ranges"
+        );
+    }
+
     fn pop_first(&mut self) -> Option<Box<RangeNode>> {
         if let Some(first) = self.0.as_mut()?.children[0].pop_first() {
             self.rebalance();

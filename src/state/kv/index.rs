@@ -133,6 +133,13 @@ impl KvIndex {
         self.newest.recount()
     }
 
+    /// Whether the index still holds a version that a compaction has made obsolete. It visits every version.
+    pub(in crate::state) fn has_obsolete_versions(&self) -> bool {
+        let mut held = self.older.len() + self.bulk_deleted.len();
+        self.newest.visit_all(|_, _| held += 1);
+        held > self.records().len()
+    }
+
     /// Returns a record for each key version, in revision order. The records contain no values. Compacted versions are
     /// omitted, even if this member has not removed them from its index yet. The result is therefore the same on all
     /// members.

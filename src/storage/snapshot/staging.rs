@@ -36,21 +36,24 @@ const V2_STAGED: ChecksummedTable<&[u8]> = TableDefinition::new("staged_v2");
 impl Storage {
     /// Removes the temporary rows of a snapshot that the member received but did not install before it last stopped.
     pub(in crate::storage) fn clear_staging(&self) -> Result<(), StorageError> {
-        let check = || has_staged_tables(&self.store_file().database.begin_read()?);
-        let left_over = self.health.guard(check)?;
-        if left_over {
+        if self.has_staged_tables()? {
             let transaction = self.begin(CommitDurability::Synced)?;
             transaction.tables().clear_staging()?;
             transaction.commit()?;
         }
         Ok(())
     }
+
+    pub(crate) fn has_staged_tables(&self) -> Result<bool, StorageError> {
+        let check = || has_staged_tables(&self.store_file().database.begin_read()?);
+        self.health.guard(check)
+    }
 }
 
 /// Whether the store contains the temporary tables of an incoming snapshot.
 pub(in crate::storage) fn has_staged_tables(store: &ReadTransaction) -> Result<bool, StorageError> {
     let mut tables = store.list_tables()?;
-    Ok(tables.any(|table| table.name() == STATE_STAGED.name()))
+    Ok(tables.any(|table| table.name().starts_with("staged_")))
 }
 
 /// Copies the temporary tables of an incoming snapshot into the new store file during defragmentation.

@@ -9,13 +9,18 @@ use gatehouse::config::Member;
 use gatehouse::node::{RestoredMemberConfig, back_up, restore, stored_state};
 use gatehouse::platform::{Disk, SimDisk};
 use gatehouse::state::{KvRecord, PersistedStateRecords, State};
-use gatehouse::storage::BackupFile;
+use gatehouse::storage::{BackupError, BackupFile};
 use gatehouse_clients::rng::Rng;
 use std::collections::BTreeMap;
 use std::io::Cursor;
 
 /// Raft id of the only member of a restored cluster.
 const RESTORED_MEMBER: u64 = 77;
+
+/// Size of the SHA-256 at the end of a backup. Without it, the file is a valid copy of etcd's database.
+const CHECKSUM_BYTES: usize = 32;
+
+const CHANGED_COPIES: usize = 4;
 
 /// Takes a backup from `member`, either through its API or from its disk after a power cut, and checks the backup.
 ///
@@ -51,8 +56,18 @@ pub(super) async fn check(
     check_damage_is_detected(&bytes, rng).map_err(about)?;
 
     let revision_bump = rng.one_of(&[0, 0, 1, 1_000]);
-    let restored = restore_to_new_disk(&bytes, revision_bump, rng).await;
+    let unchecked = &bytes[..bytes.len().saturating_sub(CHECKSUM_BYTES)];
+    let file = rng.one_of(&[&bytes[..], unchecked]);
+    let restored = restore_to_new_disk(file, revision_bump, rng).await;
     let restored = restored.map_err(|error| about(format!("cannot be restored: {error}")))?;
+    let revision = restored.meta.kv_revision - i64::from(revision_bump);
+    // A summary has the revision of the last stored change, which a compaction may have removed.
+    let is_stored = revision > restored.meta.compact_revision.max(1);
+    check_summary(file, unchecked.len(), Some(revision).filter(|_| is_stored)).map_err(about)?;
+    for _ in 0..CHANGED_COPIES {
+        let checked = check_changed_copy(unchecked, revision_bump, &restored, rng).await;
+        checked.map_err(about)?;
+    }
     let index = restored.meta.applied_index;
     if index < oldest_index {
         return Err(about(format!(
@@ -92,8 +107,7 @@ fn check_damage_is_detected(bytes: &[u8], rng: &mut Rng) -> Result<(), String> {
     if let Some(byte) = flipped.get_mut(at) {
         *byte ^= 1;
     }
-    // Without its 32 bytes of checksum, the file would be a valid copy of etcd's database.
-    let shortened = &bytes[..bytes.len().saturating_sub(position(31))];
+    let shortened = &bytes[..bytes.len().saturating_sub(position(CHECKSUM_BYTES - 1))];
     for (damaged, damage) in [
         (&flipped[..], "one bit is flipped"),
         (shortened, "its end is missing"),
@@ -103,6 +117,45 @@ fn check_damage_is_detected(bytes: &[u8], rng: &mut Rng) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Checks what `snapshot status` and `restore` tell the operator about `file`, a database of `size` bytes.
+fn check_summary(file: &[u8], size: usize, revision: Option<i64>) -> Result<(), String> {
+    let read = || {
+        let mut backup = BackupFile::open(Cursor::new(file))?;
+        Ok::<_, BackupError>((backup.remarks()?, backup.status()?))
+    };
+    let (remarks, status) = read().map_err(|error| format!("has no summary: {error}"))?;
+    let warns = remarks.iter().any(|remark| remark.contains("no checksum"));
+    match warns == (file.len() == size)
+        && status.total_size == size as u64
+        && revision.is_none_or(|it| it == status.revision)
+    {
+        true => Ok(()),
+        false => Err(format!(
+            "has {size} bytes and the revision {revision:?}, but its summary is {status:?} with {remarks:?}"
+        )),
+    }
+}
+
+/// Restores a copy of `unchecked`, a backup without a checksum, with one bit flipped. That may fail, but must not panic.
+///
+/// `docs/design.md`: by the digest, "the cluster detects members that were restored from different files".
+async fn check_changed_copy(
+    unchecked: &[u8],
+    revision_bump: u32,
+    original: &PersistedStateRecords,
+    rng: &mut Rng,
+) -> Result<(), String> {
+    let used = Vec::from_iter((0..unchecked.len()).filter(|at| unchecked[*at] != 0));
+    let (mut copy, at) = (unchecked.to_vec(), rng.one_of(&used));
+    copy[at] ^= 1 << rng.between(0, 7);
+    match restore_to_new_disk(&copy, revision_bump, rng).await {
+        Ok(changed) if changed != *original && changed.meta.digest == original.meta.digest => Err(
+            format!("restores another state with the same digest if its byte {at} is changed"),
+        ),
+        _ => Ok(()),
+    }
 }
 
 async fn restore_to_new_disk(

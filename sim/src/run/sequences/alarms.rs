@@ -4,8 +4,9 @@
 use super::checked::{Checked, dump, expect, expect_errors};
 use super::client::{call, read_due, response};
 use super::cluster::SequenceCluster;
+use super::health::Condition;
 use super::random::random_text;
-use crate::run::plain_session::Session;
+use crate::run::plain_session::{Session, put};
 use gatehouse::config::{AuditConfig, AuditLevel};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
@@ -73,7 +74,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
             18 => it.defragment(cluster).await?,
             19 => it.downgrade(cluster, rng).await?,
             20 | 21 => it.send_invalid_change(cluster, rng).await?,
-            _ => it.check_health(cluster).await?,
+            _ => it.check_health(cluster, rng).await?,
         }
         let list = pb::AlarmRequest::default();
         let listed = call!(it.root, maintenance_client::MaintenanceClient, alarm, list).await?;
@@ -124,11 +125,17 @@ impl AlarmSequence {
         cluster.step(format_args!("put {bytes} bytes, with room for {room}"));
         let errors = self.errors_of_growth(1 + bytes, true).await?;
         let value: String = (0..bytes).map(|_| 'v').collect();
-        expect_errors(
-            self.caller.write(rng.one_of(&["a", "b"]), &value).await,
-            &errors,
-        )
-        .map(drop)
+        let key = rng.one_of(&["a", "b"]);
+        let result = match rng.between(0, 2) {
+            0 => self.caller.write(key, &value).await,
+            depth => {
+                let txn = txn_with_put(put(key, value.len()), depth, rng);
+                call!(self.caller, kv_client::KvClient, txn, txn)
+                    .await
+                    .map(drop)
+            }
+        };
+        expect_errors(result, &errors).map(drop)
     }
 
     async fn grant_lease(&mut self, cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
@@ -226,22 +233,18 @@ impl AlarmSequence {
         }
     }
 
-    async fn check_health(&self, cluster: &mut SequenceCluster) -> Checked {
+    async fn check_health(&self, cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
         cluster.step("read, and check the health");
         expect_errors(self.caller.read_all(false).await, &self.errors(true, true))?;
-        self.root
-            .expect_healthy("/health", self.alarms.is_empty())
-            .await?;
-        self.root
-            .expect_healthy("/readyz", !self.has(Corrupt))
-            .await?;
-        self.root.expect_healthy("/livez", true).await?;
-        let status = self.caller.member_status();
-        expect(
-            "the number of errors in the status",
-            status.await?.errors.len(),
-            self.alarms.len(),
-        )
+        let alarms = self
+            .alarms
+            .iter()
+            .map(|(id, kind)| (*id, kind.as_str_name()));
+        let condition = Condition {
+            alarms: alarms.collect(),
+            ..Condition::default()
+        };
+        condition.check(&self.caller, rng).await
     }
 
     async fn defragment(&self, cluster: &mut SequenceCluster) -> Checked {
@@ -252,14 +255,7 @@ impl AlarmSequence {
         );
         let mut changes = response(health.watch(HealthCheckRequest::default())).await?;
         let syncs = member.machine.disk().counters().syncs;
-        let request = pb::DefragmentRequest {};
-        let result = call!(
-            self.caller,
-            maintenance_client::MaintenanceClient,
-            defragment,
-            request
-        )
-        .await;
+        let result = self.caller.defragment().await;
         let has_run = expect_errors(result, &self.errors(!self.guest_maintains, false))?.is_some();
         if has_run && member.machine.disk().counters().syncs < syncs + 2 {
             return Err("the member has not synced a new store".to_owned());
@@ -376,6 +372,29 @@ impl AlarmSequence {
         cluster.step(format_args!("an invalid request: {record}"));
         self.audited.push(record);
         expect_errors(result, &[error]).map(drop)
+    }
+}
+
+/// Returns `depth` nested transactions, each of which has the next one, or else `put`, in one branch or in both.
+fn txn_with_put(put: pb::PutRequest, depth: u64, rng: &mut Rng) -> pb::TxnRequest {
+    // Two copies of a large value would exceed the size of a request.
+    let both = usize::from(put.value.len() < REQUEST_BYTES_MAX / 8);
+    let request = Some(match depth {
+        1 => pb::request_op::Request::RequestPut(put),
+        _ => pb::request_op::Request::RequestTxn(txn_with_put(put, depth - 1, rng)),
+    });
+    let [success, failure] = rng.one_of(&[[1, 0], [0, 1], [1, both]]).map(|ops| {
+        vec![
+            pb::RequestOp {
+                request: request.clone()
+            };
+            ops
+        ]
+    });
+    pb::TxnRequest {
+        compare: Vec::new(),
+        success,
+        failure,
     }
 }
 

@@ -58,6 +58,12 @@ pub(super) async fn read_due<T>(stream: &mut Streaming<T>) -> (Vec<T>, Option<Ch
     }
 }
 
+/// Returns the value of `series`, which counts whole things, on a `page` of metrics.
+pub(super) fn metric(page: &str, series: &str) -> Option<u64> {
+    let parse = |line: &str| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok();
+    page.lines().find_map(parse)
+}
+
 impl Session {
     /// Sends an HTTP request without a body. Returns the status code, and as much of the response's body as is due.
     pub(super) async fn http(&self, method: &str, path: &str) -> Checked<(u16, String)> {
@@ -96,9 +102,7 @@ impl Session {
         let (_, page) = self.http("GET", "/metrics").await?;
         let mut values = [0; N];
         for (name, value) in names.into_iter().zip(&mut values) {
-            let parse = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok();
-            let found = page.lines().find_map(parse);
-            *value = found.ok_or_else(|| format!("the metric {name} is missing"))?;
+            *value = metric(&page, name).ok_or_else(|| format!("the metric {name} is missing"))?;
         }
         Ok(values)
     }
@@ -129,6 +133,41 @@ impl Session {
         let found = call!(self, kv_client::KvClient, range, range).await?.kvs;
         let values = found.iter().map(|kv| String::from_utf8_lossy(&kv.value));
         Ok(values.map(String::from).collect())
+    }
+
+    pub(super) async fn hash_kv(&self) -> Checked<pb::HashKvResponse> {
+        let request = pb::HashKvRequest::default();
+        call!(
+            self,
+            maintenance_client::MaintenanceClient,
+            hash_kv,
+            request
+        )
+        .await
+    }
+
+    pub(super) async fn defragment(&self) -> Checked {
+        let request = pb::DefragmentRequest {};
+        call!(
+            self,
+            maintenance_client::MaintenanceClient,
+            defragment,
+            request
+        )
+        .await
+        .map(drop)
+    }
+
+    pub(super) async fn move_leader(&self, target_id: u64) -> Checked {
+        let request = pb::MoveLeaderRequest { target_id };
+        call!(
+            self,
+            maintenance_client::MaintenanceClient,
+            move_leader,
+            request
+        )
+        .await
+        .map(drop)
     }
 
     pub(super) async fn member_status(&self) -> Checked<pb::StatusResponse> {

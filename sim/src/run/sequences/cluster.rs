@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-/// Time limit for a member's start or exit, in election timeouts.
+/// Time limit for a member to start, to exit or to become idle, in election timeouts.
 const ELECTIONS_MAX: u32 = 20;
 
 pub(super) const FILES: [SimDataFile; 4] = [
@@ -51,26 +51,38 @@ impl<T: Default> Default for Shared<T> {
     }
 }
 
-/// Keeps the first problem that a member's self-checks report.
-impl Observer for Shared<Option<String>> {
+/// Receives the results of a member's self-checks.
+struct SelfChecks {
+    /// The first problem of any member.
+    problem: Shared<Option<String>>,
+    /// While this is set, each tick replaces it by a part of the event loop that holds work.
+    busy_part: Shared<Option<&'static str>>,
+}
+
+impl Observer for SelfChecks {
     fn observe(&self, _event: ObservedEvent<'_>) {}
+
+    fn ticked(&self, first_busy: &dyn Fn() -> Option<&'static str>) {
+        let mut part = self.busy_part.lock();
+        *part = part.and_then(|_| first_busy());
+    }
 
     fn state_differs(&self, _index: u64, parts: &[&str]) {
         let problem = format!(
             "a member's memory differs from its store in {}",
             parts.join(", ")
         );
-        self.lock().get_or_insert(problem);
+        self.problem.lock().get_or_insert(problem);
     }
 
     fn recount_failed(&self, _index: u64, problem: &str) {
         let problem = format!("a member's storage check failed: {problem}");
-        self.lock().get_or_insert(problem);
+        self.problem.lock().get_or_insert(problem);
     }
 
     fn not_durable(&self, subject: &str, problem: &str) {
         let problem = format!("a member treated {subject} as durable, but {problem}");
-        self.lock().get_or_insert(problem);
+        self.problem.lock().get_or_insert(problem);
     }
 }
 
@@ -84,6 +96,7 @@ pub(super) struct SequenceMember {
     program: Shared<Option<Program>>,
     process: Option<MemberProcess>,
     pub(super) problem: Shared<Option<String>>,
+    busy_part: Shared<Option<&'static str>>,
 }
 
 struct MemberProcess {
@@ -159,6 +172,7 @@ impl SequenceCluster {
             program,
             process: None,
             problem: self.problem.clone(),
+            busy_part: Shared::default(),
         });
         self.members.last_mut().expect("a member was just added")
     }
@@ -167,6 +181,28 @@ impl SequenceCluster {
     pub(super) fn step(&mut self, description: impl Display) {
         self.step = (self.step.0 + 1, description.to_string());
         tracing::info!("step {} of {}: {}", self.step.0, self.name, self.step.1);
+    }
+
+    /// Waits until each running member has been without work once.
+    pub(super) async fn wait_until_idle(&mut self) -> Checked {
+        self.step("wait until the members are idle");
+        let (start, running) = (Instant::now(), self.members.iter());
+        let running = running.filter(|member| member.process.is_some());
+        for member in running.clone() {
+            *member.busy_part.lock() = Some("the event loop");
+        }
+        for SequenceMember {
+            config, busy_part, ..
+        } in running
+        {
+            while let Some(part) = { *busy_part.lock() } {
+                if start.elapsed() > ELECTIONS_MAX * config.election {
+                    return Err(format!("{} is not idle: see {part}", config.name));
+                }
+                sleep(config.heartbeat).await;
+            }
+        }
+        Ok(())
     }
 
     /// Frees the machines' memory, and adds the current step to an error in `checked` or of a self-check.
@@ -192,7 +228,10 @@ impl SequenceMember {
         let parts = MemberDependencies {
             disk: Disk::simulated(self.machine.disk().clone()),
             clock: Clock::simulated(self.machine.clock().clone()),
-            observer: Arc::new(self.problem.clone()),
+            observer: Arc::new(SelfChecks {
+                problem: self.problem.clone(),
+                busy_part: self.busy_part.clone(),
+            }),
             jwt: self.jwt.take(),
             tls: MemberTlsConfig::default(),
         };

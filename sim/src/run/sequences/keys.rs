@@ -73,6 +73,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         it.counts,
     )?;
     watches.finish(cluster, &it.session).await?;
+    cluster.wait_until_idle().await?;
     cluster.step("restart");
     cluster.members[0].end(rng.chance(0.5)).await?;
     it.session = cluster.members[0].start().await?;

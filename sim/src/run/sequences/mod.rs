@@ -10,6 +10,7 @@ mod client;
 mod cluster;
 mod elections;
 mod files;
+mod health;
 mod jwt;
 mod jwt_model;
 mod key_model;

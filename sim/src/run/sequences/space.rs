@@ -75,14 +75,9 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng, plan: &Pla
         it.session = cluster.members[0].start().await?;
     }
     cluster.step("defragment");
-    call!(
-        it.session,
-        maintenance_client::MaintenanceClient,
-        defragment,
-        pb::DefragmentRequest {}
-    )
-    .await?;
+    it.session.defragment().await?;
     it.check_size(it.live_bytes() * 5 / 4 + slack).await?;
+    cluster.wait_until_idle().await?;
     expect(
         "the data",
         it.session.read_all(false).await?,
@@ -139,13 +134,7 @@ impl SpaceSequence {
     }
 
     async fn compacted_revision(&self) -> Checked<i64> {
-        let hash = call!(
-            self.session,
-            maintenance_client::MaintenanceClient,
-            hash_kv,
-            pb::HashKvRequest::default()
-        );
-        Ok(hash.await?.compact_revision)
+        Ok(self.session.hash_kv().await?.compact_revision)
     }
 
     /// Checks that automatic compaction has kept the history that the retention covers.

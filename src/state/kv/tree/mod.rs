@@ -2,6 +2,7 @@
 //! it and the revision of their last change, so a range can be counted without visiting each key.
 
 mod bulk;
+mod check;
 mod keys;
 mod update;
 mod walk;
@@ -100,26 +101,6 @@ impl SubtreeStats {
 impl KeyTree {
     pub(super) fn live_count(&self) -> usize {
         self.root.stats.live
-    }
-
-    /// Checks the statistics of every node against a recount.
-    pub(super) fn recount(&self) -> Result<(), String> {
-        let mut subtrees = vec![&self.root];
-        while let Some(Subtree { node, stats }) = subtrees.pop() {
-            let sum = node.sum();
-            // A revision that is too high only keeps a read from skipping the node.
-            if (stats.live, stats.tombstones) != (sum.live, sum.tombstones)
-                || stats.last_changed < sum.last_changed
-            {
-                return Err(format!(
-                    "a node of the key index has {stats:?}, but a recount gives {sum:?}"
-                ));
-            }
-            if let KeyTreeNode::Branch { children, .. } = &**node {
-                subtrees.extend(children);
-            }
-        }
-        Ok(())
     }
 
     /// Sets the latest version of `key`, and returns the version that it replaces. If the key is already in the tree,

@@ -3,14 +3,12 @@
 
 use super::RestartSequence;
 use crate::run::sequences::checked::{Checked, expect, expect_errors};
-use crate::run::sequences::client::call;
 use crate::run::sequences::cluster::set_latency;
-use futures_util::future::join3;
-use gatehouse::pb::etcdserverpb as pb;
+use futures_util::future::{join4, try_join_all};
 use gatehouse_clients::rng::Rng;
 use serde_json::Value;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 impl RestartSequence<'_> {
     /// Returns the position of the leader.
@@ -71,20 +69,22 @@ impl RestartSequence<'_> {
                 session.write(&key, &value).await
             }
         });
-        let request = pb::MoveLeaderRequest {
-            target_id: self.member(new).config.member_id,
-        };
-        let moved = call!(
-            leader,
-            maintenance_client::MaintenanceClient,
-            move_leader,
-            request
-        );
+        let moved = leader.move_leader(self.member(new).config.member_id);
+        // A read that had to wait for the periodic retry would take longer than this.
+        let limit = 3 * self.member(new).config.heartbeat / 2;
+        let reads = [&leader, &follower].map(|session| {
+            let delay = Duration::from_millis(rng.between(0, 600));
+            async move {
+                sleep(delay).await;
+                let read = timeout(limit, session.read_all(false)).await;
+                read.map_err(|_| "a read is slow during the transfer")?
+            }
+        });
         set_latency(Some(Duration::from_millis(100)));
-        let (moved, first, second) = join3(moved, first, second).await;
+        let (moved, first, second, reads) = join4(moved, first, second, try_join_all(reads)).await;
         set_latency(None);
         sleep(Duration::from_secs(1)).await;
-        moved.and(first).and(second)?;
+        moved.and(first).and(second).and(reads)?;
         expect("the leader's position", self.leader().await?, new)
     }
 

@@ -5,6 +5,7 @@ use crate::run::plain_session::Session;
 use crate::run::sequences::checked::{Checked, expect, expect_errors};
 use crate::run::sequences::client::call;
 use crate::run::sequences::cluster::{address, set_latency};
+use crate::run::sequences::health::Condition;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
 use std::time::Duration;
@@ -24,6 +25,13 @@ impl Session {
             is_learner: true,
         };
         call!(self, cluster_client::ClusterClient, member_add, add)
+            .await
+            .map(drop)
+    }
+
+    async fn remove_member(&self, id: u64) -> Checked {
+        let remove = pb::MemberRemoveRequest { id };
+        call!(self, cluster_client::ClusterClient, member_remove, remove)
             .await
             .map(drop)
     }
@@ -107,23 +115,55 @@ impl RestartSequence<'_> {
     }
 
     /// `docs/behaviours.md`: a removed member "stops by itself" and "cannot come back".
-    pub(super) async fn remove(&mut self, at: usize) -> Checked {
-        self.cluster
-            .step(format_args!("remove n{}, and start it again", at + 1));
-        let session = self.log_in(at + 1).await?;
-        let remove = pb::MemberRemoveRequest {
-            id: self.member(at).config.member_id,
+    pub(super) async fn remove(&mut self, at: usize, rng: &mut Rng) -> Checked {
+        let is_left_alone = rng.chance(0.5);
+        // Only a leader is certain to apply its own removal.
+        let at = if is_left_alone {
+            self.leader().await?
+        } else {
+            at
         };
+        self.cluster.step(format_args!(
+            "remove n{}, and start it again; alone: {is_left_alone}",
+            at + 1
+        ));
+        let session = self.log_in(at + usize::from(!is_left_alone)).await?;
         sleep(self.election / 2).await;
-        call!(
-            session,
-            cluster_client::ClusterClient,
-            member_remove,
-            remove
-        )
-        .await?;
+        session
+            .remove_member(self.member(at).config.member_id)
+            .await?;
+        if is_left_alone {
+            self.member(at + 1).crash();
+            self.member(at + 2).crash();
+        }
         expect_errors(self.member(at).wait_for_exit().await, &["has been removed"])?;
+        if is_left_alone {
+            self.start([at + 1, at + 2]).await?;
+        }
         expect_errors(self.start([at]).await, &["has been removed"]).map(drop)
+    }
+
+    /// Removes the other two members. The last one must recover alone from a power cut right after that.
+    pub(super) async fn shrink_to_one(&mut self, at: usize, rng: &mut Rng) -> Checked {
+        self.cluster.step(format_args!(
+            "remove all members but n{}, and cut the power",
+            at + 1
+        ));
+        for other in [at + 1, at + 2] {
+            // A removed leader must have been replaced.
+            sleep(4 * self.election).await;
+            let session = self.log_in(at).await?;
+            self.write(&session, rng).await?;
+            session
+                .remove_member(self.member(other).config.member_id)
+                .await?;
+        }
+        (0..3).for_each(|at| self.member(at).crash());
+        self.start([at]).await?;
+        let session = self.log_in(at).await?;
+        expect("the number of members", session.member_count().await?, 1)?;
+        expect("the data", &session.read_all(false).await?, &self.values)?;
+        self.cluster.wait_until_idle().await
     }
 
     /// `docs/behaviours.md`: MemberAdd is refused while one of three members is down, except with
@@ -138,14 +178,25 @@ impl RestartSequence<'_> {
             true => (&[], &[]),
             false => (&["unhealthy cluster"], &["cannot join the cluster"]),
         };
+        let root = self.log_in(at + 1).await?;
+        root.add_user("guest", false).await?;
+        let guest = root.as_user("guest", "guest").await?;
+        expect_errors(guest.add_learner().await, &["permission denied"])?;
         expect_errors(self.log_in(at + 1).await?.add_learner().await, refusal)?;
-        let peers = self.member(at).config.members.clone();
+        let (peers, jwt) = (self.member(at).config.members.clone(), self.jwt());
         let learner = self.cluster.add(3, 2_000);
+        learner.jwt = jwt;
         learner.config.members[..3].clone_from_slice(&peers);
         let Some(learner) = expect_errors(learner.start().await, exit)? else {
             return Ok(());
         };
-        learner.expect_healthy("/readyz", false).await?;
+        let token = self.log_in(at + 1).await?.token;
+        sleep(self.election / 4).await;
+        let condition = Condition {
+            is_learner: true,
+            ..Condition::default()
+        };
+        condition.check(&Session { token, ..learner }, rng).await?;
         // The leader must not hand over to the learner.
         self.start([at]).await?;
         let leader = self.leader().await?;

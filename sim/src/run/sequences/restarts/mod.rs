@@ -1,12 +1,14 @@
 //! The sequence of an operator's actions on three members: their first start, stops, changes of the leader, the loss of
-//! the quorum, and finally one change of the cluster.
+//! the quorum or of messages, and finally one change of the cluster.
 
 mod leaders;
 mod members;
+mod replication;
 
 use super::checked::{Checked, expect, expect_errors};
 use super::client::{call, read_due};
-use super::cluster::{SequenceCluster, SequenceMember, set_latency};
+use super::cluster::{SequenceCluster, SequenceMember, Shared, set_latency};
+use super::health::Condition;
 use super::random::random_text;
 use crate::run::plain_session::Session;
 use gatehouse::config::V2PermissionCheckMode;
@@ -32,6 +34,7 @@ struct RestartSequence<'a> {
     values: Vec<String>,
     /// A time at or before the last grant or renewal of the lease.
     lease_started: Instant,
+    snapshots_sent: Shared<u64>,
 }
 
 pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
@@ -53,27 +56,34 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         password: "root".to_owned(),
         values: Vec::new(),
         lease_started: Instant::now(),
+        snapshots_sent: Shared::default(),
     };
+    gatehouse::message_hooks::watch(Some(Box::new(it.snapshots_sent.clone())));
     it.start_for_the_first_time(rng).await?;
-    for _ in 0..3 {
+    for _ in 0..4 {
         let at = rng.one_of(&[0, 1, 2]);
-        match rng.between(1, 11) {
+        match rng.between(1, 16) {
             1 | 2 => it.stop_one(at, rng).await?,
             3 => it.stop_all(at, rng).await?,
-            4 => it.lose_quorum(at).await?,
+            4 => it.lose_quorum(at, rng).await?,
             5 => it.stay_idle(at, rng).await?,
             6 | 7 => it.write_during_failover(rng).await?,
             8 => it.write_during_transfer(rng).await?,
             9 | 10 => it.move_member(at, rng).await?,
-            _ => it.reset_password(at, rng).await?,
+            11 => it.reset_password(at, rng).await?,
+            12 => it.start_with_corruption_check(at, rng).await?,
+            13 => it.lose_messages(rng).await?,
+            _ => it.disturb_catch_up(rng).await?,
         }
         it.write_and_read(rng).await?;
+        it.cluster.wait_until_idle().await?;
     }
     let at = rng.one_of(&[0, 1, 2]);
-    match rng.between(1, 5) {
+    match rng.between(1, 6) {
         1 => it.lose_data(at).await,
         2 => it.start_from_old_copy(rng).await,
-        3 => it.remove(at).await,
+        3 => it.remove(at, rng).await,
+        5 => it.shrink_to_one(at, rng).await,
         4 => it.add_while_one_is_down(at, rng).await,
         _ => it.force_new_cluster(at, rng).await,
     }
@@ -85,9 +95,13 @@ impl RestartSequence<'_> {
         &mut self.cluster.members[at % 3]
     }
 
-    fn spawn(&mut self, at: usize) {
+    fn jwt(&self) -> Option<Jwt> {
         let jwt = || Jwt::new("HS256", Some(b"secret"), None, Duration::from_secs(3_600));
-        self.member(at).jwt = self.uses_jwt.then(jwt).and_then(Result::ok);
+        self.uses_jwt.then(jwt).and_then(Result::ok)
+    }
+
+    fn spawn(&mut self, at: usize) {
+        self.member(at).jwt = self.jwt();
         self.member(at).spawn();
     }
 
@@ -120,11 +134,14 @@ impl RestartSequence<'_> {
         self.cluster.step("write, and read at every member");
         let session = self.log_in(rng.one_of(&[0, 1, 2])).await?;
         self.write(&session, rng).await?;
+        let mut hashes = Vec::new();
         for at in 0..3 {
-            let values = self.log_in(at).await?.read_all(false).await?;
-            expect("the data", &values, &self.values)?;
+            let session = self.log_in(at).await?;
+            expect("the data", &session.read_all(false).await?, &self.values)?;
+            // This call also makes the member check its store.
+            hashes.push(session.hash_kv().await?.hash);
         }
-        Ok(())
+        expect("the hashes", &hashes[..], &[hashes[0]; 3])
     }
 
     /// `docs/server.md`: a member that starts for the first time serves when "it has caught up with a quorum once".
@@ -257,7 +274,7 @@ impl RestartSequence<'_> {
     }
 
     /// `docs/behaviours.md`: watches with `hasleader` "end after three election timeouts without a leader".
-    async fn lose_quorum(&mut self, at: usize) -> Checked {
+    async fn lose_quorum(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster
             .step(format_args!("cut the power of all members but n{}", at + 1));
         let session = self.log_in(at).await?;
@@ -285,8 +302,62 @@ impl RestartSequence<'_> {
             None,
         )?;
         expect("the data", &session.read_all(true).await?, &self.values)?;
-        session.expect_healthy("/readyz", false).await?;
+        let condition = Condition {
+            lacks_leader: true,
+            ..Condition::default()
+        };
+        condition.check(&session, rng).await?;
+        let failures = [
+            "etcd_server_read_indexes_failed_total",
+            "etcd_server_proposals_failed_total",
+        ];
+        let before = session.metrics(failures).await?;
+        let (read, renewed) =
+            futures_util::join!(session.read_all(false), session.renew(LEASE + 1));
+        expect_errors(read, &["no leader"])?;
+        expect_errors(renewed, &["no leader", "timed out"])?;
+        if session
+            .metrics(failures)
+            .await?
+            .iter()
+            .zip(before)
+            .any(|(now, before)| *now <= before)
+        {
+            return Err("a failed read or write is not counted".to_owned());
+        }
         self.start([at + 1, at + 2]).await
+    }
+
+    /// `docs/server.md`: a member with `--initial-corrupt-check` serves when "a majority also agrees with its data".
+    async fn start_with_corruption_check(&mut self, at: usize, rng: &mut Rng) -> Checked {
+        self.cluster.step(format_args!(
+            "start n{} alone, with the initial corruption check",
+            at + 1
+        ));
+        let token = self.log_in(at).await?.token;
+        for at in at..at + 3 {
+            self.member(at).end(rng.chance(0.8)).await?;
+        }
+        self.member(at).config.comparisons.at_start = true;
+        self.spawn(at);
+        self.member(at).config.comparisons.at_start = false;
+        sleep(self.election / 10).await;
+        let session = Session {
+            token,
+            ..self.member(at).connect()
+        };
+        let starting = Condition {
+            is_starting: true,
+            lacks_leader: true,
+            ..Condition::default()
+        };
+        starting.check(&session, rng).await?;
+        expect_errors(session.read_all(true).await, &["timed out"])?;
+        self.start([at + 1, at + 2]).await?;
+        self.member(at).wait_until_ready().await?;
+        Condition::default()
+            .check(&self.log_in(at).await?, rng)
+            .await
     }
 
     /// Waits for checkpoints of the lease. The last entry before the wait is a login, whose simple token must expire.
