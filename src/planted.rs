@@ -462,6 +462,14 @@ bugs! {
     V2ReadRevealsPlainKey = "v2-read-reveals-plain-key" [P34],
     /// A learner that was down or cut off when it was removed never learns of its removal, and keeps serving reads.
     RemovedLearnerKeepsRunning = "removed-learner-keeps-running" [P17],
+    /// A member installs a snapshot whose key history has a gap, and then cannot start again.
+    UncheckedHistoryA = "unchecked-history/a" [P34],
+    /// A legacy backup whose key history has a gap is restored, and the member then cannot start.
+    UncheckedHistoryB = "unchecked-history/b" [P34],
+    /// A key version counts less towards the quota while it is in the write buffer.
+    BufferedSizeTooLow = "buffered-size-too-low" [P34 P10],
+    /// Members that were restored from backups with different values have the same digest.
+    RestoredDigestLacksValues = "restored-digest-lacks-values" [P34 P26],
 }
 
 impl Bug {

@@ -31,7 +31,7 @@ impl EventLoop {
         if raft.state != StateRole::Leader {
             assert!(
                 self.leader_term.is_some()
-                    || !(self.raft.store().has_offers() || self.peers.has_transfers()),
+                    || !(self.raft.store().has_offers() || self.peers.has_started_transfers()),
                 "only a leader may keep or send snapshots"
             );
         } else if state.meta().applied_term == raft.term

@@ -481,8 +481,8 @@ impl PeerTransport {
         true
     }
 
-    /// Whether a snapshot transfer has started since the last [`PeerTransport::end_transfers`].
-    pub(in crate::node) fn has_transfers(&self) -> bool {
+    /// The result stays true until [`PeerTransport::end_transfers`], even if the transfers have finished.
+    pub(in crate::node) fn has_started_transfers(&self) -> bool {
         self.links.values().any(|link| link.transfer.is_some())
     }
 

@@ -3,6 +3,7 @@
 //! writes applied since the last transaction. The next transaction stores them first. After a crash, the entries are
 //! recovered from the journal and applied again.
 
+use crate::planted::{Bug, planted};
 use crate::state::{KvRecord, KvRevision, StateMeta, StoreWrite};
 use crate::storage::blobs::BlobRef;
 use crate::storage::reader::KvTableSnapshot;
@@ -74,7 +75,8 @@ impl WriteBuffer {
             match write {
                 StoreWrite::Kv(at, version) => {
                     self.bytes += version.key.len() + version.value.len();
-                    self.kv_bytes += size_once_stored(version);
+                    self.kv_bytes +=
+                        size_once_stored(version) - u64::from(planted(Bug::BufferedSizeTooLow));
                     self.versions.insert(*at, version.clone());
                 }
                 StoreWrite::KvGone(at) => {

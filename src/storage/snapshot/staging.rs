@@ -10,6 +10,7 @@ use crate::storage::bulk_insert::put_in_order;
 use crate::storage::load::{blobs_in, load_image};
 use crate::storage::panic_guard::PanicGuard;
 use crate::storage::record::conf_state;
+use crate::storage::revision_gaps::check_history;
 use crate::storage::row_checksum::{
     CHECKSUM_BYTES, ChecksummedTable, PrintableRedbKey, append_checksum, copy, verify_checksum,
 };
@@ -217,6 +218,10 @@ impl TransactionTables<'_> {
             return Err(StorageError::corrupt(
                 "the members in a snapshot's raft metadata differ from the members in its data",
             ));
+        }
+        // The next start would reject such a store.
+        if !planted(Bug::UncheckedHistoryA) {
+            check_history(&image)?;
         }
         self.kv_bytes.set(kv_bytes);
         Ok(image)

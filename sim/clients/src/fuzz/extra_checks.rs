@@ -8,7 +8,7 @@ use crate::rng::Rng;
 const SHARE: f64 = 0.2;
 
 /// Probability that a plan has a sequence.
-const SEQUENCE_SHARE: f64 = 0.4;
+const SEQUENCE_SHARE: f64 = 0.5;
 
 /// Adds a random selection of checks to `plan`.
 pub(super) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
@@ -30,8 +30,16 @@ pub(super) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
         }
     }
     let sequences: &[ExtraCheck] = match profile {
-        FuzzProfile::V2 => &[ExtraCheck::V2Sequence],
-        FuzzProfile::Jwt => &[ExtraCheck::JwtSequence],
+        FuzzProfile::V2 => &[
+            ExtraCheck::V2Sequence,
+            ExtraCheck::V2Sequence,
+            ExtraCheck::BackupSequence,
+        ],
+        FuzzProfile::Jwt => &[
+            ExtraCheck::JwtSequence,
+            ExtraCheck::JwtSequence,
+            ExtraCheck::PeerSequence,
+        ],
         FuzzProfile::Disk => &[
             ExtraCheck::FileSequence,
             ExtraCheck::RestartSequence,

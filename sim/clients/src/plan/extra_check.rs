@@ -32,6 +32,10 @@ pub enum ExtraCheck {
     ElectionSequence,
     /// The store's size follows a sequence of large writes, compactions and a defragmentation (P34).
     SpaceSequence,
+    /// A follower accepts exactly the valid raft messages and snapshots of a scripted leader (P34).
+    PeerSequence,
+    /// Generated backups are restored or rejected, and members from different backups are detected (P34).
+    BackupSequence,
 }
 
 impl ExtraCheck {

@@ -1,7 +1,6 @@
 //! Restores backups of a running and of a stopped member, and compares the result with the cluster's state (P26).
 //!
-//! `docs/recovery.md` says what a restore changes: "All tokens are invalid afterwards, except those of an identity
-//! provider. Passwords and permissions are those of the backup", and "A backup has no data of the v2 API."
+//! `docs/recovery.md` says what a restore changes: tokens become invalid, and the data of the v2 API is lost.
 
 use super::session::{RawRequest, RootSession};
 use crate::run::context::RunContext;
@@ -60,6 +59,7 @@ pub(super) async fn check(
     let file = rng.one_of(&[&bytes[..], unchecked]);
     let restored = restore_to_new_disk(file, revision_bump, rng).await;
     let restored = restored.map_err(|error| about(format!("cannot be restored: {error}")))?;
+    let restored = read_state(restored).await.map_err(about)?;
     let revision = restored.meta.kv_revision - i64::from(revision_bump);
     // A summary has the revision of the last stored change, which a compaction may have removed.
     let is_stored = revision > restored.meta.compact_revision.max(1);
@@ -133,7 +133,8 @@ fn check_summary(file: &[u8], size: usize, revision: Option<i64>) -> Result<(), 
     {
         true => Ok(()),
         false => Err(format!(
-            "has {size} bytes and the revision {revision:?}, but its summary is {status:?} with {remarks:?}"
+            "of {size} bytes is summarised as {} bytes at revision {}; warning about its checksum: {warns}",
+            status.total_size, status.revision
         )),
     }
 }
@@ -150,19 +151,29 @@ async fn check_changed_copy(
     let used = Vec::from_iter((0..unchecked.len()).filter(|at| unchecked[*at] != 0));
     let (mut copy, at) = (unchecked.to_vec(), rng.one_of(&used));
     copy[at] ^= 1 << rng.between(0, 7);
-    match restore_to_new_disk(&copy, revision_bump, rng).await {
-        Ok(changed) if changed != *original && changed.meta.digest == original.meta.digest => Err(
-            format!("restores another state with the same digest if its byte {at} is changed"),
-        ),
-        _ => Ok(()),
-    }
+    let Ok(disk) = restore_to_new_disk(&copy, revision_bump, rng).await else {
+        return Ok(());
+    };
+    let problem = match read_state(disk).await {
+        Ok(changed) if changed == *original || changed.meta.digest != original.meta.digest => {
+            return Ok(());
+        }
+        Ok(_) => "restores another state with the same digest".to_owned(),
+        Err(problem) => problem,
+    };
+    Err(format!("{problem}, if its byte {at} is changed"))
+}
+
+async fn read_state(disk: SimDisk) -> Result<PersistedStateRecords, String> {
+    let state = stored_state(&Disk::simulated(disk)).await;
+    state.map_err(|error| format!("is restored to a store that cannot be opened: {error}"))
 }
 
 async fn restore_to_new_disk(
     bytes: &[u8],
     revision_bump: u32,
     rng: &mut Rng,
-) -> Result<PersistedStateRecords, Box<dyn std::error::Error + Send + Sync>> {
+) -> Result<SimDisk, Box<dyn std::error::Error + Send + Sync>> {
     let mut backup = BackupFile::open(Cursor::new(bytes))?;
     if revision_bump > 0 {
         backup.bump_revision(revision_bump.into())?;
@@ -181,7 +192,7 @@ async fn restore_to_new_disk(
     restore(&config, &Disk::simulated(disk.clone()), backup).await?;
     // A finished restore must survive a power cut.
     disk.crash();
-    Ok(stored_state(&Disk::simulated(disk)).await?)
+    Ok(disk)
 }
 
 /// Returns the state that `--bump-revision` and `--mark-compacted` must produce from `records`.

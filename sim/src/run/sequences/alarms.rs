@@ -24,6 +24,9 @@ const DENIED: &str = "permission denied";
 /// The value of `--max-request-bytes`.
 const REQUEST_BYTES_MAX: usize = 4 << 10;
 
+/// Free disk space that is enough for a sync, but less than a defragmentation leaves to the member.
+const LITTLE_ROOM_BYTES: usize = 80 << 10;
+
 /// etcd's highest TTL of a lease, in seconds.
 const LEASE_TTL_MAX: i64 = 9_000_000_000;
 
@@ -71,7 +74,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
             8..=13 => it.change_alarm(cluster, rng).await?,
             14 | 15 => it.free_space(cluster).await?,
             16 | 17 => it.grant_lease(cluster, rng).await?,
-            18 => it.defragment(cluster).await?,
+            18 => it.defragment(cluster, rng.chance(0.3)).await?,
             19 => it.downgrade(cluster, rng).await?,
             20 | 21 => it.send_invalid_change(cluster, rng).await?,
             _ => it.check_health(cluster, rng).await?,
@@ -247,21 +250,31 @@ impl AlarmSequence {
         condition.check(&self.caller, rng).await
     }
 
-    async fn defragment(&self, cluster: &mut SequenceCluster) -> Checked {
-        cluster.step("defragment");
+    async fn defragment(&self, cluster: &mut SequenceCluster, lacks_room: bool) -> Checked {
+        cluster.step(format_args!(
+            "defragment; the disk is almost full: {lacks_room}"
+        ));
         let (member, mut health) = (
             &cluster.members[0],
             HealthClient::new(self.root.channel.clone()),
         );
         let mut changes = response(health.watch(HealthCheckRequest::default())).await?;
         let syncs = member.machine.disk().counters().syncs;
+        member
+            .machine
+            .disk()
+            .set_room(lacks_room.then_some(LITTLE_ROOM_BYTES));
         let result = self.caller.defragment().await;
-        let has_run = expect_errors(result, &self.errors(!self.guest_maintains, false))?.is_some();
+        member.machine.disk().set_room(None);
+        let mut errors = self.errors(!self.guest_maintains, false);
+        let has_begun = errors.is_empty();
+        errors.extend((has_begun && lacks_room).then_some("could not be defragmented"));
+        let has_run = expect_errors(result, &errors)?.is_some();
         if has_run && member.machine.disk().counters().syncs < syncs + 2 {
             return Err("the member has not synced a new store".to_owned());
         }
         let statuses = Vec::from_iter(read_due(&mut changes).await.0.iter().map(|it| it.status()));
-        let pauses = has_run && member.extras.yields_to_defragment;
+        let pauses = has_begun && member.extras.yields_to_defragment;
         let expected = if pauses {
             vec![Serving, NotServing, Serving]
         } else {

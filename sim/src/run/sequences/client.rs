@@ -1,6 +1,6 @@
 //! The calls of a sequence's client. Each has a timeout, and its error is the text that the member sent.
 
-use super::checked::{Checked, expect};
+use super::checked::Checked;
 use crate::run::plain_session::Session;
 use gatehouse::pb::etcdserverpb as pb;
 use http_body_util::BodyExt as _;
@@ -105,12 +105,6 @@ impl Session {
             *value = metric(&page, name).ok_or_else(|| format!("the metric {name} is missing"))?;
         }
         Ok(values)
-    }
-
-    pub(super) async fn expect_healthy(&self, path: &str, is_healthy: bool) -> Checked {
-        let (status, _) = self.http("GET", path).await?;
-        let expected = if is_healthy { 200 } else { 503 };
-        expect(&format!("the status of {path}"), status, expected)
     }
 
     pub(super) async fn write(&self, key: &str, value: &str) -> Checked {

@@ -11,7 +11,7 @@ use gatehouse_madsim::{CLIENT_PORT, Machine, settings};
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
 use std::fmt::Display;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -327,14 +327,22 @@ impl SequenceMember {
     }
 
     pub(super) fn connect(&self) -> Session {
-        let options = ChannelOptions {
-            connect_timeout: Duration::from_secs(1),
-            keepalive: None,
-        };
-        let address = self.config.listen_client[0].to_string();
+        let channel = channel_to(self.config.listen_client[0]);
         Session {
-            channel: Channel::secured(address, options, None),
+            channel,
             token: None,
         }
     }
+
+    pub(super) fn connect_as_peer(&self) -> Channel {
+        channel_to(self.config.listen_peer[0])
+    }
+}
+
+fn channel_to(address: SocketAddr) -> Channel {
+    let options = ChannelOptions {
+        connect_timeout: Duration::from_secs(1),
+        keepalive: None,
+    };
+    Channel::secured(address.to_string(), options, None)
 }

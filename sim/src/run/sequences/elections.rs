@@ -51,7 +51,10 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         let place = it.queue.iter().position(|candidate| candidate.user == user);
         match (place, rng.between(1, 7)) {
             (_, 1) => it.observe(cluster).await?,
-            (None, _) => it.campaign(cluster, user, (step, value)).await?,
+            (None, _) => {
+                let lease = rng.one_of(&[step, -step]);
+                it.campaign(cluster, user, (lease, value)).await?
+            }
             (Some(0), 2..=4) => it.proclaim(cluster, value).await?,
             (Some(0), 5 | 6) => it.resign(cluster).await?,
             (Some(place), 2 | 3) => {
@@ -184,10 +187,17 @@ impl ElectionSequence {
             leader,
             value: "late".into(),
         });
-        expect_errors(response(client.proclaim(request)).await, &["not leader"]).map(drop)
+        expect_errors(response(client.proclaim(request)).await, &["not leader"])?;
+        let leader = Some(election::LeaderKey::default());
+        let request = session.request(election::ResignRequest { leader });
+        expect_errors(
+            response(client.resign(request)).await,
+            &["key is not provided"],
+        )
+        .map(drop)
     }
 
-    /// `docs/behaviours.md`: Lock and Campaign "fail with the reason if the permission is revoked".
+    /// `docs/behaviours.md`: Lock and Campaign "fail with the reason if the permission on the queue is revoked".
     async fn revoke_role(&mut self, cluster: &mut SequenceCluster, place: usize) -> Checked {
         let mut waiter = self.queue.remove(place);
         let user = USERS[waiter.user];
@@ -228,6 +238,13 @@ impl ElectionSequence {
             .filter(|first| first.leader.is_none())
         {
             first.leader = first.result().await?.leader;
+            let sign = if first.lease < 0 { "-" } else { "" };
+            let key = format!("{NAME}/{sign}{:x}", first.lease.abs());
+            expect(
+                "the leader's key",
+                first.leader.clone().map(|it| it.key),
+                Some(key.into()),
+            )?;
         }
         let ended = self
             .queue

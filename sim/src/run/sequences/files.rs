@@ -6,6 +6,7 @@
 use super::checked::{Checked, dump, expect, expect_errors};
 use super::cluster::{FILES, SequenceCluster, SequenceMember};
 use super::random::random_text;
+use super::store_edits::break_invariant;
 use gatehouse::config::Version;
 use gatehouse::platform::{SimDataFile, SimDisk};
 use gatehouse_clients::rng::Rng;
@@ -56,6 +57,16 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     for _ in 0..3 {
         restore(&cluster.members[0], &copies, [Source::Newest; 4]);
         start_with_flags(cluster, &copies[Source::Newest as usize].values, rng).await?;
+    }
+    // After a power cut, the store is not the only source of the state.
+    for _ in 0..3 * usize::from(is_graceful) {
+        restore(&cluster.members[0], &copies, [Source::Newest; 4]);
+        let disk = cluster.members[0].copy_directory();
+        let error = break_invariant(&disk, rng).await?;
+        cluster.step("start with a store that contradicts itself");
+        cluster.members[0].restore_directory([&disk; 4]);
+        expect_errors(cluster.members[0].start().await, &[error])?;
+        cluster.members[0].crash();
     }
     restore(&cluster.members[0], &copies, [Source::Newest; 4]);
     damage_while_running(cluster, &copies, rng.chance(0.5)).await

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) type KeyVersion = (KvRevision, KvRecord);
 
+#[derive(Clone)]
 pub(super) struct KeyModel {
     pub(super) revision: i64,
     pub(super) compacted: i64,
@@ -103,6 +104,14 @@ impl KeyModel {
         keys
     }
 
+    /// Returns the values of the keys that exist now, in the order of the keys.
+    pub(super) fn values(&self) -> Vec<String> {
+        let versions = self.keys_at(i64::MAX).into_values();
+        versions
+            .map(|(_, record)| String::from_utf8_lossy(&record.value).into())
+            .collect()
+    }
+
     /// Returns etcd's error if `revision` cannot be read.
     pub(super) fn unreadable(&self, revision: i64) -> &'static [&'static str] {
         match revision {
@@ -116,7 +125,9 @@ impl KeyModel {
     pub(super) fn execute(&mut self, txn: &pb::TxnRequest) -> [u64; 2] {
         let mut counts = [0; 2];
         self.execute_branch(txn, &mut counts);
-        self.revision = self.versions.last().map_or(1, |(at, _)| at.main);
+        self.revision = self
+            .revision
+            .max(self.versions.last().map_or(1, |(at, _)| at.main));
         counts
     }
 

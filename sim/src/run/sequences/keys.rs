@@ -2,16 +2,20 @@
 //! of all these, beside one stream of watches.
 
 use super::checked::{Checked, dump, expect, expect_errors};
-use super::client::call;
+use super::client::{call, read_due};
 use super::cluster::SequenceCluster;
 use super::key_model::{KeyModel, is_in_range, key_value, possible_writes};
 use super::random::{KEYS, between, random_range, random_text};
 use super::watches::{HEARTBEAT_MS, PROGRESS_INTERVAL, WatchStream};
 use crate::run::plain_session::Session;
+use bytes::Bytes;
+use futures_util::future::try_join_all;
 use gatehouse::config::Version;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
 use pb::request_op::Request as TxnOp;
+use std::collections::BTreeMap;
+use tokio::time::sleep;
 
 /// The metrics that [`KeySequence::counts`] predicts.
 const COUNTERS: [&str; 3] = [
@@ -50,7 +54,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     let mut watches = WatchStream::open(&it.session).await?;
     for _ in 0..60 {
         let revision = between(rng, it.model.compacted - 1, it.model.revision + 1);
-        match rng.between(1, 20) {
+        match rng.between(1, 22) {
             1..=6 => it.write(cluster, random_txn(2, rng)).await?,
             7 => it.write(cluster, touch(&it.model, rng)).await?,
             8..=10 => it.read(cluster, revision, rng).await?,
@@ -62,6 +66,9 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
                 it.hash(cluster, rng.one_of(&[-1, 0, revision, revision]))
                     .await?
             }
+            // The response to a waiting progress request could follow any of these writes.
+            15 if !watches.wants_progress => it.write_at_once(cluster, rng).await?,
+            16 if rng.chance(0.3) => it.write_continually(cluster, &mut watches, rng).await?,
             _ => watches.random_step(cluster, &it.model, rng).await?,
         }
         watches.check_responses(&it.model).await?;
@@ -83,26 +90,91 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
 impl KeySequence {
     async fn write(&mut self, cluster: &mut SequenceCluster, txn: pb::TxnRequest) -> Checked {
         cluster.step(describe(&txn));
-        let is_valid = possible_writes(&txn.success)
-            .and(possible_writes(&txn.failure))
-            .is_some();
-        let errors = if is_valid {
+        let errors = if is_valid(&txn) {
             &[][..]
         } else {
             &["duplicate key given in txn request"]
         };
         let result = call!(self.session, kv_client::KvClient, txn, txn.clone()).await;
         if let Some(response) = expect_errors(result, errors)? {
-            let [puts, deletions] = self.model.execute(&txn);
-            self.counts = [
-                self.counts[0] + puts,
-                self.counts[1] + deletions,
-                self.counts[2],
-            ];
-            let revision = response.header.unwrap_or_default().revision;
-            expect("the revision", revision, self.model.revision)?;
+            self.executed(&txn, response.header.unwrap_or_default().revision)?;
         }
         Ok(())
+    }
+
+    /// Overwrites or deletes each key with a call of its own, so that a watch gets several revisions at a time.
+    async fn write_at_once(&mut self, cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+        cluster.step("write every key at the same time");
+        let keys = self.model.keys_at(i64::MAX).into_keys();
+        let write = |key| match rng.chance(0.7) {
+            true => put_txn(key, random_text(rng, 9)),
+            false => txn_of(TxnOp::RequestDeleteRange(pb::DeleteRangeRequest {
+                key,
+                ..Default::default()
+            })),
+        };
+        let txns = Vec::from_iter(keys.map(write));
+        let calls = txns
+            .iter()
+            .map(|txn| call!(self.session, kv_client::KvClient, txn, txn.clone()));
+        let responses = try_join_all(calls).await?;
+        let revisions = responses
+            .iter()
+            .map(|it| it.header.unwrap_or_default().revision);
+        for (revision, txn) in BTreeMap::from_iter(revisions.zip(&txns)) {
+            self.executed(txn, revision)?;
+        }
+        Ok(())
+    }
+
+    /// Writes one key in every progress interval. The watches that report it are not idle, and need no notification.
+    async fn write_continually(
+        &mut self,
+        cluster: &mut SequenceCluster,
+        watches: &mut WatchStream,
+        rng: &mut Rng,
+    ) -> Checked {
+        let key = rng.one_of(&KEYS);
+        for number in 0..8 {
+            self.write(cluster, put_txn(key.into(), random_text(rng, 9)))
+                .await?;
+            watches.check_responses(&self.model).await?;
+            // A watch may start two revisions in the future.
+            if watches.take_notified_of(key) && number > 2 {
+                return Err("a watch with recent events got a progress notification".to_owned());
+            }
+            sleep(PROGRESS_INTERVAL / 4).await;
+        }
+        Ok(())
+    }
+
+    /// Adds `txn` to the model, whose new revision must be `revision`.
+    fn executed(&mut self, txn: &pb::TxnRequest, revision: i64) -> Checked {
+        let [puts, deletions] = self.model.execute(txn);
+        self.counts[0] += puts;
+        self.counts[1] += deletions;
+        expect("the revision", revision, self.model.revision)
+    }
+
+    /// Reads `range` with RangeStream, and checks that each chunk ends with the key that fills it.
+    async fn read_in_chunks(&self, range: pb::RangeRequest) -> Checked<pb::RangeResponse> {
+        let mut stream = call!(self.session, kv_client::KvClient, range_stream, range).await?;
+        let (chunks, end) = read_due(&mut stream).await;
+        end.ok_or("the stream does not end")??;
+        let (mut whole, mut is_full) = (pb::RangeResponse::default(), true);
+        let limit = gatehouse::tuning::get("range_chunk_bytes");
+        for chunk in chunks.into_iter().filter_map(|it| it.range_response) {
+            let sizes = Vec::from_iter(chunk.kvs.iter().map(|kv| kv.key.len() + kv.value.len()));
+            if !is_full || sizes.iter().rev().skip(1).sum::<usize>() >= limit {
+                return Err(format!("a chunk does not end at {limit} bytes"));
+            }
+            is_full = sizes.iter().sum::<usize>() >= limit;
+            whole = pb::RangeResponse {
+                kvs: [whole.kvs, chunk.kvs].concat(),
+                ..chunk
+            };
+        }
+        Ok(whole)
     }
 
     async fn read(
@@ -127,7 +199,10 @@ impl KeySequence {
             ..Default::default()
         };
         cluster.step(dump(&range));
-        let result = call!(self.session, kv_client::KvClient, range, range.clone()).await;
+        let result = match [min_mod, max_mod, min_create, max_create] == [0; 4] && rng.chance(0.5) {
+            true => self.read_in_chunks(range.clone()).await,
+            false => call!(self.session, kv_client::KvClient, range, range.clone()).await,
+        };
         let Some(response) = expect_errors(result, self.model.unreadable(revision))? else {
             return Ok(());
         };
@@ -210,6 +285,39 @@ impl KeySequence {
             response.hash,
             self.model.hash(revision, self.is_old_cluster),
         )
+    }
+}
+
+fn is_valid(txn: &pb::TxnRequest) -> bool {
+    possible_writes(&txn.success)
+        .and(possible_writes(&txn.failure))
+        .is_some()
+}
+
+fn txn_of(op: TxnOp) -> pb::TxnRequest {
+    pb::TxnRequest {
+        success: vec![pb::RequestOp { request: Some(op) }],
+        ..Default::default()
+    }
+}
+
+fn put_txn(key: Bytes, value: String) -> pb::TxnRequest {
+    let value = value.into();
+    txn_of(TxnOp::RequestPut(pb::PutRequest {
+        key,
+        value,
+        ..Default::default()
+    }))
+}
+
+/// Executes random transactions in `model`, until they have added `revisions` to it.
+pub(super) fn add_revisions(model: &mut KeyModel, revisions: i64, rng: &mut Rng) {
+    let last = model.revision + revisions;
+    while model.revision < last {
+        let txn = random_txn(1, rng);
+        if is_valid(&txn) {
+            model.execute(&txn);
+        }
     }
 }
 

@@ -5,19 +5,23 @@
 //! each response. That covers the calls, flags and operator's actions which a history cannot express.
 
 mod alarms;
+mod backups;
 mod checked;
 mod client;
 mod cluster;
 mod elections;
 mod files;
+mod formats;
 mod health;
 mod jwt;
 mod jwt_model;
 mod key_model;
 mod keys;
+mod peers;
 mod random;
 mod restarts;
 mod space;
+mod store_edits;
 mod v2;
 mod v2_model;
 mod watches;
@@ -63,6 +67,8 @@ pub(super) fn simulate(
             ExtraCheck::JwtSequence => jwt::run(cluster, rng, &log).await,
             ExtraCheck::ElectionSequence => elections::run(cluster, rng).await,
             ExtraCheck::SpaceSequence => space::run(cluster, rng, &plan).await,
+            ExtraCheck::PeerSequence => peers::run(cluster, rng).await,
+            ExtraCheck::BackupSequence => backups::run(cluster, rng).await,
             _ => unreachable!("the check is not a sequence"),
         };
         cluster.finish(checked).await

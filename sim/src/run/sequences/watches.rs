@@ -43,7 +43,7 @@ pub(super) struct WatchStream {
     /// Ids of the watches that the member has ended and the client has not cancelled.
     ended: BTreeSet<i64>,
     next_id: i64,
-    wants_progress: bool,
+    pub(super) wants_progress: bool,
     /// The items that the stream must send next, for each id.
     due: BTreeMap<i64, Vec<WatchItem>>,
     /// Number of periodic progress notifications of each watch.
@@ -160,6 +160,17 @@ impl WatchStream {
             }
         }
         Ok(())
+    }
+
+    /// Whether a watch that reports the puts of `key` has got a periodic notification since the last call.
+    pub(super) fn take_notified_of(&mut self, key: &str) -> bool {
+        let notified = std::mem::take(&mut self.notifications).into_keys();
+        notified
+            .filter_map(|id| self.open.get(&id))
+            .any(|(create, _)| {
+                is_in_range(key.as_bytes(), (&create.key, &create.range_end))
+                    && !create.filters.contains(&FilterType::Noput.into())
+            })
     }
 
     /// Reads the responses that are due, and compares them with the model.

@@ -8,10 +8,13 @@ use super::checksum::{BLOCK_BYTES, CHECKSUM_BYTES, matches};
 use super::error::BackupError;
 use super::status::BackupStatus;
 use crate::pb::gatehousepb as pb;
+use crate::planted::{Bug, planted};
+use crate::state::{KvRevision, StateMeta};
 use crate::storage::record::decode_meta;
+use crate::storage::revision_gaps::RevisionGapChecker;
 use crate::storage::row_checksum::verify_checksum;
 use crate::storage::snapshot::part::{CHECKSUM_START, checksum, rows_from_pb};
-use crate::storage::snapshot::{EncodedSnapshotRow, SnapshotRowTable};
+use crate::storage::snapshot::{EncodedSnapshotRow, SnapshotRowKey as _, SnapshotRowTable};
 use crate::storage::tables::{BACKUP_FORMAT, META, STATE_KEY};
 use bytes::Bytes;
 use prost::Message as _;
@@ -46,6 +49,8 @@ pub(super) struct LegacyBackupFile<F> {
     number: u64,
     checksum: u64,
     ended: bool,
+    /// The metadata, which precedes the key versions, and the check of the versions so far.
+    history: Option<(StateMeta, RevisionGapChecker)>,
 }
 
 impl<F: Read + Seek> LegacyBackupFile<F> {
@@ -83,6 +88,7 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
             number: 1,
             checksum: CHECKSUM_START,
             ended: false,
+            history: None,
         })
     }
 
@@ -114,7 +120,35 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
         }
         self.number += 1;
         self.ended = part.last;
+        if self.check_history(&rows).is_none() && !planted(Bug::UncheckedHistoryB) {
+            return Err(BackupError::Damaged("a revision is missing"));
+        }
         Ok(Some(rows))
+    }
+
+    /// Returns `None` if the key history has a gap up to the end of `rows`. A member would reject such a store.
+    fn check_history(&mut self, rows: &[EncodedSnapshotRow]) -> Option<()> {
+        for row in rows {
+            match (row.table, &mut self.history) {
+                (SnapshotRowTable::State, history) => {
+                    let meta = verify_checksum(META, &STATE_KEY, &row.value).and_then(decode_meta);
+                    *history = meta
+                        .ok()
+                        .map(|meta| (meta, RevisionGapChecker::after(meta.compact_revision)));
+                }
+                (SnapshotRowTable::Kv, Some((meta, revisions))) => {
+                    let (main, sub) = <(i64, i64)>::unpack(&row.key)?;
+                    if main > meta.compact_revision.max(1) {
+                        revisions.advance(KvRevision { main, sub }).ok()?;
+                    }
+                }
+                _ => {}
+            }
+        }
+        match &self.history {
+            Some((meta, revisions)) if self.ended && revisions.newest() != meta.kv_revision => None,
+            _ => Some(()),
+        }
     }
 
     /// Reads the whole backup and returns its summary.
@@ -122,17 +156,14 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
     /// # Errors
     /// Fails in the same cases as [`LegacyBackupFile::open`].
     pub(super) fn status(mut self) -> Result<BackupStatus, BackupError> {
-        let (mut revision, mut total_keys) = (None, 0);
+        let mut total_keys = 0;
         while let Some(rows) = self.rows()? {
             total_keys += rows
                 .iter()
                 .filter(|row| row.table == SnapshotRowTable::Kv)
                 .count() as u64;
-            if let Some(state) = rows.iter().find(|row| row.table == SnapshotRowTable::State) {
-                let meta = verify_checksum(META, &STATE_KEY, &state.value).and_then(decode_meta);
-                revision = meta.ok().map(|meta| meta.kv_revision);
-            }
         }
+        let revision = self.history.map(|(meta, _)| meta.kv_revision);
         Ok(BackupStatus {
             hash: u32::try_from(self.checksum >> 32).expect("the upper half of a u64 fits in u32"),
             revision: revision.ok_or(BackupError::Damaged(

@@ -161,6 +161,10 @@ impl RestartSequence<'_> {
         (0..3).for_each(|at| self.member(at).crash());
         self.start([at]).await?;
         let session = self.log_in(at).await?;
+        let last = session
+            .remove_member(self.member(at).config.member_id)
+            .await;
+        expect_errors(last, &["not enough started members"])?;
         expect("the number of members", session.member_count().await?, 1)?;
         expect("the data", &session.read_all(false).await?, &self.values)?;
         self.cluster.wait_until_idle().await

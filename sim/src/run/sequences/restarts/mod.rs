@@ -7,7 +7,7 @@ mod replication;
 
 use super::checked::{Checked, expect, expect_errors};
 use super::client::{call, read_due};
-use super::cluster::{SequenceCluster, SequenceMember, Shared, set_latency};
+use super::cluster::{SequenceCluster, SequenceMember, set_latency};
 use super::health::Condition;
 use super::random::random_text;
 use crate::run::plain_session::Session;
@@ -17,6 +17,7 @@ use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::state::PasswordHash;
 use gatehouse_clients::rng::Rng;
 use madsim::net::NetSim;
+use replication::SnapshotCounter;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -34,7 +35,7 @@ struct RestartSequence<'a> {
     values: Vec<String>,
     /// A time at or before the last grant or renewal of the lease.
     lease_started: Instant,
-    snapshots_sent: Shared<u64>,
+    snapshots_sent: SnapshotCounter,
 }
 
 pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
@@ -56,7 +57,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         password: "root".to_owned(),
         values: Vec::new(),
         lease_started: Instant::now(),
-        snapshots_sent: Shared::default(),
+        snapshots_sent: SnapshotCounter::default(),
     };
     gatehouse::message_hooks::watch(Some(Box::new(it.snapshots_sent.clone())));
     it.start_for_the_first_time(rng).await?;
@@ -154,7 +155,11 @@ impl RestartSequence<'_> {
         self.spawn(first);
         sleep(self.election).await;
         let session = self.member(first).connect();
-        session.expect_healthy("/livez", true).await?;
+        expect(
+            "the status of /livez",
+            session.http("GET", "/livez").await?.0,
+            200,
+        )?;
         let (_, health) = session.http("GET", "/health").await?;
         let peers = ["n2, n3", "n1, n3", "n1, n2"][first];
         if !health.contains(&format!("waits for 1 of the peers {peers}")) {

@@ -27,9 +27,12 @@ enum Disturbance {
 }
 
 /// Counts the snapshots that the members begin to send.
-impl MessageObserver for Shared<u64> {
+#[derive(Clone, Default)]
+pub(super) struct SnapshotCounter(Shared<u64>);
+
+impl MessageObserver for SnapshotCounter {
     fn sent(&mut self, message: RaftMessageSummary, _fate: MessageDeliveryDecision) -> u64 {
-        *self.lock() += u64::from(message.kind == "snap");
+        *self.0.lock() += u64::from(message.kind == "snap");
         0
     }
 
@@ -109,7 +112,7 @@ impl RestartSequence<'_> {
         }
         message_hooks::decide(None);
         written?;
-        *self.snapshots_sent.lock() = 0;
+        *self.snapshots_sent.0.lock() = 0;
         set_latency(Some(SLOW_LATENCY));
         let heartbeat = self.member(at).config.heartbeat;
         sleep(heartbeat / 2 + SLOW_LATENCY * rng.one_of(&[0, 3, 6, 12, 24])).await;
@@ -126,7 +129,7 @@ impl RestartSequence<'_> {
             }
         }
         // `docs/design.md`: "The leader keeps all later entries until the follower has caught up".
-        match *self.snapshots_sent.lock() {
+        match *self.snapshots_sent.0.lock() {
             count @ 2.. if matches!(disturbance, Nothing | Writes) => {
                 Err(format!("the leader has sent {count} snapshots"))
             }

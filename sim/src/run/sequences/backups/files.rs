@@ -1,0 +1,247 @@
+//! Generates backups in etcd's format and in the legacy format, each valid or with one defect.
+
+use crate::run::sequences::formats::{legacy_backup, parts, state_rows, with_sha256};
+use crate::run::sequences::key_model::{KeyModel, KeyVersion, key_value};
+use crate::run::sequences::keys::add_revisions;
+use crate::run::sequences::random::between;
+use gatehouse::bolt::{PageWriter, TreeBuilder};
+use gatehouse_clients::rng::Rng;
+use prost::Message as _;
+use std::collections::BTreeMap;
+
+/// The applied index of every backup.
+const INDEX: u64 = 50;
+
+const PAGE_BYTES: u64 = 1024;
+
+type Buckets = BTreeMap<&'static str, BTreeMap<Vec<u8>, Vec<u8>>>;
+
+pub(super) struct Backup {
+    pub(super) bytes: Vec<u8>,
+    /// A part of the error with which the file must be rejected.
+    pub(super) error: Option<&'static str>,
+    /// The keys that a restore must produce.
+    pub(super) model: KeyModel,
+    /// A part of each warning that a restore must give.
+    pub(super) remarks: Vec<&'static str>,
+    /// The number of keys in the file's summary.
+    pub(super) total_keys: usize,
+}
+
+/// Returns a history that may be compacted.
+pub(super) fn random_model(rng: &mut Rng) -> KeyModel {
+    let mut model = KeyModel::new();
+    add_revisions(&mut model, between(rng, 2, 8), rng);
+    if rng.chance(0.5) {
+        model.compacted = between(rng, 1, model.revision);
+    }
+    model
+}
+
+fn revision_key(main: i64, sub: i64) -> Vec<u8> {
+    [&main.to_be_bytes()[..], b"_", &sub.to_be_bytes()].concat()
+}
+
+fn etcd_row(version: &KeyVersion) -> (Vec<u8>, Vec<u8>) {
+    let (mut key, mut row) = (
+        revision_key(version.0.main, version.0.sub),
+        key_value(version),
+    );
+    if version.1.tombstone {
+        key.push(b't');
+        row.mod_revision = 0;
+    }
+    (key, row.encode_to_vec())
+}
+
+fn buckets(model: &KeyModel, compaction_row: &str) -> Buckets {
+    let mut meta = BTreeMap::from([(b"consistent_index".to_vec(), INDEX.to_be_bytes().to_vec())]);
+    if model.compacted > 0 {
+        meta.insert(compaction_row.into(), revision_key(model.compacted, 0));
+    }
+    [
+        ("key", model.versions.iter().map(etcd_row).collect()),
+        ("meta", meta),
+    ]
+    .into()
+}
+
+fn bolt_file(buckets: &Buckets) -> Vec<u8> {
+    let (mut pages, mut names) = (PageWriter::new(PAGE_BYTES), TreeBuilder::default());
+    for (name, rows) in buckets {
+        let mut tree = TreeBuilder::default();
+        rows.iter()
+            .for_each(|(key, value)| tree.row(key, value, &mut pages));
+        let root = tree.finish(&mut pages);
+        names.bucket(name.as_bytes(), root, &mut pages);
+    }
+    let root = names.finish(&mut pages);
+    [
+        PageWriter::first_two(PAGE_BYTES, root, pages.count()),
+        pages.take(),
+    ]
+    .concat()
+}
+
+/// Returns a valid snapshot of etcd.
+pub(super) fn etcd_file(model: &KeyModel) -> Vec<u8> {
+    with_sha256(&bolt_file(&buckets(model, "finishedCompactRev")))
+}
+
+pub(super) fn random_etcd_backup(rng: &mut Rng) -> Backup {
+    let mut model = random_model(rng);
+    let (before_bump, bump) = (model.compacted, model.revision + between(rng, 1, 1_000));
+    let is_bumped = rng.chance(0.4);
+    if is_bumped {
+        // As after `etcdutl snapshot restore --bump-revision`, with or without its compaction.
+        (model.revision, model.compacted) = (bump, rng.one_of(&[before_bump, bump]));
+        add_revisions(&mut model, between(rng, 0, 2), rng);
+    }
+    let mut buckets = buckets(
+        &model,
+        rng.one_of(&["scheduledCompactRev", "finishedCompactRev"]),
+    );
+    let mut set = |bucket, key: &[u8], value: &[u8]| {
+        buckets
+            .entry(bucket)
+            .or_default()
+            .insert(key.into(), value.into())
+    };
+    if is_bumped {
+        set("key", &revision_key(bump, 0), &[]);
+        model.compacted = bump;
+    }
+    let mut remarks = Vec::new();
+    if rng.chance(0.3) {
+        set("other", b"k", b"v");
+        remarks.push("bucket `other` is unknown");
+    }
+    match rng.one_of(&["", "3.6.0", "3.7.0"]) {
+        "" => remarks.push("v2 API"),
+        version => drop(set("meta", b"storageVersion", version.as_bytes())),
+    }
+    let (next, (_, first_row)) = (model.revision + 1, etcd_row(&model.versions[0]));
+    let tombstone = |main, sub| [&revision_key(main, sub)[..], b"t"].concat();
+    let (bucket, key, value, error): (_, Vec<u8>, &[u8], _) = match rng.between(1, 16) {
+        1 => (
+            "meta",
+            "storageVersion".into(),
+            b"3.8.0",
+            "written by etcd 3.8",
+        ),
+        2 => (
+            "cluster",
+            "clusterVersion".into(),
+            b"4.0.0",
+            "written by etcd 4.0",
+        ),
+        3 => ("gatehouse", "format".into(), &[0, 0, 0, 7], "has format 7"),
+        4 => (
+            "key",
+            tombstone(next + 1, 0),
+            b"\x0a\x01a",
+            "a revision is missing",
+        ),
+        5 => (
+            "key",
+            tombstone(next, 1),
+            b"\x0a\x01a",
+            "a revision is missing",
+        ),
+        6 => (
+            "key",
+            rng.one_of(&[&tombstone(next, -1), &tombstone(0, 0)])
+                .clone(),
+            b"\x0a\x01a",
+            "cannot be decoded",
+        ),
+        7 => (
+            "key",
+            revision_key(next, 0),
+            &first_row,
+            "cannot be decoded",
+        ),
+        8 => (
+            "lease",
+            5_i64.to_be_bytes().into(),
+            b"\x08\x06\x10\x09",
+            "id of another lease",
+        ),
+        _ => ("cluster", "clusterVersion".into(), b"3.5.0", ""),
+    };
+    set(bucket, &key, value);
+    let total_keys = buckets.values().map(BTreeMap::len).sum();
+    let backup = Backup {
+        bytes: bolt_file(&buckets),
+        error: Some(error).filter(|it| !it.is_empty()),
+        model,
+        remarks,
+        total_keys,
+    };
+    backup.finish(rng)
+}
+
+pub(super) fn random_legacy_backup(rng: &mut Rng) -> Backup {
+    const INVALID: &str = "a batch of rows has an invalid";
+    let model = random_model(rng);
+    let (mut rows, defect) = (state_rows(&model, (INDEX, 1)), rng.between(1, 10));
+    let mut versions = model.versions.iter().zip(1..);
+    let first_kept = versions.find(|((at, _), _)| at.main > model.compacted);
+    let gap = first_kept
+        .filter(|_| defect == 5)
+        .map(|(_, at)| rows.remove(at));
+    let mut parts = parts(&rows, rng.one_of(&[1, 4, 100]));
+    let at = rng.one_of(&Vec::from_iter(0..parts.len()));
+    let mut format = 6;
+    match defect {
+        1 => parts[at].number += 1,
+        2 => parts[at].checksum ^= 1,
+        3 => format = rng.one_of(&[5, 7]),
+        _ => {}
+    }
+    let mut bytes = legacy_backup(format, &parts);
+    if defect == 4 {
+        // The highest byte of the first part's length.
+        bytes[20] = rng.one_of(&[1, 255]);
+    }
+    let error = match defect {
+        1 | 2 | 4 => Some(INVALID),
+        3 => Some("the backup has format"),
+        _ => gap.map(|_| "a revision is missing"),
+    };
+    let total_keys = model.versions.len();
+    Backup {
+        bytes,
+        error,
+        model,
+        remarks: Vec::new(),
+        total_keys,
+    }
+    .finish(rng)
+}
+
+impl Backup {
+    /// Appends the SHA-256, and at times damages a valid file afterwards.
+    fn finish(mut self, rng: &mut Rng) -> Backup {
+        self.bytes = with_sha256(&self.bytes);
+        let last = self.bytes.len() - 1;
+        match rng.between(1, 8) {
+            1 if self.error.is_none() => {
+                self.bytes[last] ^= 1;
+                self.error = Some("does not match its checksum");
+            }
+            2 if self.error.is_none() => {
+                let is_legacy = self.bytes.starts_with(b"gatehouse");
+                let is_short = is_legacy && rng.chance(0.5);
+                self.bytes.truncate(if is_short {
+                    rng.one_of(&[16, 19, 20])
+                } else {
+                    last
+                });
+                self.error = Some("the end of the backup is missing");
+            }
+            _ => {}
+        }
+        self
+    }
+}
