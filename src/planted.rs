@@ -467,7 +467,7 @@ bugs! {
     /// A legacy backup whose key history has a gap is restored, and the member then cannot start.
     UncheckedHistoryB = "unchecked-history/b" [P34],
     /// A key version counts less towards the quota while it is in the write buffer.
-    BufferedSizeTooLow = "buffered-size-too-low" [P34 P10],
+    BufferedSizeTooLow = "buffered-size-too-low" [P34],
     /// Members that were restored from backups with different values have the same digest.
     RestoredDigestLacksValues = "restored-digest-lacks-values" [P34 P26],
 }

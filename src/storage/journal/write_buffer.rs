@@ -75,8 +75,10 @@ impl WriteBuffer {
             match write {
                 StoreWrite::Kv(at, version) => {
                     self.bytes += version.key.len() + version.value.len();
-                    self.kv_bytes +=
-                        size_once_stored(version) - u64::from(planted(Bug::BufferedSizeTooLow));
+                    self.kv_bytes += match planted(Bug::BufferedSizeTooLow) {
+                        true => version.value.len() as u64,
+                        false => size_once_stored(version),
+                    };
                     self.versions.insert(*at, version.clone());
                 }
                 StoreWrite::KvGone(at) => {

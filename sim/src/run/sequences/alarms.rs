@@ -259,7 +259,10 @@ impl AlarmSequence {
             HealthClient::new(self.root.channel.clone()),
         );
         let mut changes = response(health.watch(HealthCheckRequest::default())).await?;
-        let syncs = member.machine.disk().counters().syncs;
+        let (syncs, used) = (
+            member.machine.disk().counters().syncs,
+            self.used_bytes().await?,
+        );
         member
             .machine
             .disk()
@@ -273,6 +276,7 @@ impl AlarmSequence {
         if has_run && member.machine.disk().counters().syncs < syncs + 2 {
             return Err("the member has not synced a new store".to_owned());
         }
+        expect("the space in use", self.used_bytes().await?, used)?;
         let statuses = Vec::from_iter(read_due(&mut changes).await.0.iter().map(|it| it.status()));
         let pauses = has_begun && member.extras.yields_to_defragment;
         let expected = if pauses {

@@ -4,6 +4,7 @@
 mod leaders;
 mod members;
 mod replication;
+mod snapshot_counter;
 
 use super::checked::{Checked, expect, expect_errors};
 use super::client::{call, read_due};
@@ -17,7 +18,7 @@ use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::state::PasswordHash;
 use gatehouse_clients::rng::Rng;
 use madsim::net::NetSim;
-use replication::SnapshotCounter;
+use snapshot_counter::SnapshotCounter;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 

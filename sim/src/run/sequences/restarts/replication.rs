@@ -2,10 +2,8 @@
 
 use super::RestartSequence;
 use crate::run::sequences::checked::{Checked, dump, expect, expect_errors};
-use crate::run::sequences::cluster::{Shared, set_latency};
-use gatehouse::message_hooks::{
-    self, MessageDeliveryDecision, MessageObserver, RaftMessageSummary,
-};
+use crate::run::sequences::cluster::set_latency;
+use gatehouse::message_hooks::{self, MessageDeliveryDecision};
 use gatehouse_clients::rng::Rng;
 use madsim::net::NetSim;
 use std::time::Duration;
@@ -24,19 +22,6 @@ enum Disturbance {
     LeaderCrashes,
     FollowerCrashes,
     FollowerIsCutOff,
-}
-
-/// Counts the snapshots that the members begin to send.
-#[derive(Clone, Default)]
-pub(super) struct SnapshotCounter(Shared<u64>);
-
-impl MessageObserver for SnapshotCounter {
-    fn sent(&mut self, message: RaftMessageSummary, _fate: MessageDeliveryDecision) -> u64 {
-        *self.0.lock() += u64::from(message.kind == "snap");
-        0
-    }
-
-    fn arrived(&mut self, _number: u64) {}
 }
 
 /// Loses the raft messages for whose receiver `is_lost` returns true.
