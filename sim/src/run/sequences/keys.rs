@@ -79,6 +79,15 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         it.session.metrics(COUNTERS).await?,
         it.counts,
     )?;
+    let histograms = [
+        "etcd_disk_wal_fsync_duration_seconds_count",
+        "etcd_disk_backend_commit_duration_seconds_count",
+    ];
+    let syncs: u64 = it.session.metrics(histograms).await?.iter().sum();
+    // One sync may cover a write of each key.
+    if syncs * (KEYS.len() as u64) < it.model.revision.unsigned_abs() {
+        return Err(format!("only {syncs} syncs are counted"));
+    }
     watches.finish(cluster, &it.session).await?;
     cluster.wait_until_idle().await?;
     cluster.step("restart");

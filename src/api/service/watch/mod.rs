@@ -168,6 +168,9 @@ where
 
     async fn next_response(&mut self) -> Result<Option<WatchResponseWithCancelReason>, ApiError> {
         loop {
+            if cfg!(simulated) {
+                self.assert_consistent();
+            }
             if self.stream.has_missed_auth_changes() {
                 return Err(ApiError::WatchInterrupted);
             }
@@ -217,6 +220,36 @@ where
                     () = sleep(self.api.node.config().heartbeat), if retries_progress => {}
                 }
             }
+        }
+    }
+
+    /// Asserts what holds between two steps of the stream.
+    fn assert_consistent(&self) {
+        let lagging = BTreeSet::from_iter(self.lagging.iter().map(|watch| watch.number));
+        assert_eq!(
+            lagging.len(),
+            self.lagging.len(),
+            "a watch must not be queued twice"
+        );
+        assert_eq!(
+            self.ids.len(),
+            self.watches.len(),
+            "only open watches have ids"
+        );
+        for (id, watch) in &self.watches {
+            assert!(
+                self.ids.get(&watch.number) == Some(id) && !self.ended_ids.contains(id),
+                "an open watch must have an id of its own"
+            );
+            assert_eq!(
+                watch.is_lagging,
+                lagging.contains(&watch.number),
+                "exactly the lagging watches take turns"
+            );
+            assert!(
+                watch.is_lagging || watch.pending_cancellation.is_none(),
+                "only the events of a lagging watch may delay its cancellation"
+            );
         }
     }
 
@@ -451,6 +484,10 @@ where
             self.api.audit_end(&audit, Some(&failure.error));
             let reason = WatchCancelReason::Error(Box::new(failure));
             let header = self.api.view_header(view);
+            assert!(
+                self.ended_ids.contains(&id),
+                "a cancelled watch must have ended"
+            );
             self.ready.push_back(cancelled(header, id, Some(reason)));
         }
     }

@@ -5,6 +5,7 @@ use crate::run::sequences::key_model::{KeyModel, KeyVersion, key_value};
 use crate::run::sequences::keys::add_revisions;
 use crate::run::sequences::random::between;
 use gatehouse::bolt::{PageWriter, TreeBuilder};
+use gatehouse::pb::mvccpb::KeyValue;
 use gatehouse_clients::rng::Rng;
 use prost::Message as _;
 use std::collections::BTreeMap;
@@ -26,6 +27,8 @@ pub(super) struct Backup {
     pub(super) remarks: Vec<&'static str>,
     /// The number of keys in the file's summary.
     pub(super) total_keys: usize,
+    /// The hash in the file's summary.
+    pub(super) hash: u32,
 }
 
 /// Returns a history that may be compacted.
@@ -120,7 +123,21 @@ pub(super) fn random_etcd_backup(rng: &mut Rng) -> Backup {
         "" => remarks.push("v2 API"),
         version => drop(set("meta", b"storageVersion", version.as_bytes())),
     }
-    let (next, (_, first_row)) = (model.revision + 1, etcd_row(&model.versions[0]));
+    let next = model.revision + 1;
+    let (create_revision, mod_revision, version) = rng.one_of(&[
+        (next, next - 1, 1),
+        (next + 1, next, 1),
+        (0, next, 1),
+        (next, next, 0),
+    ]);
+    let wrong_row = KeyValue {
+        key: "a".into(),
+        create_revision,
+        mod_revision,
+        version,
+        ..Default::default()
+    }
+    .encode_to_vec();
     let tombstone = |main, sub| [&revision_key(main, sub)[..], b"t"].concat();
     let (bucket, key, value, error): (_, Vec<u8>, &[u8], _) = match rng.between(1, 16) {
         1 => (
@@ -158,7 +175,7 @@ pub(super) fn random_etcd_backup(rng: &mut Rng) -> Backup {
         7 => (
             "key",
             revision_key(next, 0),
-            &first_row,
+            &wrong_row,
             "cannot be decoded",
         ),
         8 => (
@@ -171,12 +188,19 @@ pub(super) fn random_etcd_backup(rng: &mut Rng) -> Backup {
     };
     set(bucket, &key, value);
     let total_keys = buckets.values().map(BTreeMap::len).sum();
+    // As in etcd, the hash covers the name and the rows of each bucket.
+    let mut hashed = Vec::new();
+    for (name, rows) in &buckets {
+        hashed.extend(name.bytes());
+        hashed.extend(rows.iter().flat_map(|(key, value)| key.iter().chain(value)));
+    }
     let backup = Backup {
         bytes: bolt_file(&buckets),
         error: Some(error).filter(|it| !it.is_empty()),
         model,
         remarks,
         total_keys,
+        hash: crc32c::crc32c(&hashed),
     };
     backup.finish(rng)
 }
@@ -210,12 +234,14 @@ pub(super) fn random_legacy_backup(rng: &mut Rng) -> Backup {
         _ => gap.map(|_| "a revision is missing"),
     };
     let total_keys = model.versions.len();
+    let hash = parts.last().map_or(0, |part| (part.checksum >> 32) as u32);
     Backup {
         bytes,
         error,
         model,
         remarks: Vec::new(),
         total_keys,
+        hash,
     }
     .finish(rng)
 }

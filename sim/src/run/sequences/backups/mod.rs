@@ -75,11 +75,11 @@ async fn check_restore(member: &SequenceMember, backup: &Backup) -> Checked {
     };
     let (remarks, status) =
         read().map_err(|error: gatehouse::storage::BackupError| error.to_string())?;
-    let summary = (status.revision, status.total_keys);
+    let summary = (status.revision, status.total_keys, status.hash);
     expect(
         "the summary",
         summary,
-        (model.revision, backup.total_keys as u64),
+        (model.revision, backup.total_keys as u64, backup.hash),
     )?;
     let mut pairs = remarks.iter().zip(&backup.remarks);
     match remarks.len() == backup.remarks.len() && pairs.all(|(it, part)| it.contains(part)) {

@@ -122,7 +122,22 @@ impl PeerSequence<'_> {
 
     async fn send_part(&mut self, part: pb::SnapshotPart, expected: SnapshotProgress) -> Checked {
         let what = format!("the response to part {}", part.number);
-        expect(&what, response(self.peer.snapshot(part)).await?, expected)
+        let (sender, bytes) = (part.sender, prost::Message::encoded_len(&part) as u64);
+        let series = format!(r#"etcd_network_peer_received_bytes_total{{From="{sender:x}"}}"#);
+        // Reading the metrics for every part would be most of the sequence's work.
+        let before = match part.last && expected == REFUSED {
+            true => Some(self.session.metrics([&series]).await?),
+            false => None,
+        };
+        expect(&what, response(self.peer.snapshot(part)).await?, expected)?;
+        match before {
+            Some([before]) => expect(
+                &series,
+                self.session.metrics([&series]).await?,
+                [before + bytes],
+            ),
+            None => Ok(()),
+        }
     }
 
     /// Announces a snapshot with one defect, or one that the follower does not need.

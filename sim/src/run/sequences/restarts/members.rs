@@ -19,14 +19,15 @@ impl Session {
             .map(drop)
     }
 
-    async fn add_learner(&self) -> Checked {
+    /// Returns the id of the new member.
+    async fn add_learner(&self) -> Checked<u64> {
         let add = pb::MemberAddRequest {
             peer_ur_ls: vec![format!("http://{}:2380", address(4))],
             is_learner: true,
         };
         call!(self, cluster_client::ClusterClient, member_add, add)
             .await
-            .map(drop)
+            .map(|added| added.member.unwrap_or_default().id)
     }
 
     async fn remove_member(&self, id: u64) -> Checked {
@@ -228,7 +229,17 @@ impl RestartSequence<'_> {
         member.extras.force_new_cluster = true;
         self.start([at]).await?;
         let session = self.log_in(at).await?;
-        session.add_learner().await?;
+        let promote = pb::MemberPromoteRequest {
+            id: session.add_learner().await?,
+        };
+        let promoted = call!(
+            session,
+            cluster_client::ClusterClient,
+            member_promote,
+            promote
+        )
+        .await;
+        expect_errors(promoted, &["learner member which is in sync with leader"])?;
         self.member(at).stop().await?;
         if starts_without_flag {
             self.member(at).extras.force_new_cluster = false;
