@@ -31,8 +31,8 @@ impl RevisionGapChecker {
     /// Creates a checker for a history that was compacted at revision `compacted`. The checker expects the next change
     /// to have the first revision above `compacted`.
     pub(super) fn after(compacted: i64) -> RevisionGapChecker {
-        // Revision 1 is the empty store and has no changes.
-        let main = compacted.max(1) + 1;
+        // Revision 1 is the empty store and has no changes. A damaged file may name any revision.
+        let main = compacted.clamp(1, i64::MAX - 2) + 1;
         RevisionGapChecker {
             expected: KvRevision { main, sub: 0 },
         }

@@ -109,7 +109,7 @@ impl CompactionSchedule {
                 wait,
             } => {
                 let oldest = *samples.front()?;
-                if now < *since + *wait || oldest == self.compacted {
+                if now < *since + *wait {
                     return None;
                 }
                 *wait = interval(*retention);

@@ -21,8 +21,7 @@ pub(in crate::node) fn required_cluster_version(
     entry: &Bytes,
 ) -> Version {
     if state.version() >= Version::CURRENT {
-        // No check is needed, because the cluster version never decreases. A check could even fail on a leader that has
-        // not applied the new version yet.
+        // No check is needed, because the cluster version never decreases.
         return Version::OLDEST;
     }
     if matches!(&command.op, Op::RoleAdd(name) if MaintenanceRole::named(name).is_some()) {

@@ -1,7 +1,7 @@
 //! Sequences of random steps, in which every response has one right value (P34).
 //!
 //! A sequence follows a plan's run, in a simulation of its own with the same seed, tuning values and planted bug. It has
-//! its own cluster with random flags, and one client whose calls never overlap, so a small sequential model predicts
+//! its own cluster with random flags, and one client whose calls rarely overlap, so a small sequential model predicts
 //! each response. That covers the calls, flags and operator's actions which a history cannot express.
 
 mod alarms;

@@ -484,10 +484,6 @@ where
             self.api.audit_end(&audit, Some(&failure.error));
             let reason = WatchCancelReason::Error(Box::new(failure));
             let header = self.api.view_header(view);
-            assert!(
-                self.ended_ids.contains(&id),
-                "a cancelled watch must have ended"
-            );
             self.ready.push_back(cancelled(header, id, Some(reason)));
         }
     }

@@ -5,7 +5,7 @@ use crate::run::sequences::key_model::{KeyModel, KeyVersion, key_value};
 use crate::run::sequences::keys::add_revisions;
 use crate::run::sequences::random::between;
 use gatehouse::bolt::{PageWriter, TreeBuilder};
-use gatehouse::pb::mvccpb::KeyValue;
+use gatehouse::pb::{leasepb::Lease, mvccpb::KeyValue};
 use gatehouse_clients::rng::Rng;
 use prost::Message as _;
 use std::collections::BTreeMap;
@@ -14,6 +14,9 @@ use std::collections::BTreeMap;
 const INDEX: u64 = 50;
 
 const PAGE_BYTES: u64 = 1024;
+
+/// A key and its value.
+type Row = (Vec<u8>, Vec<u8>);
 
 type Buckets = BTreeMap<&'static str, BTreeMap<Vec<u8>, Vec<u8>>>;
 
@@ -45,7 +48,7 @@ fn revision_key(main: i64, sub: i64) -> Vec<u8> {
     [&main.to_be_bytes()[..], b"_", &sub.to_be_bytes()].concat()
 }
 
-fn etcd_row(version: &KeyVersion) -> (Vec<u8>, Vec<u8>) {
+fn etcd_row(version: &KeyVersion) -> Row {
     let (mut key, mut row) = (
         revision_key(version.0.main, version.0.sub),
         key_value(version),
@@ -91,6 +94,61 @@ pub(super) fn etcd_file(model: &KeyModel) -> Vec<u8> {
     with_sha256(&bolt_file(&buckets(model, "finishedCompactRev")))
 }
 
+/// At times returns a bucket, a row that makes it invalid, and a part of the error. `next` is the next revision.
+fn random_defect(next: i64, rng: &mut Rng) -> Option<(&'static str, Row, &'static str)> {
+    const MISSING: &str = "a revision is missing";
+    const INVALID: &str = "cannot be decoded";
+    let row = |key: &[u8], value: &[u8]| (key.to_vec(), value.to_vec());
+    let version = |(create_revision, mod_revision, version)| {
+        let key = "a".into();
+        KeyValue {
+            key,
+            create_revision,
+            mod_revision,
+            version,
+            ..Default::default()
+        }
+        .encode_to_vec()
+    };
+    let deletion = |(main, sub)| {
+        (
+            [&revision_key(main, sub)[..], b"t"].concat(),
+            version((0, 0, 0)),
+        )
+    };
+    let wrong = [
+        (next, next - 1, 1),
+        (next + 1, next, 1),
+        (0, next, 1),
+        (next, next, 0),
+    ];
+    let lease_6 = Lease {
+        id: 6,
+        ttl: 9,
+        ..Default::default()
+    }
+    .encode_to_vec();
+    Some(match rng.between(1, 16) {
+        1 => ("meta", row(b"storageVersion", b"3.8.0"), "by etcd 3.8"),
+        2 => ("cluster", row(b"clusterVersion", b"4.0.0"), "by etcd 4.0"),
+        3 => ("gatehouse", row(b"format", &[0, 0, 0, 7]), "has format 7"),
+        4 => ("key", deletion((next + 1, 0)), MISSING),
+        5 => ("key", deletion((next, 1)), MISSING),
+        6 => ("key", deletion(rng.one_of(&[(next, -1), (0, 0)])), INVALID),
+        7 => (
+            "key",
+            (revision_key(next, 0), version(rng.one_of(&wrong))),
+            INVALID,
+        ),
+        8 => (
+            "lease",
+            row(&5_i64.to_be_bytes(), &lease_6),
+            "id of another lease",
+        ),
+        _ => return None,
+    })
+}
+
 pub(super) fn random_etcd_backup(rng: &mut Rng) -> Backup {
     let mut model = random_model(rng);
     let (before_bump, bump) = (model.compacted, model.revision + between(rng, 1, 1_000));
@@ -119,74 +177,15 @@ pub(super) fn random_etcd_backup(rng: &mut Rng) -> Backup {
         set("other", b"k", b"v");
         remarks.push("bucket `other` is unknown");
     }
+    set("cluster", b"clusterVersion", b"3.5.0");
     match rng.one_of(&["", "3.6.0", "3.7.0"]) {
         "" => remarks.push("v2 API"),
         version => drop(set("meta", b"storageVersion", version.as_bytes())),
     }
-    let next = model.revision + 1;
-    let (create_revision, mod_revision, version) = rng.one_of(&[
-        (next, next - 1, 1),
-        (next + 1, next, 1),
-        (0, next, 1),
-        (next, next, 0),
-    ]);
-    let wrong_row = KeyValue {
-        key: "a".into(),
-        create_revision,
-        mod_revision,
-        version,
-        ..Default::default()
-    }
-    .encode_to_vec();
-    let tombstone = |main, sub| [&revision_key(main, sub)[..], b"t"].concat();
-    let (bucket, key, value, error): (_, Vec<u8>, &[u8], _) = match rng.between(1, 16) {
-        1 => (
-            "meta",
-            "storageVersion".into(),
-            b"3.8.0",
-            "written by etcd 3.8",
-        ),
-        2 => (
-            "cluster",
-            "clusterVersion".into(),
-            b"4.0.0",
-            "written by etcd 4.0",
-        ),
-        3 => ("gatehouse", "format".into(), &[0, 0, 0, 7], "has format 7"),
-        4 => (
-            "key",
-            tombstone(next + 1, 0),
-            b"\x0a\x01a",
-            "a revision is missing",
-        ),
-        5 => (
-            "key",
-            tombstone(next, 1),
-            b"\x0a\x01a",
-            "a revision is missing",
-        ),
-        6 => (
-            "key",
-            rng.one_of(&[&tombstone(next, -1), &tombstone(0, 0)])
-                .clone(),
-            b"\x0a\x01a",
-            "cannot be decoded",
-        ),
-        7 => (
-            "key",
-            revision_key(next, 0),
-            &wrong_row,
-            "cannot be decoded",
-        ),
-        8 => (
-            "lease",
-            5_i64.to_be_bytes().into(),
-            b"\x08\x06\x10\x09",
-            "id of another lease",
-        ),
-        _ => ("cluster", "clusterVersion".into(), b"3.5.0", ""),
-    };
-    set(bucket, &key, value);
+    let error = random_defect(model.revision + 1, rng).map(|(bucket, (key, value), error)| {
+        set(bucket, &key, &value);
+        error
+    });
     let total_keys = buckets.values().map(BTreeMap::len).sum();
     // As in etcd, the hash covers the name and the rows of each bucket.
     let mut hashed = Vec::new();
@@ -196,7 +195,7 @@ pub(super) fn random_etcd_backup(rng: &mut Rng) -> Backup {
     }
     let backup = Backup {
         bytes: bolt_file(&buckets),
-        error: Some(error).filter(|it| !it.is_empty()),
+        error,
         model,
         remarks,
         total_keys,

@@ -113,7 +113,7 @@ impl RestartSequence<'_> {
                 expect_errors(result, &["no response"])?;
             }
         }
-        // `docs/design.md`: "The leader keeps all later entries until the follower has caught up".
+        // `docs/design.md`: "The leader keeps the later entries until the follower has caught up".
         match *self.snapshots_sent.0.lock() {
             count @ 2.. if matches!(disturbance, Nothing | Writes) => {
                 Err(format!("the leader has sent {count} snapshots"))
