@@ -25,7 +25,7 @@ const DENIED: &str = "permission denied";
 const REQUEST_BYTES_MAX: usize = 4 << 10;
 
 /// Free disk space that is enough for a sync, but less than a defragmentation leaves to the member.
-const LITTLE_ROOM_BYTES: usize = 80 << 10;
+const LITTLE_ROOM_BYTES: usize = 100 << 10;
 
 /// etcd's highest TTL of a lease, in seconds.
 const LEASE_TTL_MAX: i64 = 9_000_000_000;
@@ -74,7 +74,13 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
             8..=13 => it.change_alarm(cluster, rng).await?,
             14 | 15 => it.free_space(cluster).await?,
             16 | 17 => it.grant_lease(cluster, rng).await?,
-            18 => it.defragment(cluster, rng.chance(0.3)).await?,
+            18 => {
+                it.defragment(cluster, false).await?;
+                // The store has just been synced, so the next sync needs little space.
+                if rng.chance(0.3) {
+                    it.defragment(cluster, true).await?;
+                }
+            }
             19 => it.downgrade(cluster, rng).await?,
             20 | 21 => it.send_invalid_change(cluster, rng).await?,
             _ => it.check_health(cluster, rng).await?,
