@@ -12,7 +12,7 @@ use tokio::time::sleep;
 /// The latency of the network while a follower catches up.
 const SLOW_LATENCY: Duration = Duration::from_millis(200);
 
-/// What happens while a follower catches up.
+/// A fault or a workload during the catch-up of a follower.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Disturbance {
     Nothing,
