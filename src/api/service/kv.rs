@@ -16,6 +16,7 @@ use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
 use crate::wire::{request, response};
 use pb::request_op::Request as TxnOp;
+use std::cmp::Ordering;
 
 impl Api {
     pub(in crate::api) async fn range(
@@ -66,7 +67,11 @@ impl Api {
             })
             .await;
         let took = self.clock.mono().saturating_sub(began);
-        if found.is_ok() {
+        if let Ok(found) = &found {
+            assert!(
+                !cfg!(simulated) || is_estimate_right(is_large, range, found),
+                "exactly the large reads must run beside the other calls"
+            );
             metrics.entries.ranges.add(1);
             metrics.successful_ranges.observe(took);
         } else {
@@ -198,6 +203,27 @@ impl Api {
         let resolved = self.resolve_after_read_index(call, view).await?;
         window::pass(ServerDelayPoint::ReadIndexToCheck, self.node.member_id()).await;
         self.planted_retry_on_old_revision(call, resolved).await
+    }
+}
+
+/// Whether `is_large` agrees with the number of keys that the read of `range` has visited to give `found`.
+fn is_estimate_right(is_large: bool, range: &Range, found: &RangeResult) -> bool {
+    let filters = [range.mod_revision, range.create_revision];
+    let visited = match (
+        range.range.is_single(),
+        range.count_only,
+        range.sort,
+        filters,
+    ) {
+        (true, ..) | (_, true, ..) => 0,
+        (.., None, [(0, 0), (0, 0)]) => found.kvs.len(),
+        _ => usize::try_from(found.count).unwrap_or(0),
+    };
+    // For an earlier revision, the estimate is only an upper bound.
+    match (visited.cmp(&tuning::large_deletion_keys()), range.revision) {
+        (Ordering::Less, ..=0) => !is_large,
+        (Ordering::Less, _) => true,
+        _ => is_large,
     }
 }
 

@@ -71,7 +71,7 @@ impl CompactionSweep {
         index: &mut KvIndex,
         budget: &mut usize,
     ) -> Vec<KvRevision> {
-        let mut removed = Vec::new();
+        let (mut removed, initial_budget) = (Vec::new(), *budget);
         while *budget > 0 {
             self.position = match &self.position {
                 CompactionSweepPosition::BulkDeleted(start) => {
@@ -107,6 +107,10 @@ impl CompactionSweep {
                 CompactionSweepPosition::Done => break,
             };
         }
+        assert!(
+            removed.len() <= initial_budget - *budget,
+            "each removed version must count against the step's budget"
+        );
         removed
     }
 

@@ -5,7 +5,7 @@ use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
 use pb::request_op::Request as TxnOp;
 
-const REQUESTS: usize = 8;
+const REQUESTS: usize = 16;
 
 /// The default of `--max-txn-ops`.
 const TXN_OPS_MAX: u64 = 128;

@@ -1,13 +1,14 @@
 //! The sequence of the quota and the alarms, with their effect on calls and health checks, and of the limits and audit
-//! records of maintenance calls.
+//! records of maintenance calls. It ends with changes of the members.
 
 use super::checked::{Checked, dump, expect, expect_errors};
 use super::client::{call, read_due, response};
 use super::cluster::SequenceCluster;
 use super::health::Condition;
+use super::learners;
 use super::random::random_text;
 use crate::run::plain_session::{Session, put};
-use gatehouse::config::{AuditConfig, AuditLevel};
+use gatehouse::config::Version;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
 use pb::AlarmType::{Corrupt, Nospace};
@@ -48,8 +49,13 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     member.config.quota_bytes = rng.between(500, 4_000);
     member.config.max_request_bytes = REQUEST_BYTES_MAX;
     member.extras.yields_to_defragment = rng.chance(0.5);
-    member.extras.audit = Some(AuditConfig::new("audit.log".into(), AuditLevel::Reads));
-    let (session, guest_maintains) = (member.start().await?, rng.chance(0.3));
+    member.extras.skips_reconfig_check = rng.chance(0.5);
+    member.audit_all_calls();
+    let is_old_cluster = rng.chance(0.3);
+    if is_old_cluster {
+        member.extras.age.version = Version::V0_4;
+    }
+    let (session, guest_maintains) = (member.start().await?, !is_old_cluster && rng.chance(0.4));
     session.add_user("guest", false).await?;
     if guest_maintains {
         session.add_role(MAINTAIN_ROLE).await?;
@@ -85,14 +91,14 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
             20 | 21 => it.send_invalid_change(cluster, rng).await?,
             _ => it.check_health(cluster, rng).await?,
         }
-        let list = pb::AlarmRequest::default();
-        let listed = call!(it.root, maintenance_client::MaintenanceClient, alarm, list).await?;
-        let listed = listed.alarms.iter().map(|it| (it.member_id, it.alarm()));
+        let listed = it.root.alarm(pb::AlarmRequest::default()).await?;
+        let listed = listed.iter().map(|it| (it.member_id, it.alarm()));
         expect("the list of alarms", &listed.collect(), &it.alarms)?;
     }
+    learners::run(cluster, &it.root, rng).await?;
     cluster.step("stop, and read the audit log");
     cluster.members[0].stop().await?;
-    check_audit_log(&cluster.members[0].machine.disk().audit_log(), &it.audited)
+    check_audit_log(cluster.members[0].audit_records().await, &it.audited)
 }
 
 impl AlarmSequence {
@@ -185,13 +191,7 @@ impl AlarmSequence {
         cluster.step(dump(request));
         self.audited
             .push(json!({ "call": "Alarm", "action": action.as_str_name().to_lowercase() }));
-        let result = call!(
-            self.caller,
-            maintenance_client::MaintenanceClient,
-            alarm,
-            request
-        )
-        .await;
+        let result = self.caller.alarm(request).await;
         let Some(response) = expect_errors(result, &self.errors(!self.guest_maintains, false))?
         else {
             return Ok(());
@@ -205,11 +205,7 @@ impl AlarmSequence {
             member_id,
             alarm: kind.into(),
         });
-        expect(
-            "the changed alarm",
-            response.alarms,
-            Vec::from_iter(changed),
-        )
+        expect("the changed alarm", response, Vec::from_iter(changed))
     }
 
     /// Deletes all keys and compacts the history, which works in a full store too.
@@ -356,18 +352,7 @@ impl AlarmSequence {
                 )
             }
             2 => {
-                let update = pb::MemberUpdateRequest {
-                    id: 1,
-                    peer_ur_ls: vec![name.clone()],
-                };
-                let result = call!(
-                    self.root,
-                    cluster_client::ClusterClient,
-                    member_update,
-                    update
-                )
-                .await
-                .map(drop);
+                let result = self.root.set_peer_urls(1, vec![name.clone()]).await;
                 (
                     result,
                     "URLs are invalid",
@@ -421,11 +406,9 @@ fn txn_with_put(put: pb::PutRequest, depth: u64, rng: &mut Rng) -> pb::TxnReques
     }
 }
 
-/// Checks that `log` has a record with the fields of each of `expected`, in that order.
-fn check_audit_log(log: &[u8], expected: &[Value]) -> Checked {
-    let mut records = serde_json::Deserializer::from_slice(log)
-        .into_iter::<Value>()
-        .map_while(Result::ok);
+/// Checks that there is a record with the fields of each of `expected`, in that order.
+fn check_audit_log(records: Vec<Value>, expected: &[Value]) -> Checked {
+    let mut records = records.into_iter();
     for wanted in expected {
         let fields = || wanted.as_object().into_iter().flatten();
         if !records.any(|record| fields().all(|(name, value)| record[name] == *value)) {

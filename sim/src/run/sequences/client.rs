@@ -58,6 +58,19 @@ pub(super) async fn read_due<T>(stream: &mut Streaming<T>) -> (Vec<T>, Option<Ch
     }
 }
 
+/// Reads the text that is due in `body`. Also returns whether the body has ended.
+pub(super) async fn read_body(body: &mut Body) -> (String, bool) {
+    let mut bytes = Vec::new();
+    loop {
+        match timeout(STREAM_SILENCE, body.frame()).await {
+            Ok(Some(Ok(frame))) if bytes.len() < 1 << 20 => {
+                bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
+            }
+            end => return (String::from_utf8_lossy(&bytes).into(), end.is_ok()),
+        }
+    }
+}
+
 /// Returns the value of `series`, which counts whole things, on a `page` of metrics.
 pub(super) fn metric(page: &str, series: &str) -> Option<u64> {
     let parse = |line: &str| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok();
@@ -82,19 +95,22 @@ impl Session {
     }
 
     async fn send(&self, method: &str, path: &str, body: Body) -> Checked<(u16, String)> {
-        let request = http::Request::builder().method(method);
+        let (status, mut body) = self.open(method, path, body).await?;
+        Ok((status, read_body(&mut body).await.0))
+    }
+
+    /// Sends an HTTP request, with the token as its `Authorization`. Returns the status code and the unread body.
+    pub(super) async fn open(&self, method: &str, path: &str, body: Body) -> Checked<(u16, Body)> {
+        let mut request = http::Request::builder().method(method);
+        if let Some(token) = &self.token {
+            request = request.header(http::header::AUTHORIZATION, token);
+        }
         let request = request.uri(format!("http://member{path}"));
         let request = request.body(body).expect("the request is valid");
         let sent = timeout(CALL_TIMEOUT, self.channel.clone().call(request)).await;
         let response = sent.map_err(|_| "no response")?;
-        let (head, mut body) = response.map_err(|error| error.to_string())?.into_parts();
-        let mut bytes = Vec::new();
-        while bytes.len() < 1 << 20
-            && let Ok(Some(Ok(frame))) = timeout(STREAM_SILENCE, body.frame()).await
-        {
-            bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
-        }
-        Ok((head.status.as_u16(), String::from_utf8_lossy(&bytes).into()))
+        let (head, body) = response.map_err(|error| error.to_string())?.into_parts();
+        Ok((head.status.as_u16(), Body::new(body)))
     }
 
     /// Returns the values of the metrics `names`, which have no labels and count whole things.
@@ -138,6 +154,11 @@ impl Session {
             request
         )
         .await
+    }
+
+    pub(super) async fn alarm(&self, request: pb::AlarmRequest) -> Checked<Vec<pb::AlarmMember>> {
+        let response = call!(self, maintenance_client::MaintenanceClient, alarm, request);
+        Ok(response.await?.alarms)
     }
 
     pub(super) async fn defragment(&self) -> Checked {

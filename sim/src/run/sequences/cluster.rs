@@ -2,7 +2,7 @@
 
 use super::checked::Checked;
 use crate::run::plain_session::Session;
-use gatehouse::config::{Config, OptionalMemberConfig};
+use gatehouse::config::{AuditConfig, AuditLevel, Config, OptionalMemberConfig};
 use gatehouse::credential::jwt::Jwt;
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::platform::{Channel, ChannelOptions, Clock, Disk, SimClock, SimDataFile, SimDisk};
@@ -10,6 +10,7 @@ use gatehouse::server::{MemberDependencies, MemberTlsConfig, run_with};
 use gatehouse_madsim::{CLIENT_PORT, Machine, settings};
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
+use serde_json::Value;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -324,6 +325,19 @@ impl SequenceMember {
         for (file, copy) in FILES.into_iter().zip(copies) {
             self.machine.disk().copy_file(file, copy);
         }
+    }
+
+    /// Makes the member record every call, from its next start on.
+    pub(super) fn audit_all_calls(&mut self) {
+        self.extras.audit = Some(AuditConfig::new("audit.log".into(), AuditLevel::Reads));
+    }
+
+    /// Returns the records in the audit log. `docs/audit.md`: "A record is written within 50 ms".
+    pub(super) async fn audit_records(&self) -> Vec<Value> {
+        sleep(Duration::from_millis(100)).await;
+        let log = self.machine.disk().audit_log();
+        let records = serde_json::Deserializer::from_slice(&log).into_iter();
+        records.map_while(Result::ok).collect()
     }
 
     pub(super) fn connect(&self) -> Session {

@@ -19,6 +19,12 @@ const NAME: &str = "election";
 const ROLE: &str = "candidate";
 const USERS: [&str; 4] = ["a", "b", "c", "d"];
 
+/// The TTL of the candidates' leases, in seconds. It is longer than any sequence.
+const LEASE_TTL: i64 = 100_000;
+
+/// Longer than the TTL of the lease that a member grants for a call without one.
+const LONG_WAIT: Duration = Duration::from_secs(90);
+
 /// Time within which a step has had all its effects.
 const SETTLE_TIME: Duration = Duration::from_millis(300);
 
@@ -41,7 +47,9 @@ struct ElectionSequence {
 }
 
 pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
-    let session = cluster.add(1, 500).start().await?;
+    let member = cluster.add(1, 500);
+    member.config.token_ttl = Duration::from_secs(LEASE_TTL.unsigned_abs());
+    let session = member.start().await?;
     let mut it = ElectionSequence::set_up(session).await?;
     for step in 1..=30 {
         let (user, value) = (
@@ -51,6 +59,9 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         let place = it.queue.iter().position(|candidate| candidate.user == user);
         match (place, rng.between(1, 7)) {
             (_, 1) => it.observe(cluster).await?,
+            (None, 2) if !it.queue.is_empty() && rng.chance(0.5) => {
+                it.wait_without_lease(cluster, (user, value), rng).await?
+            }
             (None, _) => {
                 let lease = rng.one_of(&[step, -step]);
                 it.campaign(cluster, user, (lease, value)).await?
@@ -133,16 +144,11 @@ impl ElectionSequence {
     ) -> Checked {
         cluster.step(format_args!("{} campaigns with {value}", USERS[user]));
         let session = &self.users[user];
-        call!(
-            session,
-            lease_client::LeaseClient,
-            lease_grant,
-            pb::LeaseGrantRequest {
-                id: lease,
-                ttl: 1_000
-            }
-        )
-        .await?;
+        if lease != 0 {
+            let (id, ttl) = (lease, LEASE_TTL);
+            let grant = pb::LeaseGrantRequest { id, ttl };
+            call!(session, lease_client::LeaseClient, lease_grant, grant).await?;
+        }
         let request = session.request(election::CampaignRequest {
             name: NAME.into(),
             lease,
@@ -158,6 +164,58 @@ impl ElectionSequence {
             leader: None,
         });
         Ok(())
+    }
+
+    /// `docs/behaviours.md`: "If the server granted the lease because the client sent none, it keeps that lease alive,
+    /// and revokes it if the call fails". An alarm rejects the grant, or postpones the revocation.
+    async fn wait_without_lease(
+        &mut self,
+        cluster: &mut SequenceCluster,
+        (user, value): (usize, String),
+        rng: &mut Rng,
+    ) -> Checked {
+        use pb::AlarmType::{Corrupt, Nospace};
+        use pb::alarm_request::AlarmAction::{Activate, Deactivate};
+        let (root, alarm) = (
+            self.root.clone(),
+            rng.one_of(&[pb::AlarmType::None, Nospace, Corrupt]),
+        );
+        let change = |action: pb::alarm_request::AlarmAction| {
+            root.alarm(pb::AlarmRequest {
+                action: action.into(),
+                member_id: 1,
+                alarm: alarm.into(),
+            })
+        };
+        let leases = || {
+            call!(
+                root,
+                lease_client::LeaseClient,
+                lease_leases,
+                pb::LeaseLeasesRequest {}
+            )
+        };
+        let (before, place) = (leases().await?.leases, self.queue.len());
+        if alarm == Nospace {
+            change(Activate).await?;
+            self.campaign(cluster, user, (0, value)).await?;
+            let result = self.queue.remove(place).result().await;
+            expect_errors(result, &["database space exceeded"])?;
+        } else {
+            self.campaign(cluster, user, (0, value)).await?;
+            sleep(LONG_WAIT).await;
+            self.check().await?;
+            cluster.step(format_args!(
+                "the waiter gives up; alarm: {}",
+                alarm.as_str_name()
+            ));
+            change(Activate).await?;
+            self.queue.remove(place).call.abort();
+            sleep(SETTLE_TIME).await;
+        }
+        change(Deactivate).await?;
+        sleep(SETTLE_TIME).await;
+        expect("the list of leases", leases().await?.leases, before)
     }
 
     async fn proclaim(&mut self, cluster: &mut SequenceCluster, value: String) -> Checked {

@@ -34,15 +34,17 @@ impl Condition {
         let status = response(client.check(HealthCheckRequest::default())).await?;
         let is_serving = status.status() == Serving;
         expect("gRPC's health", is_serving, !self.is_starting)?;
+        let page = &mut session.http("GET", "/metrics").await?.1;
         let gauges = ["etcd_server_has_leader", "etcd_server_is_learner"];
-        let expected = [!self.lacks_leader, self.is_learner].map(u64::from);
         expect(
             "has_leader and is_learner",
-            session.metrics(gauges).await?,
-            expected,
+            gauges.map(|name| metric(page, name)),
+            [!self.lacks_leader, self.is_learner].map(|is_set| Some(is_set.into())),
         )?;
-        self.check_health(session, rng).await?;
-        check_probe(session, "livez", &[("serializable_read", true)], rng).await?;
+        self.check_health(session, page, rng).await?;
+        let checks = [("serializable_read", true)];
+        let selection = random_selection(&checks, rng);
+        check_probe(session, page, ("livez", &checks), selection).await?;
         let checks = [
             ("data_corruption", !self.has_alarm("CORRUPT")),
             ("serializable_read", true),
@@ -50,7 +52,10 @@ impl Condition {
             ("non_learner", !self.is_learner),
         ];
         let checks = checks.map(|(name, passes)| (name, passes && !self.is_starting));
-        check_probe(session, "readyz", &checks, rng).await
+        for selection in [[None; 2], random_selection(&checks, rng)] {
+            check_probe(session, page, ("readyz", &checks), selection).await?;
+        }
+        Ok(())
     }
 
     async fn check_status(&self, session: &Session) -> Checked {
@@ -73,11 +78,12 @@ impl Condition {
         )
     }
 
-    async fn check_health(&self, session: &Session, rng: &mut Rng) -> Checked {
+    /// `page` has the metrics from before the request, and is replaced by those after it.
+    async fn check_health(&self, session: &Session, page: &mut String, rng: &mut Rng) -> Checked {
         let (excluded, serializable) = (rng.one_of(&["", "NOSPACE", "CORRUPT"]), rng.chance(0.5));
         let path = format!("/health?exclude={excluded}&serializable={serializable}");
         let counters = ["etcd_server_health_success", "etcd_server_health_failures"];
-        let mut counts = session.metrics(counters).await?;
+        let mut counts = counters.map(|name| metric(page, name).unwrap_or(0));
         let (status, body) = session.http("GET", &path).await?;
         let body: Value = serde_json::from_str(&body).unwrap_or_default();
         let mut alarms = ["NOSPACE", "CORRUPT"].into_iter();
@@ -91,10 +97,11 @@ impl Condition {
         let expected = json!({ "health": is_healthy.to_string(), "reason": reason });
         expect(&path, (status, body), (status_of(is_healthy), expected))?;
         counts[usize::from(!is_healthy)] += 1;
+        *page = session.http("GET", "/metrics").await?.1;
         expect(
             "the counts of /health",
-            session.metrics(counters).await?,
-            counts,
+            counters.map(|name| metric(page, name)),
+            counts.map(Some),
         )
     }
 }
@@ -103,22 +110,26 @@ fn status_of(is_healthy: bool) -> u16 {
     if is_healthy { 200 } else { 503 }
 }
 
-/// Runs one or all of the `checks` of `probe`, each given with whether it must pass, and excludes one at times.
+/// Draws the only check to run, and a check to exclude.
+fn random_selection<'a>(checks: &[(&'a str, bool)], rng: &mut Rng) -> [Option<&'a str>; 2] {
+    [(); 2].map(|()| Some(rng.one_of(checks).0).filter(|_| rng.chance(0.5)))
+}
+
+/// Runs the selected `checks` of `probe`, each given with whether it must pass, and updates the `page` of metrics.
 async fn check_probe(
     session: &Session,
-    probe: &str,
-    checks: &[(&str, bool)],
-    rng: &mut Rng,
+    page: &mut String,
+    (probe, checks): (&str, &[(&str, bool)]),
+    [only, excluded]: [Option<&str>; 2],
 ) -> Checked {
-    let [only, excluded] = [(); 2].map(|()| Some(rng.one_of(checks).0).filter(|_| rng.chance(0.3)));
     let suffix = only.map(|name| format!("/{name}")).unwrap_or_default();
     let path = format!(
         "/{probe}{suffix}?verbose&exclude={}",
         excluded.unwrap_or_default()
     );
-    let (_, before) = session.http("GET", "/metrics").await?;
     let (status, body) = session.http("GET", &path).await?;
-    let (_, after) = session.http("GET", "/metrics").await?;
+    let before = std::mem::replace(page, session.http("GET", "/metrics").await?.1);
+    let after = &*page;
     let (mut lines, mut is_healthy) = (body.lines(), true);
     for &(name, passes) in checks {
         let is_listed = only.is_none_or(|only| only == name);
@@ -136,14 +147,14 @@ async fn check_probe(
         for (result, is_counted) in [("success", passes), ("error", !passes)] {
             let labels = format!(r#"{{name="{name}",status="{result}",type="{probe}"}}"#);
             let series = format!("etcd_server_healthchecks_total{labels}");
-            let [before, after] = [&before, &after].map(|page| metric(page, &series).unwrap_or(0));
+            let [before, after] = [&before, after].map(|page| metric(page, &series).unwrap_or(0));
             expect(&series, after, before + u64::from(has_run && is_counted))?;
         }
         let series = format!(r#"etcd_server_healthcheck{{name="{name}",type="{probe}"}}"#);
         let last = has_run
             .then_some(passes.into())
             .or(metric(&before, &series));
-        expect(&series, metric(&after, &series), last)?;
+        expect(&series, metric(after, &series), last)?;
     }
     expect(
         &format!("the status of {path}"),

@@ -17,12 +17,14 @@ mod jwt;
 mod jwt_model;
 mod key_model;
 mod keys;
+mod learners;
 mod peers;
 mod random;
 mod restarts;
 mod space;
 mod store_edits;
 mod v2;
+mod v2_access;
 mod v2_model;
 mod watches;
 

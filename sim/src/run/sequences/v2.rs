@@ -1,9 +1,10 @@
 //! The sequence of the v2 API: writes with every condition, directories, TTLs, listings, and watches from the past.
-//! It ends with a guest who tries to learn values without the permission to read them.
+//! Then a guest tries to learn values without the permission to read them, and [`v2_access`] follows.
 
 use super::checked::{Checked, dump, expect};
 use super::cluster::SequenceCluster;
 use super::random::random_text;
+use super::v2_access;
 use super::v2_model::{EVENTS_MAX, KeyError, KeyWrite, SHORT_TTL, V2Model};
 use crate::run::plain_session::Session;
 use gatehouse::config::V2PermissionCheckMode;
@@ -19,7 +20,7 @@ const SEGMENTS_MAX: usize = 128;
 const COMPARE_FAILED: u64 = 101;
 
 /// The responses of the member, or its error.
-type Responses = Result<Vec<Value>, KeyError>;
+pub(super) type Responses = Result<Vec<Value>, KeyError>;
 
 pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
     let member = cluster.add(1, 500);
@@ -95,10 +96,11 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         compare(&session, (method, &target), expected).await?;
     }
     write_without_read_permission(cluster, &session, &mut model, rng).await?;
-    read_directory_or_plain_key(cluster, rng).await
+    read_directory_or_plain_key(cluster, rng).await?;
+    v2_access::run(cluster, &mut model, rng).await
 }
 
-async fn current_index(session: &Session) -> Checked<u64> {
+pub(super) async fn current_index(session: &Session) -> Checked<u64> {
     let (_, missing) = session.http("GET", "/v2/keys/secret/").await?;
     let missing: Value = serde_json::from_str(&missing).unwrap_or_default();
     Ok(missing["index"].as_u64().unwrap_or_default())
@@ -156,6 +158,7 @@ async fn read_directory_or_plain_key(cluster: &mut SequenceCluster, rng: &mut Rn
     let member = &mut cluster.members[0];
     member.end(true).await?;
     member.extras.http.v2 = Some(mode);
+    member.audit_all_calls();
     let session = member.start().await?;
     for _ in 0..5 {
         let delay = Duration::from_millis(rng.between(0, 10));
@@ -177,12 +180,16 @@ async fn read_directory_or_plain_key(cluster: &mut SequenceCluster, rng: &mut Rn
     Ok(())
 }
 
-async fn compare(
+pub(super) async fn compare(
     session: &Session,
     (method, target): (&str, &str),
     expected: Responses,
 ) -> Checked {
     let (_, body) = session.http(method, &format!("/v2/keys{target}")).await?;
+    compare_body(&body, expected)
+}
+
+pub(super) fn compare_body(body: &str, expected: Responses) -> Checked {
     let parse = |line| serde_json::from_str(line).map_err(|_| format!("the response is `{line}`"));
     let mut lines = body.lines().map(parse).collect::<Checked<Vec<Value>>>()?;
     lines.iter_mut().for_each(remove_times);
@@ -215,14 +222,14 @@ fn remove_times(json: &mut Value) {
     }
 }
 
-fn random_path(rng: &mut Rng) -> String {
+pub(super) fn random_path(rng: &mut Rng) -> String {
     let depth = rng.one_of(&[0, 1, 1, 1, 1, 2, 2, 2, 3]);
     (0..depth)
         .map(|_| rng.one_of(&["/a", "/a", "/ab", "/_h"]))
         .collect()
 }
 
-fn random_write(path: String, model: &V2Model, rng: &mut Rng) -> KeyWrite {
+pub(super) fn random_write(path: String, model: &V2Model, rng: &mut Rng) -> KeyWrite {
     let node = model.nodes.get(&path).cloned().unwrap_or_default();
     let is_refresh = rng.chance(0.1);
     let right_value = node
@@ -249,7 +256,7 @@ fn random_write(path: String, model: &V2Model, rng: &mut Rng) -> KeyWrite {
 }
 
 /// Returns the path of `write` with its parameters.
-fn query(write: &KeyWrite) -> String {
+pub(super) fn query(write: &KeyWrite) -> String {
     let flag = |is_set: bool| is_set.then(|| "true".to_owned());
     let parameters = [
         ("value", Some(write.value.clone())),

@@ -29,7 +29,13 @@ impl Subtree {
             } => (separators, tuning::tree_branch_children(), &children[..]),
         };
         let len = self.node.len();
-        if keys.len() != len || len > max_len || len == 0 && !is_root {
+        // A root with a single child is replaced by that child.
+        let min_len = match (is_root, children) {
+            (true, []) => 0,
+            (true, _) => 2,
+            (false, _) => 1,
+        };
+        if keys.len() != len || !(min_len..=max_len).contains(&len) {
             return Err(format!("has {} keys for {len} items", keys.len()));
         }
         // The separator of a branch's first child is not used.

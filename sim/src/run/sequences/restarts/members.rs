@@ -3,48 +3,21 @@
 use super::RestartSequence;
 use crate::run::plain_session::Session;
 use crate::run::sequences::checked::{Checked, expect, expect_errors};
-use crate::run::sequences::client::call;
 use crate::run::sequences::cluster::{address, set_latency};
 use crate::run::sequences::health::Condition;
-use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 impl Session {
-    async fn set_peer_urls(&self, id: u64, peer_ur_ls: Vec<String>) -> Checked {
-        let update = pb::MemberUpdateRequest { id, peer_ur_ls };
-        call!(self, cluster_client::ClusterClient, member_update, update)
-            .await
-            .map(drop)
-    }
-
     /// Returns the id of the new member.
     async fn add_learner(&self) -> Checked<u64> {
-        let add = pb::MemberAddRequest {
-            peer_ur_ls: vec![format!("http://{}:2380", address(4))],
-            is_learner: true,
-        };
-        call!(self, cluster_client::ClusterClient, member_add, add)
-            .await
-            .map(|added| added.member.unwrap_or_default().id)
-    }
-
-    async fn remove_member(&self, id: u64) -> Checked {
-        let remove = pb::MemberRemoveRequest { id };
-        call!(self, cluster_client::ClusterClient, member_remove, remove)
-            .await
-            .map(drop)
+        let url = format!("http://{}:2380", address(4));
+        self.add_learner_at(url).await
     }
 
     async fn member_count(&self) -> Checked<usize> {
-        let list = call!(
-            self,
-            cluster_client::ClusterClient,
-            member_list,
-            pb::MemberListRequest::default()
-        );
-        Ok(list.await?.members.len())
+        Ok(self.members().await?.len())
     }
 }
 
@@ -229,16 +202,7 @@ impl RestartSequence<'_> {
         member.extras.force_new_cluster = true;
         self.start([at]).await?;
         let session = self.log_in(at).await?;
-        let promote = pb::MemberPromoteRequest {
-            id: session.add_learner().await?,
-        };
-        let promoted = call!(
-            session,
-            cluster_client::ClusterClient,
-            member_promote,
-            promote
-        )
-        .await;
+        let promoted = session.promote(session.add_learner().await?).await;
         expect_errors(promoted, &["learner member which is in sync with leader"])?;
         self.member(at).stop().await?;
         if starts_without_flag {
