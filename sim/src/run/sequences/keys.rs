@@ -303,14 +303,14 @@ fn is_valid(txn: &pb::TxnRequest) -> bool {
         .is_some()
 }
 
-fn txn_of(op: TxnOp) -> pb::TxnRequest {
+pub(super) fn txn_of(op: TxnOp) -> pb::TxnRequest {
     pb::TxnRequest {
         success: vec![pb::RequestOp { request: Some(op) }],
         ..Default::default()
     }
 }
 
-fn put_txn(key: Bytes, value: String) -> pb::TxnRequest {
+pub(super) fn put_txn(key: Bytes, value: String) -> pb::TxnRequest {
     let value = value.into();
     txn_of(TxnOp::RequestPut(pb::PutRequest {
         key,
