@@ -66,8 +66,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
                 it.hash(cluster, rng.one_of(&[-1, 0, revision, revision]))
                     .await?
             }
-            // The response to a waiting progress request could follow any of these writes.
-            15 if !watches.wants_progress => it.write_at_once(cluster, rng).await?,
+            15 => it.write_at_once(cluster, rng).await?,
             16 if rng.chance(0.3) => it.write_continually(cluster, &mut watches, rng).await?,
             _ => watches.random_step(cluster, &it.model, rng).await?,
         }

@@ -43,7 +43,9 @@ pub(super) struct WatchStream {
     /// Ids of the watches that the member has ended and the client has not cancelled.
     ended: BTreeSet<i64>,
     next_id: i64,
-    pub(super) wants_progress: bool,
+    wants_progress: bool,
+    /// The model's revision when the responses were last checked.
+    checked_revision: i64,
     /// The items that the stream must send next, for each id.
     due: BTreeMap<i64, Vec<WatchItem>>,
     /// Number of periodic progress notifications of each watch.
@@ -62,6 +64,7 @@ impl WatchStream {
             ended: BTreeSet::new(),
             next_id: 0,
             wants_progress: false,
+            checked_revision: 1,
             due: BTreeMap::new(),
             notifications: BTreeMap::new(),
             events: 0,
@@ -186,17 +189,18 @@ impl WatchStream {
             }
             *next = (model.revision + 1).max(*next);
         }
-        let have_started = self
-            .open
-            .values()
-            .all(|(create, _)| create.start_revision <= model.revision);
-        if have_started && std::mem::take(&mut self.wants_progress) {
+        // The response to a progress request may follow any write of this step, once all watches have started.
+        let starts = self.open.values().map(|(create, _)| create.start_revision);
+        let progress = starts.fold(self.checked_revision, i64::max)..=model.revision;
+        self.checked_revision = model.revision;
+        if !progress.is_empty() && std::mem::take(&mut self.wants_progress) {
             sleep(Duration::from_millis(HEARTBEAT_MS)).await;
             self.add_due(NO_WATCH, WatchItem::Progress(model.revision));
         }
         let (responses, end) = read_due(&mut self.responses).await;
         expect("the end of the watch stream", end, None)?;
         self.check_fragments(&responses)?;
+        check_progress_follows_events(&responses)?;
         let mut items: BTreeMap<i64, Vec<WatchItem>> = BTreeMap::new();
         for response in responses {
             let (id, revision) = (
@@ -225,6 +229,7 @@ impl WatchStream {
                     *self.notifications.entry(id).or_default() += 1;
                     continue;
                 }
+                _ if progress.contains(&revision) => vec![WatchItem::Progress(model.revision)],
                 _ => vec![WatchItem::Progress(revision)],
             };
             items.entry(id).or_default().extend(new);
@@ -238,7 +243,7 @@ impl WatchStream {
 
     /// Checks that a revision is split only if the watch allows it, and that exactly its earlier parts are fragments.
     fn check_fragments(&self, responses: &[pb::WatchResponse]) -> Checked {
-        let revision = |event: Option<&mvccpb::Event>| Some(event?.kv.as_ref()?.mod_revision);
+        let revision = |event: Option<&mvccpb::Event>| event.map(revision_of);
         for (at, response) in responses.iter().enumerate() {
             let next = responses[at + 1..]
                 .iter()
@@ -286,6 +291,30 @@ impl WatchStream {
             self.open.is_empty().then_some(Ok(())),
         )
     }
+}
+
+/// Checks that a progress notification follows the events up to its revision, and precedes the later ones.
+fn check_progress_follows_events(responses: &[pb::WatchResponse]) -> Checked {
+    let is_progress = |it: &pb::WatchResponse| !it.created && !it.canceled && it.events.is_empty();
+    let numbered = || responses.iter().enumerate();
+    for (position, progress) in numbered().filter(|(_, it)| is_progress(it)) {
+        let reported = progress.header.unwrap_or_default().revision;
+        let covered =
+            numbered().filter(|(_, it)| [NO_WATCH, it.watch_id].contains(&progress.watch_id));
+        for (at, response) in covered {
+            let mut revisions = response.events.iter().map(revision_of);
+            if let Some(revision) = revisions.find(|it| (*it <= reported) != (at < position)) {
+                return Err(format!(
+                    "an event of revision {revision} is on the wrong side of the progress notification for {reported}"
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn revision_of(event: &mvccpb::Event) -> i64 {
+    event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
 }
 
 fn random_create(model: &KeyModel, next_id: i64, rng: &mut Rng) -> pb::WatchCreateRequest {
