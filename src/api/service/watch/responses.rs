@@ -164,7 +164,56 @@ pub(super) fn event_responses(
     if !events.is_empty() {
         responses.push(build_response(&mut events, false));
     }
+    if cfg!(simulated) {
+        assert_sizes(&responses, options, first_left_out);
+    }
     Ok((responses, first_left_out))
+}
+
+/// Asserts that each response, and the whole batch, ends at the first permitted place after it has reached its limit.
+fn assert_sizes(
+    responses: &[WatchResponseWithCancelReason],
+    options: &WatchOptions,
+    first_left_out: Option<i64>,
+) {
+    let revision = |event: &mvccpb::Event| event.kv.as_ref().map(|kv| kv.mod_revision);
+    for (at, response) in responses.iter().enumerate() {
+        let events = &response.message.events;
+        let last = events.last().and_then(revision);
+        let earlier = events.iter().rev().skip(1);
+        let limit = tuning::watch_response_bytes();
+        assert!(
+            earlier
+                .filter(|event| options.fragment || revision(event) != last)
+                .map(prost::Message::encoded_len)
+                .sum::<usize>()
+                < limit,
+            "only the last revision or fragment of a response may exceed its limit"
+        );
+        assert!(
+            at + 1 == responses.len()
+                || events
+                    .iter()
+                    .map(prost::Message::encoded_len)
+                    .sum::<usize>()
+                    >= limit,
+            "only the last response may have room left"
+        );
+    }
+    let events = || responses.iter().flat_map(|it| &it.message.events);
+    let last = events().next_back().and_then(revision);
+    let previous = |event: &mvccpb::Event| event.prev_kv.as_ref().map_or(0, |kv| kv.value.len());
+    let earlier = events().filter(|event| revision(event) != last);
+    let limit = tuning::watch_stream_bytes();
+    assert!(
+        earlier.map(previous).sum::<usize>() < limit,
+        "only the previous values of the last revision may exceed the limit of a stream"
+    );
+    assert!(
+        first_left_out.is_none()
+            || first_left_out > last && events().map(previous).sum::<usize>() >= limit,
+        "only a full batch may leave out revisions, and only whole ones"
+    );
 }
 
 fn event(
