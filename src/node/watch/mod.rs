@@ -278,6 +278,16 @@ impl WatchRegistry {
                     self.queue_change(number, at, record);
                 }
             }
+            assert!(
+                !cfg!(simulated) || planted(Bug::WatchOutlivesStream) || {
+                    let mut found = Vec::new();
+                    self.by_range.find(&record.key, &mut found);
+                    found
+                        .iter()
+                        .all(|it| self.watches[it].queue.accepts_changes())
+                },
+                "a lagging or cancelled watch must not slow down further writes to a key"
+            );
         }
     }
 
@@ -296,6 +306,15 @@ impl WatchRegistry {
         let before = watch.queue.bytes();
         if watch.queue.push(at, record, has_room) {
             let added = watch.queue.bytes() - before;
+            assert!(
+                !cfg!(simulated)
+                    || added == 0
+                    || stream.queued_bytes < tuning::watch_reserved_bytes()
+                    || stream.queued_bytes < tuning::watch_stream_bytes()
+                        && self.queued_bytes < tuning::watch_member_bytes()
+                    || planted(Bug::WatchQueuesUnlimited),
+                "beyond its reserve, a stream may grow only within its own and the member's limit"
+            );
             stream.queued_bytes += added;
             self.queued_bytes += added;
             stream.mark_ready(number);

@@ -13,6 +13,10 @@ const BYTES_MAX: usize = 1 << 20;
 /// Memory of a queued change apart from its key and value.
 const CHANGE_BYTES: usize = size_of::<(KvRevision, KvRecord)>();
 
+fn queued_size(record: &KvRecord) -> usize {
+    CHANGE_BYTES + record.key.len() + record.value.len()
+}
+
 /// Pending update of one watch: its queued changes, and whether it has fallen behind or been cancelled.
 pub struct WatchUpdate {
     /// Queued changes, in revision order.
@@ -62,7 +66,7 @@ impl WatchQueue {
             self.changes.last().is_none_or(|(last, _)| *last <= at),
             "changes must be queued in order"
         );
-        let bytes = CHANGE_BYTES + record.key.len() + record.value.len();
+        let bytes = queued_size(record);
         let full =
             self.changes.len() >= tuning::watch_queue_changes() || self.bytes + bytes > BYTES_MAX;
         if full && planted(Bug::WatchEventStarved) {
@@ -129,6 +133,24 @@ impl WatchQueue {
     }
 
     pub(super) fn take(&mut self, view: Arc<ReadView>) -> WatchUpdate {
+        assert!(
+            !cfg!(simulated)
+                || self.len() <= tuning::watch_queue_changes()
+                    && (self.len() <= 1 || self.bytes <= BYTES_MAX),
+            "a queue must stay within its limits"
+        );
+        // A watch that falls behind drops a part of a revision, whose size is released only now.
+        assert!(
+            !cfg!(simulated)
+                || self.is_behind()
+                || self.bytes
+                    == self
+                        .changes
+                        .iter()
+                        .map(|(_, it)| queued_size(it))
+                        .sum::<usize>(),
+            "a queue's size must be that of its changes"
+        );
         self.bytes = 0;
         let behind = self.behind.take();
         if let Some((last, _)) = self.changes.last() {
