@@ -6,6 +6,7 @@ use super::client::{call, read_due};
 use super::cluster::SequenceCluster;
 use super::key_model::{KeyModel, is_in_range, key_value, possible_writes};
 use super::random::{KEYS, between, random_range, random_text};
+use super::slow_watches;
 use super::watches::{HEARTBEAT_MS, PROGRESS_INTERVAL, WatchStream};
 use crate::run::plain_session::Session;
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
 use pb::request_op::Request as TxnOp;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use tokio::time::sleep;
 
 /// The metrics that [`KeySequence::counts`] predicts.
@@ -44,6 +46,8 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     ]);
     member.extras.age.version = version;
     member.config.watch.progress = PROGRESS_INTERVAL;
+    member.config.watch.rechecks = true;
+    member.config.token_ttl = Duration::from_secs(600);
     member.config.snapshot_count = rng.one_of(&[5, 10_000]);
     let mut it = KeySequence {
         session: member.start().await?,
@@ -92,7 +96,8 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     cluster.step("restart");
     cluster.members[0].end(rng.chance(0.5)).await?;
     it.session = cluster.members[0].start().await?;
-    it.hash(cluster, -1).await
+    it.hash(cluster, -1).await?;
+    slow_watches::run(cluster, &it.session, it.model, rng).await
 }
 
 impl KeySequence {

@@ -21,6 +21,7 @@ mod learners;
 mod peers;
 mod random;
 mod restarts;
+mod slow_watches;
 mod space;
 mod store_edits;
 mod v2;

@@ -24,7 +24,7 @@ pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) const HEARTBEAT_MS: u64 = 500;
 
 /// The id in a response that belongs to no watch.
-const NO_WATCH: i64 = -1;
+pub(super) const NO_WATCH: i64 = -1;
 
 #[derive(Debug, PartialEq)]
 enum WatchItem {
@@ -334,7 +334,7 @@ fn random_create(model: &KeyModel, next_id: i64, rng: &mut Rng) -> pb::WatchCrea
 }
 
 /// Returns the event with which a watch reports `version`, if it does.
-fn event(
+pub(super) fn event(
     version: &KeyVersion,
     watch: &pb::WatchCreateRequest,
     model: &KeyModel,
