@@ -39,6 +39,10 @@ impl PeerTransport {
             }
             batch.push(proposal);
         }
+        assert!(
+            !cfg!(simulated) || bytes == batch_bytes(&batch),
+            "the running size must be that of the open batch"
+        );
         if !batch.is_empty() {
             self.forward_batch(&channel, leader, term, batch);
         }
@@ -53,6 +57,10 @@ impl PeerTransport {
         term: u64,
         proposals: Vec<OutgoingProposal>,
     ) {
+        assert!(
+            !cfg!(simulated) || fits_one_call(&proposals),
+            "a forwarded batch must be a single proposal, or several that fit into a frame"
+        );
         let mut client = PeerClient::new(channel.clone());
         let events = self.events.clone();
         let cluster_id = self.cluster_id;
@@ -122,5 +130,17 @@ impl PeerTransport {
                 let _ = events.send(event).await;
             }
         });
+    }
+}
+
+fn batch_bytes(proposals: &[OutgoingProposal]) -> usize {
+    proposals.iter().map(|queued| queued.entry.len()).sum()
+}
+
+fn fits_one_call(proposals: &[OutgoingProposal]) -> bool {
+    match proposals.len() {
+        0 => false,
+        1 => true,
+        _ => batch_bytes(proposals) <= tuning::frame_bytes(),
     }
 }

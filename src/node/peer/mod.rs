@@ -230,7 +230,11 @@ impl PeerTransport {
             // The peer counts as silent until its first message.
             silent_ticks: u32::MAX,
         };
-        self.links.insert(id, link);
+        let replaced = self.links.insert(id, link);
+        assert!(
+            replaced.is_none(),
+            "a peer must keep its connection and its snapshot transfer"
+        );
     }
 
     /// Adds `bytes` to the amount of data that has been sent to peer `id` on the main connection during this tick. If
@@ -347,6 +351,10 @@ impl PeerTransport {
             link.heartbeats = None;
         }
         self.links.insert(id, link);
+        assert!(
+            self.is_silent(id),
+            "an unreachable peer must not count towards a quorum"
+        );
     }
 
     /// Sends a frame without messages to every peer, if all of them are silent.
@@ -367,6 +375,30 @@ impl PeerTransport {
                 *age += 1;
                 *age > self.timeouts.election_ticks
             });
+        }
+        if cfg!(simulated) {
+            self.assert_consistent();
+        }
+    }
+
+    fn assert_consistent(&self) {
+        let measured = self.metrics.peers.all();
+        assert!(
+            measured.iter().map(|(id, _)| id).eq(self.links.keys()),
+            "exactly the current peers must have metrics"
+        );
+        for link in self.links.values() {
+            assert_eq!(
+                link.metrics.round_trips.count(),
+                link.metrics.latency.count(),
+                "the metrics and the v2 statistics must count the same heartbeats"
+            );
+            assert!(
+                link.fallback
+                    .iter()
+                    .all(|address| !link.addresses.contains(address)),
+                "a fallback address must differ from the known ones"
+            );
         }
     }
 

@@ -205,6 +205,12 @@ impl PeerStreamSender {
             bytes += message.len();
             messages.push(message);
         }
+        assert!(
+            !cfg!(simulated)
+                || messages.iter().rev().skip(1).map(Bytes::len).sum::<usize>()
+                    <= tuning::frame_bytes(),
+            "only the last message may exceed the size of a frame"
+        );
         messages
     }
 }

@@ -259,6 +259,27 @@ impl OutgoingSnapshots {
             lag > 0
                 && catch_up.stalled_ticks < idle_ticks_max.saturating_add(catch_up.sending_ticks)
         });
+        if cfg!(simulated) {
+            self.assert_catch_ups_are_current(matched, committed);
+        }
+    }
+
+    fn assert_catch_ups_are_current(&self, matched: impl Fn(u64) -> Option<u64>, committed: u64) {
+        for (id, catch_up) in &self.catch_ups {
+            let matched = matched(*id).expect("only members catch up");
+            assert!(
+                matched < committed && matched <= catch_up.index,
+                "the log must not be retained for entries that the follower has"
+            );
+            assert!(
+                matched < catch_up.index || catch_up.lowest_lag <= committed - matched,
+                "the progress of a follower that has installed its snapshot must be recorded"
+            );
+            assert!(
+                !self.held.contains_key(id),
+                "a follower either waits for a snapshot or has received it"
+            );
+        }
     }
 
     /// Drops the snapshot kept for member `to`, and returns whether there was one.

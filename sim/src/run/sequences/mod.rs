@@ -49,7 +49,7 @@ pub(super) fn simulate(
 ) -> (Checked, u64) {
     let log = CapturedLog::default();
     let output = match check {
-        ExtraCheck::JwtSequence => Some(log.subscriber(output)),
+        ExtraCheck::JwtSequence | ExtraCheck::PeerSequence => Some(log.subscriber(output)),
         _ => output,
     };
     let _guard = output.as_ref().map(tracing::dispatcher::set_default);
@@ -70,7 +70,7 @@ pub(super) fn simulate(
             ExtraCheck::JwtSequence => jwt::run(cluster, rng, &log).await,
             ExtraCheck::ElectionSequence => elections::run(cluster, rng).await,
             ExtraCheck::SpaceSequence => space::run(cluster, rng, &plan).await,
-            ExtraCheck::PeerSequence => peers::run(cluster, rng).await,
+            ExtraCheck::PeerSequence => peers::run(cluster, rng, &log).await,
             ExtraCheck::BackupSequence => backups::run(cluster, rng).await,
             _ => unreachable!("the check is not a sequence"),
         };

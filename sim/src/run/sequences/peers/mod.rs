@@ -1,11 +1,15 @@
 //! The sequence of the peer protocol: the client takes the place of the leader, and sends a follower valid and invalid
 //! raft messages and snapshots. An invalid one must change nothing, or stop the member if it shows that data is lost.
+//! It then takes the place of a learner in another cluster ([`learner`]).
 
+mod learner;
+mod scripted_peer;
 mod snapshots;
 
 use super::checked::{Checked, dump, expect, expect_errors};
 use super::client::{read_due, response};
 use super::cluster::{SequenceCluster, SequenceMember};
+use crate::run::extra_checks::server_log::CapturedLog;
 use crate::run::plain_session::Session;
 use gatehouse::config::Version;
 use gatehouse::pb::gatehousepb::{self as pb, peer_client::PeerClient};
@@ -13,6 +17,7 @@ use gatehouse::platform::Channel;
 use gatehouse_clients::rng::Rng;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, Message, MessageType};
+use scripted_peer::{ScriptedPeer, insert, url};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -24,6 +29,12 @@ const THIRD: u64 = 3;
 /// Time in which the follower handles a message, or starts.
 const SETTLING_TIME: Duration = Duration::from_millis(500);
 
+/// The heartbeat interval of all members.
+const TICK: Duration = Duration::from_secs(1);
+
+/// The port of the scripted leader. The follower knows it only from the leader's frames, like that of a moved member.
+const LEADER_PORT: u16 = 2380;
+
 struct PeerSequence<'a> {
     cluster: &'a mut SequenceCluster,
     session: Session,
@@ -32,16 +43,49 @@ struct PeerSequence<'a> {
     term: u64,
     last: (u64, u64),
     values: Vec<String>,
-    /// Whether the follower has been restarted. It then keeps asking for a ReadIndex, and is never idle.
-    has_restarted: bool,
+    leader: ScriptedPeer,
 }
 
-pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
-    cluster.step("start three members, and stop all but n2");
-    (0..3).for_each(|_| cluster.add(3, 1_000).spawn());
+pub(super) async fn run(
+    cluster: &mut SequenceCluster,
+    rng: &mut Rng,
+    log: &CapturedLog,
+) -> Checked {
+    start_members(cluster, log).await?;
+    lead(cluster, rng).await?;
+    cluster.members[1].crash();
+    learner::run(cluster, rng, log).await
+}
+
+/// Starts three members. The first one to start must say for whom it waits, every five seconds.
+async fn start_members(cluster: &mut SequenceCluster, log: &CapturedLog) -> Checked {
+    cluster.step("start n2, and later n1 and n3");
+    for _ in 0..3 {
+        cluster.add(3, 1_000);
+    }
+    cluster.members[1].spawn();
+    sleep(7 * TICK).await;
+    let warning = "this member has no data, and waits for 1 of the peers n1, n3 to confirm that it has not run before";
+    let reasons = log.values(warning, "reasons");
+    let complete = reasons
+        .iter()
+        .filter(|text| text.contains("n1: ") && text.contains("n3: "));
+    expect(
+        "the number of warnings with a reason for each peer",
+        complete.count(),
+        2,
+    )?;
+    cluster.members[0].spawn();
+    cluster.members[2].spawn();
     for member in &mut cluster.members {
         member.wait_until_ready().await?;
     }
+    Ok(())
+}
+
+async fn lead(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+    cluster.step("stop all members but n2");
+    let leader = ScriptedPeer::listen(LEADER_PORT).await?;
     let follower = &cluster.members[1];
     let (session, peer) = (
         follower.connect(),
@@ -59,7 +103,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         term: status.raft_term,
         last: (status.raft_index, status.raft_term),
         values: vec!["1".to_owned()],
-        has_restarted: false,
+        leader,
     };
     it.append(1).await?;
     for _ in 0..24 {
@@ -72,9 +116,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         }
         it.check_follower().await?;
     }
-    if !it.has_restarted {
-        it.cluster.wait_until_idle().await?;
-    }
+    it.cluster.wait_until_idle().await?;
     let error = match rng.chance(0.5) {
         true => it.contradict_log(rng).await?,
         false => it.send_contradictory_snapshot(rng).await?,
@@ -90,12 +132,40 @@ impl PeerSequence<'_> {
         &mut self.cluster.members[1]
     }
 
-    /// Starts the stopped follower, and lets it apply its log.
+    /// Starts the stopped follower, lets it apply its log, and answers the ReadIndex request that it needs to be ready.
     async fn restart(&mut self, added_terms: u64) -> Checked {
-        self.has_restarted = true;
         self.follower().spawn();
         sleep(SETTLING_TIME).await;
-        self.append(added_terms).await
+        self.leader.lose_messages();
+        self.append(added_terms).await?;
+        // The follower repeats the request every few ticks, and reaches the leader once a frame has named its address.
+        for _ in 0..8 {
+            while let Ok((_, request)) = self.leader.messages.try_recv() {
+                if request.msg_type == MessageType::MsgReadIndex {
+                    let answer = Message {
+                        msg_type: MessageType::MsgReadIndexResp,
+                        index: self.last.0,
+                        entries: request.entries,
+                        ..self.heartbeat()
+                    };
+                    self.send(&answer).await?;
+                    return self.follower().wait_until_ready().await;
+                }
+            }
+            self.send(&self.heartbeat()).await?;
+            sleep(TICK).await;
+        }
+        Err("n2 sends no ReadIndex request".into())
+    }
+
+    fn heartbeat(&self) -> Message {
+        Message {
+            msg_type: MessageType::MsgHeartbeat,
+            from: LEADER,
+            to: FOLLOWER,
+            term: self.term,
+            ..Default::default()
+        }
     }
 
     async fn check_follower(&self) -> Checked {
@@ -141,11 +211,7 @@ impl PeerSequence<'_> {
     /// Sends `frame` on a new stream, as a member of `version`. Returns the error with which the stream ends.
     async fn send_frame(&mut self, frame: pb::RaftFrame, version: Version) -> Checked {
         let mut request = tonic::Request::new(futures_util::stream::iter([frame]));
-        let version = version
-            .to_string()
-            .parse()
-            .expect("a version is valid metadata");
-        request.metadata_mut().insert("gatehouse-version", version);
+        insert(request.metadata_mut(), "gatehouse-version", version);
         let mut responses = response(self.peer.raft(request)).await?;
         sleep(SETTLING_TIME).await;
         read_due(&mut responses).await.1.unwrap_or(Ok(()))
@@ -276,6 +342,6 @@ fn frame(message: &Message) -> pb::RaftFrame {
         cluster_id: 1,
         messages: vec![encode(message)],
         sender: LEADER,
-        sender_url: String::new(),
+        sender_url: url(LEADER_PORT),
     }
 }

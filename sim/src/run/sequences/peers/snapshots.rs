@@ -1,6 +1,6 @@
 //! The steps that send a snapshot to the follower.
 
-use super::{FOLLOWER, LEADER, PeerSequence, SETTLING_TIME, THIRD, encode};
+use super::{FOLLOWER, LEADER, PeerSequence, SETTLING_TIME, THIRD, TICK, encode};
 use crate::run::sequences::checked::{Checked, dump, expect};
 use crate::run::sequences::client::response;
 use crate::run::sequences::formats::{member_row, parts, state_rows};
@@ -12,18 +12,18 @@ use gatehouse_clients::rng::Rng;
 use raft::eraftpb::{Message, MessageType};
 use tokio::time::sleep;
 
-const REFUSED: SnapshotProgress = SnapshotProgress {
+pub(super) const REFUSED: SnapshotProgress = SnapshotProgress {
     next: 0,
     complete: false,
     refused: true,
 };
-const COMPLETE: SnapshotProgress = SnapshotProgress {
+pub(super) const COMPLETE: SnapshotProgress = SnapshotProgress {
     next: 0,
     complete: true,
     refused: false,
 };
 
-fn needs(next: u64) -> SnapshotProgress {
+pub(super) fn needs(next: u64) -> SnapshotProgress {
     SnapshotProgress {
         next,
         ..Default::default()
@@ -174,11 +174,24 @@ impl PeerSequence<'_> {
         let parts = snapshot.parts(rng.one_of(&[3, 6]));
         self.cluster
             .step(format_args!("send a snapshot in {} parts", parts.len()));
+        let index = snapshot.message.get_snapshot().get_metadata().index;
         let mut previous = &snapshot.announcement();
         self.send_part(previous.clone(), needs(1)).await?;
         for part in &parts {
             if rng.chance(0.1) {
-                return self.interrupt_transfer(part.clone(), rng).await;
+                return self.interrupt_transfer(part.clone(), index, rng).await;
+            }
+            if rng.chance(0.02) {
+                self.cluster
+                    .step("pause the transfer, but remain the leader");
+                for _ in 0..20 {
+                    self.send(&self.heartbeat()).await?;
+                    sleep(5 * TICK).await;
+                }
+            }
+            if rng.chance(0.1) {
+                self.send_part(snapshot.announcement(), needs(part.number))
+                    .await?;
             }
             if rng.chance(0.6) {
                 let (wrong, expected) = wrong_part(part, previous, rng);
@@ -193,17 +206,19 @@ impl PeerSequence<'_> {
             self.send_part(part.clone(), next).await?;
         }
         sleep(SETTLING_TIME).await;
-        self.last = (
-            snapshot.message.get_snapshot().get_metadata().index,
-            self.term,
-        );
+        self.last = (index, self.term);
         self.values = snapshot.model.values();
         Ok(())
     }
 
-    /// Ends a transfer before its `next` part, which the follower must then refuse.
-    async fn interrupt_transfer(&mut self, next: pb::SnapshotPart, rng: &mut Rng) -> Checked {
-        match rng.between(1, 4) {
+    /// Ends the transfer of a snapshot at `index` before its `next` part, which the follower must then refuse.
+    async fn interrupt_transfer(
+        &mut self,
+        next: pb::SnapshotPart,
+        index: u64,
+        rng: &mut Rng,
+    ) -> Checked {
+        match rng.between(1, 5) {
             1 => self.append(1).await?,
             2 => {
                 self.cluster.step("restart n2");
@@ -218,6 +233,12 @@ impl PeerSequence<'_> {
                 self.send_part(damaged.announcement(), needs(1)).await?;
                 self.send_part(damaged.parts(100).remove(0), REFUSED)
                     .await?;
+            }
+            4 => {
+                while self.last.0 < index {
+                    self.append(0).await?;
+                }
+                sleep(TICK).await;
             }
             // `docs/design.md`: "The receiver discards a former leader's transfer after 100 idle ticks." A silent
             // sender counts as the leader for up to 20 ticks.
