@@ -18,7 +18,9 @@ use crate::state::{
     ApplyResponse, Caller, Command, KeyOrAuthChangeEvent, LeaseRecord, Op, PersistedStateRecords,
     State, StoreWrite, Version,
 };
-use crate::storage::{CommitDurability, DatabaseCommitCounter, Storage, StorageError};
+use crate::storage::{
+    CommitDurability, DatabaseCommitCounter, Storage, StorageError, StoreTransaction,
+};
 use crate::tuning;
 use crate::wire::entry;
 use raft::eraftpb::{ConfChangeV2, Entry, HardState, SnapshotMetadata};
@@ -116,14 +118,12 @@ impl LogEntryApplier {
         hard_state.commit = snapshot.index;
         self.audit
             .skipping(self.state.meta().applied_index + 1, snapshot.index);
-        self.audit.sync_changes().await;
-        let (image, number) = self.commit(|| {
-            let transaction = self.storage.begin(CommitDurability::Synced)?;
+        let installed = self.commit_and_sync(|transaction| {
             let image = transaction.tables().install(snapshot)?;
             transaction.tables().put_hard_state(&hard_state)?;
-            Ok::<_, StorageError>((image, transaction.commit()?))
-        })?;
-        self.wait_until_durable(number).await?;
+            Ok(image)
+        });
+        let image = installed.await?;
         log.set_hard_state(hard_state);
         log.installed(snapshot);
         proposals.snapshot_installed();
@@ -208,7 +208,11 @@ impl LogEntryApplier {
         }
         log.set_hard_state(hard_state);
         let limit = tuning::truncation_step_entries() as u64 + 2 * committed.len() as u64;
+        let first_index = log.stored_first_index();
         self.truncate(!results.conf_changes.is_empty(), limit, log, observer)?;
+        if cfg!(simulated) {
+            log.assert_truncation_step(first_index, last.index, limit);
+        }
         Ok(results)
     }
 
@@ -249,11 +253,16 @@ impl LogEntryApplier {
         log: &mut RaftLogStore,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
+        let first_index = log.stored_first_index();
         log.request_truncation(index);
         self.truncate(false, u64::MAX, log, observer)?;
-        self.audit.sync_changes().await;
-        let number = self.commit(|| self.storage.begin(CommitDurability::Synced)?.commit())?;
-        self.wait_until_durable(number).await
+        assert!(
+            !cfg!(simulated)
+                || log.has_offers()
+                || log.stored_first_index() > first_index.min(index),
+            "only a snapshot may keep old entries in the log"
+        );
+        self.commit_and_sync(|_| Ok(())).await
     }
 
     /// Appends `entries` to the raft log and updates raft's hard state. If `entries` is not empty, or if `must_sync` is
@@ -269,10 +278,9 @@ impl LogEntryApplier {
         log: &mut RaftLogStore,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
-        let mut hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
-        hard_state.commit = hard_state.commit.max(log.hard_state().commit);
+        let hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
         if must_sync && !planted(Bug::VoteNotStored) || !entries.is_empty() {
-            if self.audit.is_on() && self.storage.is_sync_due() {
+            if self.storage.is_sync_due() {
                 self.audit.sync_changes().await;
             }
             let started = self.clock.mono();
@@ -334,21 +342,17 @@ impl LogEntryApplier {
         writes: &[StoreWrite],
         sync: bool,
     ) -> Result<(), MemberError> {
-        let durability = match sync {
-            true => CommitDurability::Synced,
-            false if writes.is_empty() => return Ok(()),
-            false => CommitDurability::Deferred,
-        };
         if sync {
-            self.audit.sync_changes().await;
+            let synced =
+                self.commit_and_sync(|transaction| transaction.tables().put_writes(writes));
+            return synced.await;
         }
-        let number = self.commit(|| {
-            let transaction = self.storage.begin(durability)?;
-            transaction.tables().put_writes(writes)?;
-            transaction.commit()
-        })?;
-        if sync {
-            self.wait_until_durable(number).await?;
+        if !writes.is_empty() {
+            self.commit(|| {
+                let transaction = self.storage.begin(CommitDurability::Deferred)?;
+                transaction.tables().put_writes(writes)?;
+                transaction.commit()
+            })?;
         }
         Ok(())
     }
@@ -358,14 +362,28 @@ impl LogEntryApplier {
     /// # Errors
     /// Every error is fatal: the member must stop.
     pub(super) async fn sync_store(&self) -> Result<(), MemberError> {
-        self.audit.sync_changes().await;
         if planted(Bug::DefragmentStoresIndexOnly) {
+            self.audit.sync_changes().await;
             return self
                 .wait_until_durable(self.storage.planted_sync_without_writes()?)
                 .await;
         }
-        let number = self.commit(|| self.storage.begin(CommitDurability::Synced)?.commit())?;
-        self.wait_until_durable(number).await
+        self.commit_and_sync(|_| Ok(())).await
+    }
+
+    /// Makes `change` in a store transaction, and waits until the store is durable. The audit log is synced first.
+    async fn commit_and_sync<T>(
+        &self,
+        change: impl FnOnce(&StoreTransaction) -> Result<T, StorageError>,
+    ) -> Result<T, MemberError> {
+        self.audit.sync_changes().await;
+        let (result, number) = self.commit(|| {
+            let transaction = self.storage.begin(CommitDurability::Synced)?;
+            let result = change(&transaction)?;
+            Ok((result, transaction.commit()?))
+        })?;
+        self.wait_until_durable(number).await?;
+        Ok(result)
     }
 
     /// Runs `transaction`, a closure that performs a store transaction and may block. The duration of the transaction
@@ -476,6 +494,13 @@ impl LogEntryApplier {
         {
             results.rows_read += done.keys_read();
         }
+        assert!(
+            !cfg!(simulated)
+                || results.is_large_deletion
+                || !matches!(&applied.result, Ok(ApplyResponse::DeleteRange(done))
+                    if done.deleted.unsigned_abs() >= tuning::large_deletion_keys() as u64),
+            "a large deletion must be announced before it begins"
+        );
         results.leases.extend(leases_in(&applied.writes));
         let mut writes = applied.writes.iter();
         results.members_changed |= writes.any(|write| matches!(write, StoreWrite::Member(..)));

@@ -12,7 +12,7 @@
 use tokio::sync::oneshot;
 
 /// Number of raft ticks after which an unanswered ReadIndex request is retried.
-const RETRY_TICKS: u32 = 3;
+pub(super) const RETRY_TICKS: u32 = 3;
 
 /// Length in bytes of the context that identifies a ReadIndex request. The context consists of an id of the requesting
 /// member, followed by a request number.
@@ -43,11 +43,9 @@ struct InFlightReadIndexRequest {
 
 impl ReadIndexBatcher {
     pub(super) fn new(member_id: u64, boot_nonce: u64) -> ReadIndexBatcher {
-        let mut requester = [0; 16];
-        requester[..8].copy_from_slice(&member_id.to_be_bytes());
-        requester[8..].copy_from_slice(&boot_nonce.to_be_bytes());
+        let requester = (u128::from(member_id) << 64) | u128::from(boot_nonce);
         ReadIndexBatcher {
-            requester_id: requester,
+            requester_id: requester.to_be_bytes(),
             contexts: 0,
             joining: Vec::new(),
             outstanding: None,
@@ -135,6 +133,17 @@ impl ReadIndexBatcher {
     pub(super) fn retry(&mut self) -> Option<Vec<u8>> {
         self.outstanding.as_mut()?.ticks = 0;
         Some(self.context())
+    }
+
+    /// Returns the ticks since the outstanding request was last sent, or `None` if there is no such request.
+    pub(super) fn ticks_waited(&self) -> Option<u32> {
+        self.outstanding.as_ref().map(|round| round.ticks)
+    }
+
+    /// Whether a request is outstanding for which nobody waits any more.
+    pub(super) fn is_abandoned(&self) -> bool {
+        let round = self.outstanding.as_ref();
+        round.is_some_and(|round| round.callers.iter().all(oneshot::Sender::is_closed))
     }
 
     pub(super) fn is_idle(&self) -> bool {

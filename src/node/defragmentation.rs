@@ -84,11 +84,15 @@ impl DefragmentationState {
     /// Whether the event loop has defragmentation work to do now. Returns `false` while a background task does the
     /// work, and if no defragmentation is running or requested.
     pub(super) fn has_step(&self) -> bool {
-        match self.phase {
-            Some(DefragmentPhase::Copying(_) | DefragmentPhase::CleaningUp(_)) => false,
-            Some(_) => true,
-            None => !self.queued.is_empty() || !self.callers.is_empty(),
-        }
+        !self.is_idle() && !self.has_task()
+    }
+
+    /// Whether a background task does the work of the current phase.
+    pub(super) fn has_task(&self) -> bool {
+        matches!(
+            self.phase,
+            Some(DefragmentPhase::Copying(_) | DefragmentPhase::CleaningUp(_))
+        )
     }
 
     /// Waits until the background task of the current phase has ended, and enters the next phase. Never returns if the

@@ -112,6 +112,10 @@ async fn force_new_cluster(
     warn_if_moved(state.member(id), &forced.configured, id);
     let step = REVISION_STEP_MIN + random_u64() % REVISION_STEP_SPREAD;
     let (meta, writes) = state.force_new_cluster(id, forced.configured, step);
+    assert!(
+        meta.applied_index > last_index,
+        "the forced change must have a log index of its own"
+    );
     let removed_members = state.members().filter(|(other, _)| *other != id).count();
     drop(state);
     storage.buffer_writes(&writes);

@@ -39,6 +39,10 @@ impl RaftTicker {
                 let is_late = self.next + self.period <= now;
                 self.next = self.period + if is_late { now } else { self.next };
             }
+            assert!(
+                !cfg!(simulated) || self.next > now,
+                "missed ticks must not come in a burst"
+            );
             // The timer and the member's clock may drift apart, so sleep again for any remaining time.
             let left = self.next.saturating_sub(now).min(self.period);
             self.timer

@@ -53,6 +53,11 @@ impl RaftLogAgeTracker {
             old = Some(*index);
             self.samples.pop_front();
         }
+        let newest = self.samples.back();
+        assert!(
+            !cfg!(simulated) || newest.is_some_and(|(at, _)| now < *at + self.retention),
+            "recent entries must keep their sample"
+        );
         old
     }
 }

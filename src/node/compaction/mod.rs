@@ -93,6 +93,10 @@ impl AutoCompactor {
     fn start_if_due(&self, schedule: &mut CompactionSchedule) -> Option<RunningCompaction<'_>> {
         let started = self.clock.mono();
         let revision = schedule.due(started, self.revision())?;
+        assert!(
+            !cfg!(simulated) || self.node.check_leads().is_ok(),
+            "only the leader's retention counts"
+        );
         Some(RunningCompaction {
             started,
             revision,

@@ -88,6 +88,7 @@ impl CompactionSchedule {
             retention, samples, ..
         } = &mut self.mode
         {
+            let before = samples.len();
             samples.push_back(revision);
             // Keep one more sample than there are intervals in the retention, because `due` runs before the next sample
             // is added.
@@ -95,6 +96,13 @@ impl CompactionSchedule {
             if samples.len() as u128 > samples_max {
                 samples.pop_front();
             }
+            let span = |samples: usize| samples as u128 * pause.as_nanos().max(1);
+            assert!(
+                !cfg!(simulated)
+                    || span(samples.len() - 1) <= retention.as_nanos()
+                        && (samples.len() > before || span(samples.len()) > retention.as_nanos()),
+                "the samples must grow until they span the retention, and no further"
+            );
         }
     }
 
@@ -128,8 +136,22 @@ impl CompactionSchedule {
     /// Records that the key history below `revision` has been compacted. Call it when an automatic compaction has
     /// succeeded, and also when another request had already compacted that history.
     pub(super) fn record_compaction(&mut self, started: Duration, revision: i64) {
+        assert!(
+            !cfg!(simulated) || revision != self.compacted,
+            "a revision must be compacted only once"
+        );
         self.compacted = revision;
-        if let CompactionRetentionMode::Time { since, .. } = &mut self.mode {
+        if let CompactionRetentionMode::Time {
+            retention,
+            since,
+            wait,
+            ..
+        } = &mut self.mode
+        {
+            assert!(
+                !cfg!(simulated) || *wait == interval(*retention) && started >= *since + *wait,
+                "compactions must be an interval apart"
+            );
             *since = started;
         }
     }

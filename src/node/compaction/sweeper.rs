@@ -56,6 +56,26 @@ impl CompactedVersionRemover {
         self.sweep.is_none() && self.pending_removals.is_empty() && self.waiters.is_empty()
     }
 
+    pub(in crate::node) fn is_running(&self) -> bool {
+        self.sweep.is_some()
+    }
+
+    /// Asserts what holds between two iterations of the event loop.
+    pub(in crate::node) fn assert_consistent(&self, state: &State) {
+        assert!(
+            self.waiters
+                .iter()
+                .all(|(revision, _)| *revision > self.completed),
+            "nobody may wait for a compaction that is complete"
+        );
+        assert!(
+            self.has_work(state)
+                || !self.is_running()
+                    && (self.pending_removals.len(), self.unsynced, self.written) == (0, 0, 0),
+            "a complete compaction must leave nothing to the next one"
+        );
+    }
+
     /// Whether all key versions that the compaction to `revision` made obsolete have been removed.
     pub(in crate::node) fn has_completed(&self, revision: i64) -> bool {
         self.completed >= revision
@@ -82,7 +102,8 @@ impl CompactedVersionRemover {
     /// the in-memory key index of `state`. It returns the deletions that the caller must write to the store.
     pub(in crate::node) fn step(&mut self, state: &mut State) -> CompactionStepResult {
         // A version costs one unit in the index and one in the store.
-        let written = self.written.min(tuning::compaction_written_rows());
+        let owed = self.written;
+        let written = owed.min(tuning::compaction_written_rows());
         self.written -= written;
         let limit = tuning::compaction_step_rows() + 2 * written;
         let mut budget = limit;
@@ -105,6 +126,19 @@ impl CompactedVersionRemover {
         if sync || is_done {
             self.unsynced = 0;
         }
+        assert!(
+            owed == 0 || self.written < owed,
+            "each step must make up for some of the written rows"
+        );
+        assert!(
+            sync || is_done
+                || (writes.len()..tuning::compaction_sync_rows()).contains(&self.unsynced),
+            "removed rows must count towards the next sync"
+        );
+        assert!(
+            !sync || self.unsynced == 0,
+            "a sync must cover all removed rows"
+        );
         CompactionStepResult {
             rows: limit - budget + writes.len(),
             removes_data: has_removed || !writes.is_empty(),

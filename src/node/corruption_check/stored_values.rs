@@ -28,6 +28,10 @@ impl StoredValueScan {
                 break;
             }
         }
+        assert!(
+            !cfg!(simulated) || self.next_revision <= last.max(0),
+            "the scan must start over after the newest revision"
+        );
         true
     }
 }

@@ -119,6 +119,10 @@ impl EventLoop {
         mut mover: BlobMover,
         passes: u8,
     ) -> Result<DefragmentPhase, MemberError> {
+        assert!(
+            passes < 2,
+            "a defragmentation must move values at most twice"
+        );
         if mover.is_done() {
             return Ok(DefragmentPhase::Syncing { passes: passes + 1 });
         }

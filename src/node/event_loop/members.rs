@@ -52,9 +52,15 @@ impl EventLoop {
             .into();
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgPropose);
-        message.from = self.raft.raft.id;
         message.set_entries(vec![entry].into());
-        match self.raft.step(message) {
+        let (appended, raft) = (self.raft.step(message), &self.raft.raft);
+        assert!(
+            !cfg!(simulated)
+                || appended.is_err()
+                || raft.pending_conf_index == raft.raft_log.last_index(),
+            "an accepted membership change must be in the log"
+        );
+        match appended {
             Ok(()) => ProposalAppendOutcome::Accepted,
             Err(_) => ProposalAppendOutcome::Dropped,
         }
@@ -83,8 +89,8 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Sets the commit index in raft's stored `HardState` to the applied index, and syncs it to disk. Call this after
-    /// applying a membership change.
+    /// Syncs raft's `HardState`, whose commit index includes every applied entry, to disk. Call this after applying a
+    /// membership change.
     ///
     /// Normally, a new commit index reaches the disk only with the next log entries. After a crash before then, the
     /// member would not know that the change is committed, and would use the old membership. It might then wait forever
@@ -94,10 +100,8 @@ impl EventLoop {
     /// Every error is fatal: the member must stop.
     pub(super) async fn sync_commit_index(&mut self) -> Result<(), MemberError> {
         let (log, observer) = (self.raft.mut_store(), self.observer.as_ref());
-        let mut hard_state = log.hard_state().clone();
-        hard_state.commit = self.applier.state.meta().applied_index;
         self.applier
-            .append(Vec::new(), Some(hard_state), true, log, observer)
+            .append(Vec::new(), None, true, log, observer)
             .await
     }
 

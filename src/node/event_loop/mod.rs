@@ -6,7 +6,9 @@ mod members;
 mod propose;
 mod self_check;
 mod snapshots;
+mod status;
 mod sweep;
+mod tick;
 
 use super::apply::{AppliedBatchResults, LogEntryApplier, SLOW_APPLY};
 use super::barriers::ReadIndexBatcher;
@@ -19,25 +21,23 @@ use super::log::RaftLogStore;
 use super::peer::PeerTransport;
 use super::peer::background_heartbeats::{BackgroundHeartbeats, follower_busy_time};
 use super::peer::guard;
-use super::proposal::{Proposal, ProposalTracker};
+use super::proposal::ProposalTracker;
 use super::snapshot::inbox::SnapshotInbox;
 use super::ticker::RaftTicker;
 use super::token::TokenLifetimeManager;
 use super::versions::keeper::ClusterVersionUpgrader;
-use super::versions::required_version_for_internal;
 use super::{NodeStatus, OpenWatches, ReadView};
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{WatchChannelSender, charge_rows, drop_in_background, wait_for_reads};
-use crate::storage::StoreSpaceEstimateInputs;
 use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use tokio::sync::{mpsc, watch};
 
 pub(super) struct EventLoop {
@@ -118,6 +118,7 @@ impl EventLoop {
             self.raft.campaign()?;
         }
         let mut events = Vec::with_capacity(tuning::events_per_wake());
+        let mut progress = self.progress();
         loop {
             self.wait(&mut events).await;
             wait_for_reads(self.raft.raft.id).await;
@@ -148,7 +149,7 @@ impl EventLoop {
                 "forwarded proposals must be answered in their iteration"
             );
             if cfg!(simulated) {
-                self.assert_consistent();
+                self.assert_consistent(&mut progress);
             }
         }
     }
@@ -158,6 +159,15 @@ impl EventLoop {
     async fn wait(&mut self, events: &mut Vec<EventLoopInput>) {
         let has_maintenance = self.is_sweeping() || self.deferred.defragmentation.has_step();
         let busy = self.raft.has_ready() || has_maintenance;
+        let deferred = &self.deferred;
+        assert!(
+            !cfg!(simulated)
+                || busy
+                || self.raft.raft.msgs.is_empty()
+                    && !deferred.sweeper.is_running()
+                    && (deferred.defragmentation.is_idle() || deferred.defragmentation.has_task()),
+            "the event loop must not sleep while it has work"
+        );
         tokio::select! {
             biased;
             // A dropped sender counts as a stop, because no stop signal could ever arrive.
@@ -174,6 +184,12 @@ impl EventLoop {
             let waiting = std::iter::from_fn(|| self.queue.try_recv().ok());
             events.extend(waiting.take(tuning::events_per_wake()));
         }
+        assert!(
+            !cfg!(simulated)
+                || !matches!(events[..], [EventLoopInput::Tick])
+                || self.queue.is_empty(),
+            "ticks must not starve the queue"
+        );
     }
 
     fn handle_event(&mut self, event: EventLoopInput) -> Result<(), MemberError> {
@@ -225,6 +241,13 @@ impl EventLoop {
                 if let Some(id) = successor {
                     self.raft.transfer_leader(id);
                 }
+                assert!(
+                    !cfg!(simulated)
+                        || successor.is_none()
+                        || successor == self.raft.raft.lead_transferee
+                        || planted(Bug::RefusedChangeReachesRaft),
+                    "the caller must wait only for a transfer that raft has begun"
+                );
                 // The caller may have been dropped.
                 let _ = caller.send(successor.is_some());
             }
@@ -244,46 +267,6 @@ impl EventLoop {
             }
             // `run` handles this event itself.
             EventLoopInput::Stop => {}
-        }
-        Ok(())
-    }
-
-    fn tick(&mut self) -> Result<(), MemberError> {
-        if cfg!(simulated) {
-            self.observer.ticked(&|| self.first_busy_part());
-        }
-        if planted(Bug::WastedWorkA) && self.raft.raft.state == StateRole::Leader {
-            self.raft.raft.bcast_append();
-        }
-        self.raft.tick();
-        self.peers.tick();
-        self.stop_if_removed()?;
-        self.probe_peers_if_idle();
-        self.tick_snapshots()?;
-        self.proposals.prune(self.peers.election_ticks());
-        self.proposals.retry_dropped();
-        if let Some(context) = self.barriers.tick() {
-            self.metrics.slow_reads.add(1);
-            self.raft.read_index(context);
-        }
-        self.lease_keeper.append_checkpoint(&mut self.raft);
-        let tokens = self
-            .token_keeper
-            .tick(&self.applier.state, self.raft.raft.term);
-        let leases = self.lease_keeper.tick(&self.applier.state);
-        for proposal in tokens.chain(leases) {
-            let required_version =
-                required_version_for_internal(&self.applier.state, &proposal.entry);
-            self.proposals.add(Proposal {
-                required_version,
-                ..proposal
-            });
-        }
-        let state = &self.applier.state;
-        let others = || self.peers.lowest_version(state.members().map(|(id, _)| id));
-        if let Some(proposal) = self.version_keeper.tick(state, others) {
-            // No version check is needed: all members have just reported that they support the new version.
-            self.proposals.add(proposal);
         }
         Ok(())
     }
@@ -309,6 +292,13 @@ impl EventLoop {
                     self.proposals.lags_behind();
                 }
             }
+            let pending = &self.raft.raft.read_only.pending_read_index;
+            assert!(
+                !cfg!(simulated)
+                    || message.get_msg_type() != MessageType::MsgReadIndex
+                    || !pending.contains_key(&message.entries[0].data[..]),
+                "every ReadIndex request must have a context of its own"
+            );
             // Raft rejects stale or unexpected messages, which are normal on a network.
             if let Err(reason) = self.raft.step(message) {
                 tracing::debug!(%reason, "raft rejected a message");
@@ -404,6 +394,11 @@ impl EventLoop {
                     heartbeats = Some(self.peers.send_heartbeats_in_background(term, leader));
                 }
             })?;
+        assert!(
+            results.is_large_deletion == heartbeats.is_some()
+                || planted(Bug::DeletionStopsHeartbeats),
+            "heartbeats must continue during a large deletion"
+        );
         let rows = results.effects.iter().map(|entry| entry.writes.len()).sum();
         self.deferred
             .sweeper
@@ -450,6 +445,9 @@ impl EventLoop {
             .await;
         if results.installed {
             self.lease_keeper.installed(&self.applier.state);
+            if cfg!(simulated) {
+                self.assert_started_afresh();
+            }
         }
         self.lease_keeper.applied(results.leases);
         if results.term_began {
@@ -480,6 +478,10 @@ impl EventLoop {
         // Update the size first, so that the quota check of the caller's next write includes this write.
         self.publish_status();
         for (answer, outcome) in results.answers {
+            assert!(
+                !cfg!(simulated) || outcome.index <= self.status.borrow().applied_index,
+                "a caller must find its write in the status"
+            );
             // The caller may have timed out.
             let _ = answer.send(Ok(outcome));
         }
@@ -549,44 +551,5 @@ impl EventLoop {
     fn check_readers(&self) -> Result<(), MemberError> {
         let failure = self.applier.storage.take_failure();
         failure.map_or(Ok(()), |failure| Err(failure.into()))
-    }
-
-    fn space_inputs(&self) -> StoreSpaceEstimateInputs {
-        let (log_entries, log_bytes) = self.raft.store().entries_and_bytes();
-        StoreSpaceEstimateInputs {
-            versions: self.applier.state.version_count() as u64,
-            log_entries,
-            log_bytes,
-            unreclaimable_bytes: self.deferred.unreclaimable_bytes,
-        }
-    }
-
-    fn publish_status(&self) {
-        let raft = &self.raft.raft;
-        let (db_size, db_size_in_use) = self.applier.storage.size_and_use(self.space_inputs());
-        let now = NodeStatus {
-            leader: raft.leader_id,
-            term: raft.term,
-            last_index: raft.raft_log.last_index(),
-            applied_index: self.applier.state.meta().applied_index,
-            db_size,
-            db_size_in_use,
-            kv_bytes: self.applier.storage.kv_bytes(),
-        };
-        self.metrics.committed.raise_to(raft.raft_log.committed);
-        let leader_before = self.status.borrow().leader;
-        if now.leader == INVALID_ID && leader_before != INVALID_ID {
-            tracing::warn!(term = now.term, "lost the leader {leader_before:x}");
-        } else if now.leader != leader_before {
-            self.metrics.leader_changes.add(1);
-            let since = self.peers.clock().unix_nanos();
-            self.metrics.leader_since.store(since, Ordering::Relaxed);
-            tracing::info!(term = now.term, "the leader is {:x}", now.leader);
-        }
-        self.status.send_if_modified(|status| {
-            let changed = *status != now;
-            *status = now;
-            changed
-        });
     }
 }

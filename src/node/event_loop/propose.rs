@@ -107,12 +107,23 @@ impl EventLoop {
     }
 
     fn append_batch(&mut self, batch: ProposalBatch, term: u64) {
+        assert!(
+            !cfg!(simulated)
+                || batch.origins.len() == batch.entries.len()
+                    && batch.bytes
+                        == batch
+                            .entries
+                            .iter()
+                            .map(|entry| entry.data.len())
+                            .sum::<usize>()
+                    && (batch.entries.len() == 1 || batch.bytes <= tuning::append_bytes()),
+            "only a single proposal may exceed the size of a batch"
+        );
         if batch.entries.is_empty() {
             return;
         }
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgPropose);
-        message.from = self.raft.raft.id;
         message.set_entries(batch.entries.into());
         // Raft drops the whole batch if too much is uncommitted, so none of it was appended.
         let appended = match self.raft.step(message) {

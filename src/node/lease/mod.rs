@@ -160,8 +160,12 @@ impl LeaseExpirer {
             "the deadlines must be those of the state's leases"
         );
         assert!(
-            self.leader_term.is_some() || self.is_idle(),
-            "only a leader expires leases"
+            self.leader_term.is_some() || self.is_idle() && self.v2_expiry.is_none(),
+            "only a leader expires leases and keys"
+        );
+        assert!(
+            self.checkpoint_index == 0 || self.uses_checkpoints && self.leader_term.is_some(),
+            "only a leader with checkpoints writes any"
         );
     }
 
@@ -232,6 +236,10 @@ impl LeaseExpirer {
         }
         let mut proposals = self.expire(cutoff);
         proposals.extend(self.expire_v2_keys(state.v2(), now - cutoff));
+        assert!(
+            proposals.len() <= self.expiries.len() + usize::from(self.v2_expiry.is_some()),
+            "an expiry without a handle would never be sent"
+        );
         proposals
     }
 

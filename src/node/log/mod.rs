@@ -47,6 +47,7 @@ const TRUNCATED_ENTRIES_MAX: u64 = 10_000;
 pub(super) struct RaftLogStore {
     storage: Storage,
     hard_state: HardState,
+    /// The membership at the start of the member. Raft tracks later changes itself.
     conf_state: ConfState,
     first_index: u64,
     last_index: u64,
@@ -126,6 +127,10 @@ impl RaftLogStore {
         &self.conf_state.voters
     }
 
+    pub(super) fn stored_first_index(&self) -> u64 {
+        self.first_index
+    }
+
     pub(super) fn stored_last_index(&self) -> u64 {
         self.last_index
     }
@@ -170,6 +175,12 @@ impl RaftLogStore {
             self.size.add(entry.index, entry.data.len());
             self.tail.push(entry);
         }
+        let newest = self.tail.entries.back();
+        assert!(
+            !cfg!(simulated)
+                || newest.is_none_or(|entry| entry.data.len() as u64 <= self.size.bytes()),
+            "the size of the log must include its newest entry"
+        );
     }
 
     /// Requests that the applied entries up to `index` be removed at the next truncation of the log.
@@ -222,6 +233,28 @@ impl RaftLogStore {
         self.truncate_up_to = self.truncate_up_to.max(removed.end - 1);
         let end = removed.end.min(removed.start.saturating_add(limit));
         Some((removed.start..end, self.term_at(end - 1)?))
+    }
+
+    /// Asserts that a step of at most `limit` entries has made the truncation that was due. Before it, the log began at
+    /// `first_before`.
+    pub(super) fn assert_truncation_step(&self, first_before: u64, applied: u64, limit: u64) {
+        let (removed, limit) = (
+            self.first_index - first_before,
+            limit.min(TRUNCATED_ENTRIES_MAX),
+        );
+        assert!(removed <= limit, "a truncation step must be short");
+        assert!(
+            self.has_offers() || removed == limit || self.truncate_up_to < self.first_index,
+            "a truncation must continue until it is complete"
+        );
+        let kept = CATCH_UP_ENTRIES_MAX.min(self.snapshot_count / 2);
+        assert!(
+            self.has_offers()
+                || applied < first_before.saturating_add(self.snapshot_count)
+                || self.truncate_up_to
+                    >= (applied - kept).min(first_before + TRUNCATED_ENTRIES_MAX - 1),
+            "a log with too many applied entries must be cut down to the catch-up entries"
+        );
     }
 
     /// Returns the number of entries in the log, and the approximate size of their data in bytes.
@@ -290,7 +323,6 @@ impl RaftLogStore {
         self.terms = vec![(snapshot.index, snapshot.term)];
         self.tail = LogTailCache::default();
         self.size = RaftLogSizeTracker::default();
-        self.conf_state = snapshot.get_conf_state().clone();
     }
 
     /// Returns the term of the log entry at `index`. This works for every entry in the log, and also for the entry just

@@ -352,7 +352,7 @@ impl PeerTransport {
         }
         self.links.insert(id, link);
         assert!(
-            self.is_silent(id),
+            !cfg!(simulated) || self.is_silent(id),
             "an unreachable peer must not count towards a quorum"
         );
     }

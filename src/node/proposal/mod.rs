@@ -130,6 +130,10 @@ impl ProposalTracker {
                 waiting.sent_in, None,
                 "a proposal that may be applied must not be sent again"
             );
+            assert!(
+                !cfg!(simulated) || !waiting.proposal.stage.is_sent(),
+                "a queued proposal must not count as sent"
+            );
             if waiting.proposal.stage.try_mark_sent() {
                 waiting.sent_in = Some(term);
                 let proposal = &waiting.proposal;
@@ -229,6 +233,35 @@ impl ProposalTracker {
         Some(self.waiting.remove(&request_id)?.proposal.answer)
     }
 
+    /// Returns the number of sent proposals that this member expects to find in its log.
+    pub(in crate::node) fn in_flight(&self) -> usize {
+        let waiting = self.waiting.values();
+        waiting
+            .filter(|waiting| waiting.proposal.stage.is_sent())
+            .count()
+    }
+
+    /// Returns by how many the proposals that have yet to be sent outnumber those that are queued.
+    pub(in crate::node) fn forgotten(&self) -> usize {
+        let waiting = self.waiting.values();
+        let unsent = waiting.filter(|waiting| waiting.sent_in.is_none()).count();
+        unsent.saturating_sub(self.unsent.len() + self.dropped.len())
+    }
+
+    pub(in crate::node) fn ticks_since_catch_up(&self) -> u32 {
+        self.ticks_since_catch_up
+    }
+
+    pub(in crate::node) fn has_dropped(&self) -> bool {
+        !self.dropped.is_empty()
+    }
+
+    /// Returns the proposals whose callers still wait.
+    fn awaited(&self) -> impl Iterator<Item = &Proposal> {
+        let proposals = self.waiting.values().map(|waiting| &waiting.proposal);
+        proposals.filter(|proposal| !proposal.answer.is_closed())
+    }
+
     pub(in crate::node) fn is_idle(&self) -> bool {
         self.waiting.is_empty() && self.unsent.is_empty() && self.dropped.is_empty()
     }
@@ -238,10 +271,25 @@ impl ProposalTracker {
     pub(in crate::node) fn prune(&mut self, election_ticks: u32) {
         self.ticks_since_catch_up = self.ticks_since_catch_up.saturating_add(1);
         let is_overdue = self.ticks_since_catch_up > election_ticks;
+        let awaited = cfg!(simulated).then(|| self.awaited().count());
         self.waiting
             .retain(|_, UnansweredProposal { proposal, .. }| {
                 !(proposal.answer.is_closed() || is_overdue && proposal.stage.is_outcome_unknown())
             });
+        assert!(
+            awaited.is_none_or(|awaited| is_overdue || self.waiting.len() == awaited),
+            "a proposal must be kept exactly as long as its caller waits, unless it is overdue"
+        );
+        assert!(
+            !cfg!(simulated)
+                || !is_overdue
+                || self
+                    .awaited()
+                    .filter(|proposal| !proposal.stage.is_outcome_unknown())
+                    .count()
+                    == self.waiting.len(),
+            "an overdue or abandoned proposal must be gone"
+        );
     }
 }
 

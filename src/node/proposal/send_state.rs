@@ -33,6 +33,10 @@ impl ProposalSendState {
             .is_ok()
     }
 
+    pub(in crate::node) fn is_sent(&self) -> bool {
+        self.stage.load(Ordering::SeqCst) == SENT
+    }
+
     /// Records that the sent proposal will definitely not be applied, so it may be sent again.
     pub(in crate::node) fn mark_retryable(&self) {
         let update = |stage| (stage == SENT).then_some(RETRYABLE);

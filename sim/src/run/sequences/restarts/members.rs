@@ -1,13 +1,15 @@
 //! The steps that change the members of the cluster, or their data directories.
 
 use super::RestartSequence;
+use super::replication::lose;
 use crate::run::plain_session::Session;
 use crate::run::sequences::checked::{Checked, expect, expect_errors};
 use crate::run::sequences::cluster::{address, set_latency};
 use crate::run::sequences::health::Condition;
+use gatehouse::message_hooks;
 use gatehouse_clients::rng::Rng;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 impl Session {
     /// Returns the id of the new member.
@@ -59,12 +61,13 @@ impl RestartSequence<'_> {
     }
 
     /// `docs/server.md`: "A member that has lost its data directory cannot start again under its old identity".
-    pub(super) async fn lose_data(&mut self, at: usize) -> Checked {
+    pub(super) async fn lose_data(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster
             .step(format_args!("start n{} without its data", at + 1));
         self.member(at).crash();
         self.member(at).machine.disk().wipe();
-        expect_errors(self.start([at]).await, &["has run before"]).map(drop)
+        expect_errors(self.start([at]).await, &["has run before"])?;
+        self.replace(at, rng).await
     }
 
     /// `docs/troubleshooting.md`: a member whose "directory is an old copy" stops with `the disk has lost synced data`.
@@ -78,14 +81,64 @@ impl RestartSequence<'_> {
         let copy = self.member(at).copy_directory();
         self.start([at]).await?;
         self.write_and_read(rng).await?;
+        // Only a heartbeat reveals the loss. Before it arrives, the leader could repair the log with a snapshot, which
+        // needs new entries such as the expiry of tokens, or in response to a rejected append.
+        sleep(2 * self.member(at).config.token_ttl).await;
         self.member(at).crash();
         self.member(at).restore_directory([&copy; 4]);
+        let id = self.member(at).config.member_id;
+        lose(move |from, _| from == id);
         self.spawn(at);
-        match timeout(self.election, self.member(at).wait_for_exit()).await {
-            Ok(exit) => expect_errors(exit, &["has lost synced data"]).map(drop),
-            // The leader has sent the missing entries before its next heartbeat.
-            Err(_) => self.write_and_read(rng).await,
+        let exit = self.member(at).wait_for_exit().await;
+        message_hooks::decide(None);
+        expect_errors(exit, &["has lost synced data"])?;
+        self.replace(at, rng).await
+    }
+
+    /// Replaces the stopped member at `at` by a learner, and promotes that. `docs/behaviours.md`: changes are refused
+    /// while too many members "are unreachable", and a learner "can be promoted once it has caught up".
+    async fn replace(&mut self, at: usize, rng: &mut Rng) -> Checked {
+        self.cluster.step(format_args!(
+            "replace n{} by a learner, and promote it",
+            at + 1
+        ));
+        // The others may have to elect a leader.
+        sleep(4 * self.election).await;
+        let root = self.log_in(at + 1).await?;
+        if !self.member(at).extras.skips_reconfig_check {
+            let running = self.member(at + rng.one_of(&[1, 2])).config.member_id;
+            expect_errors(root.remove_member(running).await, &["unhealthy cluster"])?;
         }
+        let (old, jwt) = (self.member(at).config.clone(), self.jwt());
+        root.remove_member(old.member_id).await?;
+        let id = root.add_learner().await?;
+        let learner = self.cluster.add(3, 2_000);
+        (learner.jwt, learner.config.token_ttl) = (jwt, old.token_ttl);
+        learner.config.members[..3].clone_from_slice(&old.members);
+        learner.config.members.remove(at);
+        let learner = learner.start().await?;
+        let root = self.log_in(at + 1).await?;
+        sleep(self.election / 4).await;
+        root.promote(id).await?;
+        sleep(self.election / 4).await;
+        // From now on, the quorum needs the new voter.
+        self.member(at + 2).stop().await?;
+        self.write(&root, rng).await?;
+        let session = Session {
+            token: root.token,
+            ..learner
+        };
+        expect("the data", &session.read_all(false).await?, &self.values)?;
+        expect("the number of members", session.member_count().await?, 3)?;
+        let names = [
+            "etcd_server_is_learner",
+            "etcd_server_proposals_failed_total",
+        ];
+        expect(
+            "is_learner and the failed proposals",
+            session.metrics(names).await?,
+            [0, 0],
+        )
     }
 
     /// `docs/behaviours.md`: a removed member "stops by itself" and "cannot come back".
@@ -160,7 +213,7 @@ impl RestartSequence<'_> {
         root.add_user("guest", false).await?;
         let guest = root.as_user("guest", "guest").await?;
         expect_errors(guest.add_learner().await, &["permission denied"])?;
-        expect_errors(self.log_in(at + 1).await?.add_learner().await, refusal)?;
+        expect_errors(root.add_learner().await, refusal)?;
         let (peers, jwt) = (self.member(at).config.members.clone(), self.jwt());
         let learner = self.cluster.add(3, 2_000);
         learner.jwt = jwt;
@@ -168,7 +221,7 @@ impl RestartSequence<'_> {
         let Some(learner) = expect_errors(learner.start().await, exit)? else {
             return Ok(());
         };
-        let token = self.log_in(at + 1).await?.token;
+        let token = root.token;
         sleep(self.election / 4).await;
         let condition = Condition {
             is_learner: true,

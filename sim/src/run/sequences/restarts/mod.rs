@@ -82,7 +82,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     }
     let at = rng.one_of(&[0, 1, 2]);
     match rng.between(1, 6) {
-        1 => it.lose_data(at).await,
+        1 => it.lose_data(at, rng).await,
         2 => it.start_from_old_copy(rng).await,
         3 => it.remove(at, rng).await,
         5 => it.shrink_to_one(at, rng).await,

@@ -24,9 +24,9 @@ enum Disturbance {
     FollowerIsCutOff,
 }
 
-/// Loses the raft messages for whose receiver `is_lost` returns true.
-fn lose(mut is_lost: impl FnMut(u64) -> bool + 'static) {
-    message_hooks::decide(Some(Box::new(move |_, to| match is_lost(to) {
+/// Loses the raft messages for whose sender and receiver `is_lost` returns true.
+pub(super) fn lose(mut is_lost: impl FnMut(u64, u64) -> bool + 'static) {
+    message_hooks::decide(Some(Box::new(move |from, to| match is_lost(from, to) {
         true => MessageDeliveryDecision::Lost,
         false => MessageDeliveryDecision::Sent,
     })));
@@ -40,13 +40,16 @@ impl RestartSequence<'_> {
             let (at, writes, mut left) =
                 (rng.one_of(&[0, 1, 2]), rng.chance(0.5), rng.between(1, 6));
             // A follower cannot repeat a lost proposal, because it does not know whether the leader has it.
-            let at = if writes { leader } else { at };
+            let forwarder = (writes && at != leader).then_some(self.member(at).config.member_id);
             self.cluster.step(format_args!(
                 "lose message {left} of a call at n{}; a write: {writes}",
                 at + 1
             ));
             let session = self.log_in(at).await?;
-            lose(move |_| {
+            lose(move |from, _| {
+                if Some(from) == forwarder {
+                    return false;
+                }
                 left = left.wrapping_sub(1);
                 left == 0
             });
@@ -90,7 +93,7 @@ impl RestartSequence<'_> {
         });
         sleep(Duration::from_millis(100)).await;
         let (session, id) = (self.log_in(leader).await?, self.member(at).config.member_id);
-        lose(move |to| to == id);
+        lose(move |_, to| to == id);
         let mut written = Ok(());
         for _ in 0..rng.between(10, 40) {
             written = written.and(self.write(&session, rng).await);
