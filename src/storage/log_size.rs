@@ -41,6 +41,14 @@ impl RaftLogSizeTracker {
         if self.total - self.last_sample_bytes() >= SAMPLE_BYTES {
             self.samples.push_back((index, self.total));
         }
+        self.check_precision();
+    }
+
+    fn check_precision(&self) {
+        assert!(
+            !cfg!(simulated) || self.total - self.last_sample_bytes() < SAMPLE_BYTES,
+            "every megabyte of the log must have a sample"
+        );
     }
 
     /// Returns the cumulative size of the raft log, in bytes, that the most recent sample recorded. If there is no
@@ -56,6 +64,7 @@ impl RaftLogSizeTracker {
         while let Some((_, bytes)) = self.samples.pop_front_if(|(index, _)| *index < first) {
             self.truncated = bytes;
         }
+        self.check_precision();
     }
 
     /// Returns the index of the first raft log entry to keep, so that at most `bytes` bytes of entries remain.

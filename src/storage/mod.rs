@@ -226,8 +226,17 @@ impl Storage {
         high: u64,
         max_bytes: u64,
     ) -> Result<Vec<Entry>, StorageError> {
-        self.health
-            .guard(|| self.read_entries(low, high, max_bytes))
+        let entries = self
+            .health
+            .guard(|| self.read_entries(low, high, max_bytes))?;
+        let sizes = entries.iter().map(|entry| u64::from(entry.compute_size()));
+        assert!(
+            !cfg!(simulated)
+                || entries.is_empty() == (low == high)
+                    && (entries.len() == 1 || sizes.sum::<u64>() <= max_bytes),
+            "a read of the log must return one entry, or several that fit"
+        );
+        Ok(entries)
     }
 
     fn read_entries(

@@ -22,7 +22,7 @@ pub(super) struct KvTableSnapshot {
     blobs: BlobReader,
     /// Keeps the redb database open, because closing the database would end this snapshot's read transaction. Rust
     /// drops fields in the order of their declaration, so this field must be the last one.
-    _store_file: Arc<StoreFile>,
+    store_file: Arc<StoreFile>,
 }
 
 impl KvTableSnapshot {
@@ -38,8 +38,12 @@ impl KvTableSnapshot {
         Ok(KvTableSnapshot {
             rows: PanicGuard::new(rows),
             blobs,
-            _store_file: store_file,
+            store_file,
         })
+    }
+
+    pub(super) fn reads_from(&self, store_file: &Arc<StoreFile>) -> bool {
+        Arc::ptr_eq(&self.store_file, store_file)
     }
 }
 
@@ -99,7 +103,7 @@ impl KvValueReader {
                     Ok(Some(record))
                 };
                 if !batch.try_add(KvRevision { main, sub }, record)? {
-                    return Ok((batch.changes, main));
+                    return Ok(batch.finish(main, last));
                 }
             }
             let first = KvRevision { main: from, sub: 0 };
@@ -111,10 +115,10 @@ impl KvValueReader {
                     Ok(wanted(&record.key).then(|| record.clone()))
                 };
                 if !batch.try_add(*at, record)? {
-                    return Ok((batch.changes, at.main));
+                    return Ok(batch.finish(at.main, last));
                 }
             }
-            Ok((batch.changes, last + 1))
+            Ok(batch.finish(last + 1, last))
         };
         self.health.guard(read).map_err(|failure| {
             let at = KvRevision { main: from, sub: 0 };
@@ -136,10 +140,10 @@ impl KvValueReader {
             };
             let added = self.health.guard(|| batch.try_add(at, record));
             if !added.map_err(|failure| self.report_failure(at, failure))? {
-                return Ok((batch.changes, at.main));
+                return Ok(batch.finish(at.main, last));
             }
         }
-        Ok((batch.changes, last + 1))
+        Ok(batch.finish(last + 1, last))
     }
 
     /// Reports the read error `failure` to the member, which then stops. Returns the same failure as a
@@ -197,6 +201,23 @@ impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
             self.changes.push((at, record));
         }
         Ok(true)
+    }
+
+    /// Returns the changes and `next`, the first revision that was not read. `last` is the last one that was requested.
+    fn finish(self, next: i64, last: i64) -> (Vec<(KvRevision, KvRecord)>, i64) {
+        let (rows_max, bytes_max) = (tuning::change_batch_rows(), tuning::change_batch_bytes());
+        let earlier = self.changes.iter().filter(|(at, _)| at.main < self.current);
+        let sizes = earlier.map(|(_, record)| record.key.len() + record.value.len());
+        assert!(
+            !cfg!(simulated)
+                || sizes.clone().count() < rows_max && sizes.sum::<usize>() < bytes_max,
+            "only its last revision may fill a batch of changes"
+        );
+        assert!(
+            !cfg!(simulated) || next > last || self.rows >= rows_max || self.bytes >= bytes_max,
+            "only a full batch of changes may end early"
+        );
+        (self.changes, next)
     }
 }
 

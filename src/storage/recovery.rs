@@ -62,7 +62,15 @@ impl Storage {
         tables.put_number(FORCED_KEY, 1)?;
         drop(tables);
         transaction.commit()?;
-        self.health
-            .guard(|| Ok(load::load(&self.store_file().database, false)?.0))
+        let load = || load::load(&self.store_file().database, false);
+        let (loaded, _) = self.health.guard(load)?;
+        assert!(
+            !cfg!(simulated)
+                || (loaded.cluster_id, loaded.image.meta.applied_index)
+                    == (cluster_id, meta.applied_index)
+                    && loaded.first_index > loaded.last_index,
+            "a new cluster must begin with its id, its state and an empty log"
+        );
+        Ok(loaded)
     }
 }

@@ -3,39 +3,54 @@
 use super::StorageError;
 use crate::state::{KvRevision, PersistedStateRecords};
 
+/// Highest plausible revision. A restored cluster starts at 2^62 at most, and cannot count from there to this value.
+const REVISION_MAX: i64 = 3 << 61;
+
 /// Checks that the stored key history has no gaps. Every revision above the compacted revision and up to the current
 /// revision must have at least one change. The changes within a revision must have the sub-revisions 0, 1, 2 and so on.
 /// No change may be newer than the current revision.
 pub(super) fn check_history(image: &PersistedStateRecords) -> Result<(), StorageError> {
-    let mut revisions = RevisionGapChecker::after(image.meta.compact_revision);
-    let revision_keys = image.history.keys();
-    for at in revision_keys.filter(|at| at.main > image.meta.compact_revision.max(1)) {
-        revisions.advance(*at)?;
+    let mut revisions = RevisionGapChecker::after(image.meta.compact_revision)?;
+    for at in image.history.keys() {
+        revisions.advance_unless_compacted(*at)?;
     }
-    let (newest, last) = (image.meta.kv_revision, revisions.newest());
-    if last != newest {
-        return Err(StorageError::corrupt(format!(
-            "the current revision is {newest}, but the stored changes end at revision {last}"
-        )));
-    }
-    Ok(())
+    revisions.check_end(image.meta.kv_revision)
 }
 
 /// Checks the stored key history for gaps. It is given the revision of each stored key change in order, and it reports
 /// an error if a change is missing.
 pub(super) struct RevisionGapChecker {
+    /// The first revision above the compacted one.
+    first: i64,
     expected: KvRevision,
 }
 
 impl RevisionGapChecker {
     /// Creates a checker for a history that was compacted at revision `compacted`. The checker expects the next change
     /// to have the first revision above `compacted`.
-    pub(super) fn after(compacted: i64) -> RevisionGapChecker {
-        // Revision 1 is the empty store and has no changes. A damaged file may name any revision.
-        let main = compacted.clamp(1, i64::MAX - 2) + 1;
-        RevisionGapChecker {
-            expected: KvRevision { main, sub: 0 },
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Corrupt`] if no cluster can have reached that revision.
+    pub(super) fn after(compacted: i64) -> Result<RevisionGapChecker, StorageError> {
+        if compacted > REVISION_MAX {
+            return Err(StorageError::corrupt(format!(
+                "the compacted revision {compacted} is out of range"
+            )));
         }
+        // Revision 1 is the empty store and has no changes.
+        let main = compacted.max(1) + 1;
+        Ok(RevisionGapChecker {
+            first: main,
+            expected: KvRevision { main, sub: 0 },
+        })
+    }
+
+    /// Like [`RevisionGapChecker::advance`], but ignores a change in the compacted history, which may have gaps.
+    pub(super) fn advance_unless_compacted(&mut self, at: KvRevision) -> Result<(), StorageError> {
+        if at.main < self.first {
+            return Ok(());
+        }
+        self.advance(at)
     }
 
     /// Records that the next stored change has the revision `at`.
@@ -58,6 +73,20 @@ impl RevisionGapChecker {
             sub: at.sub + 1,
             ..at
         };
+        Ok(())
+    }
+
+    /// Checks that the changes so far end at `current`, the revision of the store.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Corrupt`] if they end at another revision.
+    pub(super) fn check_end(&self, current: i64) -> Result<(), StorageError> {
+        let last = self.newest();
+        if last != current {
+            return Err(StorageError::corrupt(format!(
+                "the current revision is {current}, but the stored changes end at revision {last}"
+            )));
+        }
         Ok(())
     }
 

@@ -62,8 +62,9 @@ impl<B: StorageBackend> StorageBackend for SizeTrackingBackend<B> {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.inner.read(offset, out)?;
         self.size.accessed(offset, out.len());
-        self.inner.read(offset, out)
+        Ok(())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

@@ -5,6 +5,7 @@
 //! A violation that the checker finds takes precedence over failures that the simulator detects itself (a panic, no
 //! progress, insufficient coverage).
 
+mod backup_file;
 mod batch;
 mod cluster;
 mod context;

@@ -41,7 +41,12 @@ impl BlobAllocator {
     /// previous allocation if there is room, and otherwise in the next free range that is large enough.
     pub(super) fn allocate(&mut self, len: u64) -> u64 {
         if self.free_range.end - self.free_range.start < len {
+            let (previous, skipped) = (self.free_range.clone(), self.skipped);
             self.free_range = self.next_free_range(len);
+            assert!(
+                !cfg!(simulated) || self.is_first_fit(&previous, skipped, len),
+                "a search must take the first gap that has room, and count the gaps before it"
+            );
         }
         let offset = self.free_range.start;
         if cfg!(simulated) {
@@ -55,6 +60,18 @@ impl BlobAllocator {
         self.free_range.start += len;
         self.add(offset..offset + len);
         offset
+    }
+
+    /// Checks a search for `len` bytes. `previous` and `skipped` are the free range and the count before it.
+    fn is_first_fit(&self, previous: &Range<u64>, skipped: usize, len: u64) -> bool {
+        let [rest, from, to] =
+            [previous.start, previous.end, self.free_range.start].map(|at| blocks(0..at).end);
+        let passed = [&self.ref_counts[rest..from], &self.ref_counts[from..to]].into_iter();
+        let gaps = passed.flat_map(|counts| counts.split(|uses| *uses > 0));
+        let gaps = Vec::from_iter(gaps.map(<[u32]>::len));
+        let skipped = if from == 0 { 0 } else { skipped } + gaps.iter().sum::<usize>();
+        gaps.iter().all(|gap| *gap as u64 * block_bytes() < len)
+            && (self.skipped == skipped || planted(Bug::FreedBlocksNotReused))
     }
 
     /// Switches from appending new blobs to filling the gaps in the blob file, if both conditions hold:

@@ -52,7 +52,6 @@ impl BlobChangeSet {
         }
         if bytes.len() > tuning::blob_buffer_bytes() {
             self.blobs.write(offset, bytes)?;
-            self.buffer_at = blob.end();
         } else {
             self.buffer.extend_from_slice(bytes);
         }
@@ -75,6 +74,10 @@ impl BlobChangeSet {
     /// `value` is a slice of a log entry that is already in the blob file, the reference points into that entry's blob.
     /// Otherwise `value` is written as a new blob.
     pub(in crate::storage) fn share_or_write(&mut self, value: &Bytes) -> io::Result<BlobRef> {
+        assert!(
+            !cfg!(simulated) || value.len() >= tuning::blob_bytes(),
+            "small data belongs in its row"
+        );
         // One lock covers the lookup and the new reference, because the task that truncates the file also frees space.
         let mut state = self.blobs.state();
         let known = state.entry_locations.find(value);
@@ -120,6 +123,13 @@ impl BlobChangeSet {
     /// disk, a sync completes only during that call.
     pub(in crate::storage) fn write_out(&mut self, durably: bool) -> io::Result<()> {
         self.flush()?;
+        assert!(
+            !cfg!(simulated)
+                || self
+                    .last
+                    .is_none_or(|it| u64::from(it.len) <= self.blobs.unsynced_bytes()),
+            "every written blob must count towards the next sync of the store"
+        );
         if durably && !planted(Bug::BlobsUnsynced) {
             self.blobs.sync()?;
         }
@@ -142,6 +152,9 @@ impl BlobChangeSet {
         if synced {
             state.on_store_synced();
         }
+        if cfg!(simulated) {
+            state.entry_locations.check(applied, &state.space);
+        }
     }
 
     /// Consumes the change set without freeing the blobs that it has written, and returns references to those blobs.
@@ -155,6 +168,10 @@ impl BlobChangeSet {
     }
 
     fn flush(&mut self) -> io::Result<()> {
+        assert!(
+            !cfg!(simulated) || self.buffer.len() <= tuning::blob_buffer_bytes(),
+            "the buffer of the blob file must stay within its limit"
+        );
         if !self.buffer.is_empty() {
             self.blobs.write(self.buffer_at, &self.buffer)?;
             self.buffer.clear();

@@ -17,7 +17,6 @@ pub(super) struct LogEntryBlobOffsets {
     /// the entry's `Bytes`, which keeps that memory from being reused. The address ranges of two entries therefore
     /// never overlap.
     entries: BTreeMap<usize, LogEntryInBlobFile>,
-    bytes: usize,
 }
 
 #[derive(Debug)]
@@ -36,10 +35,7 @@ impl LogEntryBlobOffsets {
             blob,
             index,
         };
-        self.bytes += bytes.len();
-        if let Some(before) = self.entries.insert(bytes.as_ptr() as usize, source) {
-            self.bytes -= before.bytes.len();
-        }
+        self.entries.insert(bytes.as_ptr() as usize, source);
     }
 
     /// Returns the offset at which the bytes of `slice` are stored in the blob file. The lookup uses the memory address
@@ -57,19 +53,32 @@ impl LogEntryBlobOffsets {
     /// If the tracked entries take too many bytes, stops tracking the unapplied ones too, to limit
     /// memory use.
     pub(super) fn release_applied(&mut self, applied: u64) {
-        let too_many = self.bytes > tuning::blob_tracked_bytes();
-        self.retain(|source| source.index > applied && !too_many);
+        let too_many = self.bytes() > tuning::blob_tracked_bytes();
+        self.entries
+            .retain(|_, source| source.index > applied && !too_many);
     }
 
     /// Stops tracking the entries whose space is free. Such an entry was removed from the log, but its proposal may be
     /// appended again from the same memory.
     pub(super) fn release_freed(&mut self, space: &BlobAllocator) {
-        self.retain(|source| space.holds(source.blob));
+        self.entries.retain(|_, source| space.holds(source.blob));
     }
 
-    fn retain(&mut self, keeps: impl Fn(&LogEntryInBlobFile) -> bool) {
-        self.entries.retain(|_, source| keeps(source));
-        self.bytes = self.entries.values().map(|source| source.bytes.len()).sum();
+    /// Checks the tracked entries after a transaction, which has stored the applied index `applied`, if any.
+    pub(super) fn check(&self, applied: Option<u64>, space: &BlobAllocator) {
+        assert!(
+            self.entries.values().all(|it| space.holds(it.blob)),
+            "a value must not be able to refer to free space"
+        );
+        assert!(
+            applied.is_none_or(|applied| self.entries.values().all(|it| it.index > applied)
+                && self.bytes() <= tuning::blob_tracked_bytes()),
+            "only a limited amount of unapplied entries may stay in memory"
+        );
+    }
+
+    fn bytes(&self) -> usize {
+        self.entries.values().map(|source| source.bytes.len()).sum()
     }
 }
 
@@ -89,6 +98,6 @@ mod tests {
         sources.release_applied(2);
         assert!(sources.find(&entry).is_some());
         sources.release_applied(3);
-        assert_eq!((sources.find(&entry), sources.bytes), (None, 0));
+        assert_eq!((sources.find(&entry), sources.bytes()), (None, 0));
     }
 }

@@ -172,9 +172,16 @@ impl BlobFile {
         Ok(())
     }
 
-    /// Compares the allocator with a recount. `used` holds the references of all rows.
+    /// Compares the length and the allocator with a recount. `used` holds the references of all rows.
     pub(super) fn recount(&self, mut used: Vec<BlobRef>) -> Result<(), String> {
         let state = self.state();
+        let len = self.0.file.len().map_err(|error| error.to_string())?;
+        if state.len != len {
+            return Err(format!(
+                "the length of member.blobs is counted as {} bytes, but is {len}",
+                state.len
+            ));
+        }
         // The blobs of removed rows keep their space until a sync, and until older readers are gone.
         used.extend(&state.freed);
         used.extend(state.retired.iter().flat_map(|(_, freed)| freed));
@@ -208,7 +215,12 @@ impl BlobFile {
     /// Returns whether the store should be synced now. That is the case once the data written to the blob file since
     /// the store's last sync has reached a size limit.
     pub(super) fn is_sync_due(&self) -> bool {
-        self.state().written >= tuning::blob_unsynced_bytes() as u64
+        self.unsynced_bytes() >= tuning::blob_unsynced_bytes() as u64
+    }
+
+    /// Returns the number of bytes that were written to the file since the store's last sync.
+    pub(super) fn unsynced_bytes(&self) -> u64 {
+        self.state().written
     }
 
     /// Returns the size in bytes of the free space that lies between blobs.

@@ -33,6 +33,22 @@ impl Storage {
                 "the size of all key versions is counted as {counted} bytes, but the rows add up to {stored}"
             ));
         }
+        let log = self.entries(loaded.first_index, loaded.last_index + 1, u64::MAX);
+        let log = log.map_err(describe)?;
+        let stored: u64 = log.iter().map(|entry| entry.data.len() as u64).sum();
+        let counted = loaded.log_size.bytes();
+        if counted != stored {
+            return Err(format!(
+                "the size of the log is loaded as {counted} bytes, but the entries add up to {stored}"
+            ));
+        }
+        let file = self.store_file();
+        let (occupied, length) = (file.occupied_bytes(), file.size_bytes());
+        if !(1..=length).contains(&occupied) {
+            return Err(format!(
+                "member.redb is counted as {length} bytes, of which {occupied} are occupied"
+            ));
+        }
         Ok(loaded)
     }
 

@@ -123,6 +123,14 @@ impl BlobMover {
         if is_sync_due {
             self.unsynced_bytes = 0;
         }
+        assert!(
+            !cfg!(simulated) || is_sync_due || bytes <= self.unsynced_bytes,
+            "moved values must count towards the next sync"
+        );
+        assert!(
+            !cfg!(simulated) || self.unsynced_bytes < tuning::defragment_sync_bytes() as u64,
+            "the moved values between two syncs must stay within their limit"
+        );
         Ok(BlobMoverStepResult { rows, is_sync_due })
     }
 }
@@ -146,7 +154,7 @@ impl<K: BlobReferencingTableKey> UnscannedTableKeyRange<K> {
         let Some(last) = self.last.take() else {
             return Ok((0, 0));
         };
-        let (mut examined, mut bytes, mut keys) = (0, 0, Vec::new());
+        let (mut examined, mut bytes, mut last_bytes, mut keys) = (0, 0, 0, Vec::new());
         let file = storage.store_file();
         storage.health.guard(|| {
             let rows = file.database.begin_read()?.open_table(table)?;
@@ -161,13 +169,21 @@ impl<K: BlobReferencingTableKey> UnscannedTableKeyRange<K> {
                 let key = key.value();
                 let (blob, _) = split(verify_checksum(table, &key, row.value())?)?;
                 if let Some(blob) = blob.filter(|blob| defragmenter.must_move(*blob)) {
-                    bytes += u64::from(blob.len);
+                    last_bytes = u64::from(blob.len);
+                    bytes += last_bytes;
                     keys.push(key);
                 }
                 (examined, self.start) = (examined + 1, Bound::Excluded(key));
             }
             Ok(())
         })?;
+        assert!(
+            !cfg!(simulated)
+                || (keys.len()..=tuning::defragment_move_rows()).contains(&examined)
+                    && keys.is_empty() == (bytes == 0)
+                    && bytes < tuning::defragment_move_bytes() as u64 + last_bytes,
+            "a step of moving values must end with the row that fills it"
+        );
         if !keys.is_empty() {
             let transaction = storage.begin(CommitDurability::Deferred)?;
             relocate(&transaction.tables(), table, &keys, defragmenter)?;

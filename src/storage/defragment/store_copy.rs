@@ -9,7 +9,7 @@ use super::table_copy::{CopyableTable, StoreCopyBatch, TABLES};
 use crate::planted::{Bug, planted};
 use crate::storage::changed_rows::RowsChangedDuringCopy;
 use crate::storage::panic_guard::{PanicGuard, StoreHealth};
-use crate::storage::snapshot::{copy_staged, has_staged_tables};
+use crate::storage::snapshot::{copy_staged, count_staged, has_staged_tables};
 use crate::storage::tables::KV;
 use crate::storage::{Storage, StorageError, StoreFile};
 use crate::tuning;
@@ -123,6 +123,12 @@ impl StoreCopy {
         if let StoreCopyStage::CatchingUp { rounds, keys } = &mut self.stage
             && keys.is_empty()
         {
+            assert!(
+                !cfg!(simulated)
+                    || *rounds < tuning::defragment_rounds()
+                        && self.changed.count() > tuning::defragment_final_rows(),
+                "a copy that has caught up must not begin another round"
+            );
             *rounds += 1;
             *keys = take_changed_keys(&self.changed);
         }
@@ -179,6 +185,12 @@ impl StoreCopy {
                 step.bytes = 0;
             }
             copy_staged(&step.from, &step.to)?;
+            assert!(
+                !cfg!(simulated)
+                    || count_staged(step.from.list_tables()?)
+                        == count_staged(step.to.list_tables()?),
+                "the copy must contain the snapshot that is arriving"
+            );
             for table in TABLES.iter().filter(|_| !is_planted) {
                 table.check_row_count(&step)?;
             }

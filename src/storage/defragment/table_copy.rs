@@ -3,11 +3,14 @@
 use crate::storage::StorageError;
 use crate::storage::bulk_insert::put_in_order;
 use crate::storage::panic_guard::PanicGuard;
-use crate::storage::row_checksum::{ChecksummedTable, PrintableRedbKey, verify_checksum};
+use crate::storage::row_checksum::{
+    CHECKSUM_BYTES, ChecksummedTable, PrintableRedbKey, verify_checksum,
+};
 use crate::storage::tables::{KV, LEASES, LOG, MEMBERS, META, ROLES, TOKENS, USERS, V2};
 use crate::tuning;
 use redb::{
-    ReadOnlyTable, ReadTransaction, ReadableTableMetadata as _, TableError, WriteTransaction,
+    ReadOnlyTable, ReadTransaction, ReadableTable as _, ReadableTableMetadata as _, TableError,
+    WriteTransaction,
 };
 use std::ops::Bound;
 
@@ -29,6 +32,20 @@ impl StoreCopyBatch {
     /// Whether the step has reached its limit of rows or bytes.
     pub(super) fn is_full(&self) -> bool {
         self.rows >= tuning::defragment_copy_rows() || self.bytes >= tuning::defragment_copy_bytes()
+    }
+
+    /// Checks that the step has counted the rows that it has just taken, and had room for each of them. `before` holds
+    /// its rows and bytes before that, and `sizes` the stored sizes of the rows.
+    fn has_counted(&self, before: (usize, usize), sizes: impl Iterator<Item = usize>) -> bool {
+        let limits = (
+            tuning::defragment_copy_rows(),
+            tuning::defragment_copy_bytes(),
+        );
+        let mut sizes = sizes.map(|size| size.saturating_sub(CHECKSUM_BYTES));
+        let counted = sizes.try_fold(before, |(rows, bytes), size| {
+            (rows < limits.0 && bytes < limits.1).then_some((rows + 1, bytes + size))
+        });
+        counted == Some((self.rows, self.bytes))
     }
 
     /// Opens `table` in the store, or returns `None` if the store has no such table yet.
@@ -72,7 +89,7 @@ pub(super) trait CopyableTable {
     ) -> Result<(), StorageError>;
 
     /// Checks that the table has the same number of rows in the store and in its defragmented copy. Without this check,
-    /// a damaged page could make the copy lose rows unnoticed.
+    /// a damaged page could make the copy lose rows unnoticed. A simulation also compares the rows.
     fn check_row_count(&self, step: &StoreCopyBatch) -> Result<(), StorageError>;
 }
 
@@ -94,7 +111,7 @@ impl<K: PrintableRedbKey> CopyableTable for ChecksummedTable<K> {
             Some(key) => Bound::Excluded(K::from_bytes(key)),
             None => Bound::Unbounded,
         };
-        let mut rows = Vec::new();
+        let (mut rows, before) = (Vec::new(), (step.rows, step.bytes));
         for row in old.range((start, Bound::Unbounded))? {
             let (key, row) = row?;
             step.bytes += verify_checksum(*self, &key.value(), row.value())?.len();
@@ -107,6 +124,11 @@ impl<K: PrintableRedbKey> CopyableTable for ChecksummedTable<K> {
                 break;
             }
         }
+        assert!(
+            !cfg!(simulated)
+                || step.has_counted(before, rows.iter().map(|(_, row)| row.value().len())),
+            "a step of the scan must end with the row that fills it"
+        );
         let mut new = PanicGuard::new(step.to.open_table(*self)?);
         let rows = rows.iter().map(|(key, row)| (key.value(), row.value()));
         put_in_order(&mut new, rows, |_, _| {})?;
@@ -126,7 +148,12 @@ impl<K: PrintableRedbKey> CopyableTable for ChecksummedTable<K> {
             keys.clear();
             return Ok(());
         };
+        assert!(
+            !cfg!(simulated) || keys.is_sorted_by(|one, other| K::compare(one, other).is_gt()),
+            "changed rows must be copied in ascending order, which fills the pages"
+        );
         let (mut present, mut removed) = (Vec::new(), Vec::new());
+        let before = (step.rows, step.bytes);
         while !step.is_full()
             && let Some(key) = keys.pop()
         {
@@ -140,6 +167,11 @@ impl<K: PrintableRedbKey> CopyableTable for ChecksummedTable<K> {
                 None => removed.push(key),
             }
         }
+        let sizes = present.iter().map(|(_, row)| row.value().len());
+        assert!(
+            !cfg!(simulated) || step.has_counted(before, removed.iter().map(|_| 0).chain(sizes)),
+            "a step of a round must end with the row that fills it"
+        );
         let mut new = PanicGuard::new(step.to.open_table(*self)?);
         for key in &removed {
             new.remove(K::from_bytes(key))?;
@@ -155,12 +187,24 @@ impl<K: PrintableRedbKey> CopyableTable for ChecksummedTable<K> {
         };
         let new = PanicGuard::new(step.to.open_table(*self)?);
         let (expected, found) = (old.len()?, new.len()?);
-        if found == expected {
-            return Ok(());
+        if found != expected {
+            return Err(StorageError::corrupt(format!(
+                "table `{}` should have {expected} rows, but a scan found {found}",
+                self.table_name()
+            )));
         }
-        Err(StorageError::corrupt(format!(
-            "table `{}` should have {expected} rows, but a scan found {found}",
-            self.table_name()
-        )))
+        if cfg!(simulated) {
+            for (original, copy) in old.iter()?.zip(new.iter()?) {
+                let ((key, original), (_, copy)) = (original?, copy?);
+                // A damaged row is the disk's fault. The checksum also covers the key.
+                verify_checksum(*self, &key.value(), original.value())?;
+                verify_checksum(*self, &key.value(), copy.value())?;
+                assert!(
+                    original.value() == copy.value(),
+                    "every changed row must be copied again"
+                );
+            }
+        }
+        Ok(())
     }
 }

@@ -196,6 +196,10 @@ impl Journal {
         );
         self.erase_interrupted_marker(at)?;
         self.grow_to(at + MARK_BYTES as u64)?;
+        assert!(
+            at + MARK_BYTES as u64 <= self.len,
+            "a sync marker must lie in preallocated space"
+        );
         self.file
             .write(at, &mark::encode(self.store_id, generation))?;
         if !planted(Bug::JournalMarkUnsynced) {
@@ -232,6 +236,12 @@ impl Journal {
             record.commit > self.newest,
             "journal records must have ascending transaction numbers"
         );
+        assert!(
+            !cfg!(simulated)
+                || self.end < tuning::journal_bytes() as u64
+                    && self.records < tuning::journal_records() as u64,
+            "the store must be synced before a full journal gets another record"
+        );
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.resize(HEADER_BYTES, 0);
         record
@@ -250,6 +260,11 @@ impl Journal {
             self.write_mark_after(end, self.newest)?;
         }
         self.grow_to(end)?;
+        assert!(end <= self.len, "a record must lie in preallocated space");
+        assert!(
+            !cfg!(simulated) || self.records > 0 || self.marked_at >= Some(end),
+            "the first record of a generation must leave its marker intact"
+        );
         self.file.write(self.end, &buffer)?;
         if !planted(Bug::JournalUnsynced) {
             self.file.sync_data()?;

@@ -65,6 +65,37 @@ impl WriteBuffer {
         self.bytes += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
         self.entries.extend_from_slice(entries);
         self.hard_state = Some(hard_state.clone());
+        assert!(
+            !cfg!(simulated) || self.is_within_limits(),
+            "log entries must not overfill the write buffer"
+        );
+    }
+
+    /// Returns whether the number of entries, and the size of entries, keys and values, respect their limits.
+    fn is_within_limits(&self) -> bool {
+        self.entries.len() <= tuning::write_buffer_entries()
+            && self.bytes <= tuning::write_buffer_bytes()
+    }
+
+    /// Returns whether the buffer may stay as it is after a batch of entries has been applied.
+    pub(in crate::storage) fn may_wait(&self) -> bool {
+        let is_removal = |write: &StoreWrite| matches!(write, StoreWrite::KvGone(_));
+        self.is_within_limits()
+            && self.writes.len() <= tuning::write_buffer_entries()
+            && !self.writes.iter().any(is_removal)
+    }
+
+    /// Returns whether the size and the index of versions match the buffered entries and writes.
+    pub(in crate::storage) fn matches_recount(&self) -> bool {
+        let mut bytes: usize = self.entries.iter().map(|entry| entry.data.len()).sum();
+        for write in &self.writes {
+            match write {
+                StoreWrite::Kv(_, version) => bytes += version.key.len() + version.value.len(),
+                StoreWrite::KvGone(at) if self.versions.contains_key(at) => return false,
+                _ => {}
+            }
+        }
+        self.bytes == bytes || planted(Bug::DefragmentStoresIndexOnly)
     }
 
     /// Adds `writes`, the changes from one applied log entry, to the buffer. Returns the stored size of their key

@@ -9,7 +9,7 @@ pub(crate) mod part;
 pub(super) mod restore;
 mod staging;
 
-pub(super) use staging::{copy_staged, has_staged_tables};
+pub(super) use staging::{copy_staged, count_staged, has_staged_tables};
 
 use super::blobs::{BlobReader, split};
 use super::load::{self, MetaTable};
@@ -280,6 +280,13 @@ impl StoreSnapshot {
                 table: last.table,
                 after: Some(last.key.clone()),
             });
+        let sizes = batch.rows.iter().map(|row| row.key.len() + row.value.len());
+        assert!(
+            !cfg!(simulated)
+                || sizes.clone().rev().skip(1).sum::<usize>() < bytes_soft_max.max(1)
+                    && (next.is_none() || sizes.sum::<usize>() >= bytes_soft_max),
+            "a batch of a snapshot must end with the row that fills it"
+        );
         Ok((batch.rows, next))
     }
 

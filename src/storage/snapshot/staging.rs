@@ -22,7 +22,7 @@ use crate::storage::{CommitDurability, Storage, StorageError, TransactionTables,
 use crate::tuning;
 use raft::eraftpb::SnapshotMetadata;
 use redb::{
-    ReadTransaction, ReadableDatabase as _, TableDefinition, TableHandle as _, WriteTransaction,
+    ReadTransaction, ReadableDatabase as _, TableDefinition, TableHandle, WriteTransaction,
 };
 
 // Staged rows are checksummed as rows of the tables that they will replace.
@@ -53,8 +53,14 @@ impl Storage {
 
 /// Whether the store contains the temporary tables of an incoming snapshot.
 pub(in crate::storage) fn has_staged_tables(store: &ReadTransaction) -> Result<bool, StorageError> {
-    let mut tables = store.list_tables()?;
-    Ok(tables.any(|table| table.name().starts_with("staged_")))
+    Ok(count_staged(store.list_tables()?) > 0)
+}
+
+/// Returns how many of `tables` are temporary tables of an incoming snapshot.
+pub(in crate::storage) fn count_staged(tables: impl Iterator<Item = impl TableHandle>) -> usize {
+    tables
+        .filter(|table| table.name().starts_with("staged_"))
+        .count()
 }
 
 /// Copies the temporary tables of an incoming snapshot into the new store file during defragmentation.
@@ -113,6 +119,10 @@ impl TransactionTables<'_> {
             self.transaction.delete_table(LEASES_STAGED)?;
             self.transaction.delete_table(MEMBERS_STAGED)?;
             self.transaction.delete_table(V2_STAGED)?;
+            assert!(
+                !cfg!(simulated) || count_staged(self.transaction.list_tables()?) == 0,
+                "no row of a discarded snapshot may remain"
+            );
             Ok(())
         })
     }

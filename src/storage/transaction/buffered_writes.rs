@@ -8,6 +8,7 @@ use crate::storage::entry::entry_row;
 use crate::storage::reader::KvTableSnapshot;
 use crate::storage::transaction::encode_raft;
 use crate::storage::{CommitDurability, KvValueReader, Storage, StorageError, record};
+use crate::tuning;
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
 use std::sync::Arc;
@@ -65,6 +66,11 @@ impl Storage {
             let encoded = entries.iter().map(record::encode_entry);
             return Ok((encoded.map(Bytes::from).collect(), Vec::new()));
         }
+        assert!(
+            !cfg!(simulated)
+                || self.shared.blobs.unsynced_bytes() < tuning::blob_unsynced_bytes() as u64,
+            "the store must be synced before the journal refers to more large values"
+        );
         let mut blobs = self.shared.blobs.begin_change();
         let encoded = entries.iter().map(|entry| entry_row(entry, &mut blobs));
         let encoded = encoded.map(|row| row.map(Bytes::from));
@@ -122,6 +128,10 @@ impl Storage {
         if !has_room {
             self.flush_write_buffer()?;
         }
+        assert!(
+            !cfg!(simulated) || self.shared.write_buffer().may_wait(),
+            "a full write buffer must be stored at the end of a batch"
+        );
         Ok(!has_room)
     }
 
@@ -167,6 +177,10 @@ impl Storage {
                 stored
             }
         };
+        assert!(
+            !cfg!(simulated) || stored.reads_from(&self.store_file()),
+            "a new reader must not keep a replaced database file open"
+        );
         let versions = buffer.versions.clone();
         Ok(KvValueReader::new(stored, versions, self.health.clone()))
     }

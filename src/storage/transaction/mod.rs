@@ -217,6 +217,10 @@ impl StoreTransaction {
         if is_synced {
             shared.journal().restart_after_store_sync(number);
         }
+        assert!(
+            !cfg!(simulated) || !is_synced || !shared.is_sync_due(),
+            "a sync of the store must not leave another one due"
+        );
         *shared.write_buffer() = WriteBuffer::default();
         shared.last_commit.store(number, Ordering::Relaxed);
         shared.kv_bytes.store(kv_bytes.get(), Ordering::Relaxed);
@@ -352,6 +356,10 @@ impl<'t> TransactionTables<'t> {
 
     /// Writes everything in `buffer` to the tables of this transaction.
     fn put_write_buffer(&mut self, buffer: &WriteBuffer) -> Result<(), StorageError> {
+        assert!(
+            !cfg!(simulated) || buffer.matches_recount(),
+            "the write buffer's size and index must match its contents"
+        );
         // Release the journal's blob references, because the log rows take their own.
         let held = buffer.held_blobs.iter();
         held.for_each(|blob| self.blobs.borrow_mut().free(*blob));

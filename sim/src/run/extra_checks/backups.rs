@@ -3,12 +3,13 @@
 //! `docs/recovery.md` says what a restore changes: tokens become invalid, and the data of the v2 API is lost.
 
 use super::session::{RawRequest, RootSession};
+use crate::run::backup_file::{remarks_and_status, restore_to_new_disk, restored_state};
 use crate::run::context::RunContext;
 use gatehouse::config::Member;
-use gatehouse::node::{RestoredMemberConfig, back_up, restore, stored_state};
-use gatehouse::platform::{Disk, SimDisk};
+use gatehouse::node::{RestoredMemberConfig, back_up};
+use gatehouse::platform::Disk;
 use gatehouse::state::{KvRecord, PersistedStateRecords, State};
-use gatehouse::storage::{BackupError, BackupFile};
+use gatehouse::storage::BackupFile;
 use gatehouse_clients::rng::Rng;
 use std::collections::BTreeMap;
 use std::io::Cursor;
@@ -57,17 +58,15 @@ pub(super) async fn check(
     let revision_bump = rng.one_of(&[0, 0, 1, 1_000]);
     let unchecked = &bytes[..bytes.len().saturating_sub(CHECKSUM_BYTES)];
     let file = rng.one_of(&[&bytes[..], unchecked]);
-    let restored = restore_to_new_disk(file, revision_bump, rng).await;
+    let restored = restore_to_new_disk(&sole_member(), file, revision_bump, rng.draw()).await;
     let restored = restored.map_err(|error| about(format!("cannot be restored: {error}")))?;
-    let restored = read_state(restored).await.map_err(about)?;
+    let restored = restored_state(restored).await.map_err(about)?;
     let revision = restored.meta.kv_revision - i64::from(revision_bump);
     // A summary has the revision of the last stored change, which a compaction may have removed.
     let is_stored = revision > restored.meta.compact_revision.max(1);
     check_summary(file, unchecked.len(), Some(revision).filter(|_| is_stored)).map_err(about)?;
-    for _ in 0..CHANGED_COPIES {
-        let checked = check_changed_copy(unchecked, revision_bump, &restored, rng).await;
-        checked.map_err(about)?;
-    }
+    let checked = check_changed_copies(unchecked, revision_bump, &restored, rng).await;
+    checked.map_err(about)?;
     let index = restored.meta.applied_index;
     if index < oldest_index {
         return Err(about(format!(
@@ -121,11 +120,7 @@ fn check_damage_is_detected(bytes: &[u8], rng: &mut Rng) -> Result<(), String> {
 
 /// Checks what `snapshot status` and `restore` tell the operator about `file`, a database of `size` bytes.
 fn check_summary(file: &[u8], size: usize, revision: Option<i64>) -> Result<(), String> {
-    let read = || {
-        let mut backup = BackupFile::open(Cursor::new(file))?;
-        Ok::<_, BackupError>((backup.remarks()?, backup.status()?))
-    };
-    let (remarks, status) = read().map_err(|error| format!("has no summary: {error}"))?;
+    let (remarks, status) = remarks_and_status(file)?;
     let warns = remarks.iter().any(|remark| remark.contains("no checksum"));
     match warns == (file.len() == size)
         && status.total_size == size as u64
@@ -139,46 +134,37 @@ fn check_summary(file: &[u8], size: usize, revision: Option<i64>) -> Result<(), 
     }
 }
 
-/// Restores a copy of `unchecked`, a backup without a checksum, with one bit flipped. That may fail, but must not panic.
+/// Restores copies of `unchecked`, a backup without a checksum, with one bit flipped. That may fail, but must not panic.
 ///
 /// `docs/design.md`: by the digest, "the cluster detects members that were restored from different files".
-async fn check_changed_copy(
+async fn check_changed_copies(
     unchecked: &[u8],
     revision_bump: u32,
     original: &PersistedStateRecords,
     rng: &mut Rng,
 ) -> Result<(), String> {
     let used = Vec::from_iter((0..unchecked.len()).filter(|at| unchecked[*at] != 0));
-    let (mut copy, at) = (unchecked.to_vec(), rng.one_of(&used));
-    copy[at] ^= 1 << rng.between(0, 7);
-    let Ok(disk) = restore_to_new_disk(&copy, revision_bump, rng).await else {
-        return Ok(());
-    };
-    let problem = match read_state(disk).await {
-        Ok(changed) if changed == *original || changed.meta.digest != original.meta.digest => {
-            return Ok(());
-        }
-        Ok(_) => "restores another state with the same digest".to_owned(),
-        Err(problem) => problem,
-    };
-    Err(format!("{problem}, if its byte {at} is changed"))
-}
-
-async fn read_state(disk: SimDisk) -> Result<PersistedStateRecords, String> {
-    let state = stored_state(&Disk::simulated(disk)).await;
-    state.map_err(|error| format!("is restored to a store that cannot be opened: {error}"))
-}
-
-async fn restore_to_new_disk(
-    bytes: &[u8],
-    revision_bump: u32,
-    rng: &mut Rng,
-) -> Result<SimDisk, Box<dyn std::error::Error + Send + Sync>> {
-    let mut backup = BackupFile::open(Cursor::new(bytes))?;
-    if revision_bump > 0 {
-        backup.bump_revision(revision_bump.into())?;
+    let config = sole_member();
+    for _ in 0..CHANGED_COPIES {
+        let (mut copy, at) = (unchecked.to_vec(), rng.one_of(&used));
+        copy[at] ^= 1 << rng.between(0, 7);
+        let Ok(disk) = restore_to_new_disk(&config, &copy, revision_bump, rng.draw()).await else {
+            continue;
+        };
+        let problem = match restored_state(disk).await {
+            Ok(changed) if changed == *original || changed.meta.digest != original.meta.digest => {
+                continue;
+            }
+            Ok(_) => "restores another state with the same digest".to_owned(),
+            Err(problem) => problem,
+        };
+        return Err(format!("{problem}, if its byte {at} is changed"));
     }
-    let config = RestoredMemberConfig {
+    Ok(())
+}
+
+fn sole_member() -> RestoredMemberConfig {
+    RestoredMemberConfig {
         cluster_id: 1,
         member_id: RESTORED_MEMBER,
         members: vec![Member {
@@ -187,12 +173,7 @@ async fn restore_to_new_disk(
             peer_address: "10.0.9.1:2380".to_owned(),
         }],
         secured: false,
-    };
-    let disk = SimDisk::new(rng.draw());
-    restore(&config, &Disk::simulated(disk.clone()), backup).await?;
-    // A finished restore must survive a power cut.
-    disk.crash();
-    Ok(disk)
+    }
 }
 
 /// Returns the state that `--bump-revision` and `--mark-compacted` must produce from `records`.

@@ -5,6 +5,7 @@
 
 use super::checked::{Checked, dump, expect, expect_errors};
 use super::cluster::{FILES, SequenceCluster, SequenceMember};
+use super::file_faults;
 use super::random::random_text;
 use super::store_edits::break_invariant;
 use gatehouse::config::Version;
@@ -69,7 +70,15 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         cluster.members[0].crash();
     }
     restore(&cluster.members[0], &copies, [Source::Newest; 4]);
-    damage_while_running(cluster, &copies, rng.chance(0.5)).await
+    damage_while_running(cluster, &copies, rng.chance(0.5)).await?;
+    let newest = &copies[Source::Newest as usize];
+    file_faults::run(
+        cluster,
+        (&newest.disk, &newest.values[..]),
+        is_graceful,
+        rng,
+    )
+    .await
 }
 
 /// Replaces the large values of a running member, and reads them. `docs/server.md`: a member that finds a damaged value

@@ -1,16 +1,32 @@
-//! A second implementation of the writers of rows, snapshots and legacy backups, from `docs/design.md`.
+//! A second implementation of the formats of rows, journals, snapshots and legacy backups, from `docs/design.md`.
 
 use super::key_model::KeyModel;
 use gatehouse::config::Version;
 use gatehouse::pb::gatehousepb::{self as pb, SnapshotTable};
 use prost::Message as _;
 use ring::digest::{SHA256, digest};
+use std::ops::Range;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Returns `row` with the checksum that it needs in `table`. `key` is encoded as redb stores it.
 pub(super) fn with_row_checksum(table: &str, key: &[u8], row: &[u8]) -> Vec<u8> {
     let seed = xxh3_64_with_seed(key, xxh3_64(table.as_bytes()));
     [row, &xxh3_64_with_seed(row, seed).to_be_bytes()].concat()
+}
+
+/// Returns the position of the record at the offset `at` of `journal`, if it is valid in this store and generation.
+pub(super) fn journal_record(
+    journal: &[u8],
+    (store_id, generation): (u64, u64),
+    at: usize,
+) -> Option<Range<usize>> {
+    let (length, rest) = journal.get(at..)?.split_first_chunk::<4>()?;
+    let (checksum, rest) = rest.split_first_chunk::<8>()?;
+    let message = rest.get(..u32::from_be_bytes(*length) as usize)?;
+    let seed = xxh3_64_with_seed(&generation.to_be_bytes(), store_id);
+    let seed = xxh3_64_with_seed(&(at as u64).to_be_bytes(), seed);
+    let end = at + length.len() + checksum.len() + message.len();
+    (xxh3_64_with_seed(message, seed) == u64::from_be_bytes(*checksum)).then_some(at..end)
 }
 
 pub(super) fn with_sha256(file: &[u8]) -> Vec<u8> {

@@ -10,6 +10,7 @@ mod checked;
 mod client;
 mod cluster;
 mod elections;
+mod file_faults;
 mod files;
 mod formats;
 mod health;

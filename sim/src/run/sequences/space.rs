@@ -7,8 +7,10 @@ use super::cluster::SequenceCluster;
 use crate::run::plain_session::Session;
 use gatehouse::config::AutoCompactionRetention as Retention;
 use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::Disk;
 use gatehouse_clients::plan::Plan;
 use gatehouse_clients::rng::Rng;
+use redb::StorageBackend as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -61,6 +63,10 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng, plan: &Pla
     let mut max = u64::MAX;
     for round in 1..=rng.one_of(&[1, 1, 2, 6]) {
         it.overwrite(cluster, rng).await?;
+        // A member that may not track its entries writes their values again.
+        if round == 1 && !plan.tuning.contains_key("blob_tracked_bytes") {
+            it.check_written_once(cluster, growth_bytes)?;
+        }
         it.compact(cluster).await?;
         let size = it.check_size(max).await?;
         if round == 3 && syncs_in_each_round {
@@ -189,6 +195,19 @@ impl SpaceSequence {
             self.session.member_status().await?.raft_index,
             index,
         )
+    }
+
+    /// `docs/design.md`: "the entry's row and the key's row refer to the same bytes, which are written once".
+    fn check_written_once(&self, cluster: &SequenceCluster, growth_bytes: u64) -> Checked {
+        let disk = Disk::simulated(cluster.members[0].machine.disk().clone());
+        let size = disk.blobs().and_then(|file| file.len());
+        let (size, live) = (size.map_err(|error| error.to_string())?, self.live_bytes());
+        match size <= live * 3 / 2 + growth_bytes {
+            true => Ok(()),
+            false => Err(format!(
+                "member.blobs has {size} bytes after {live} bytes of values were written"
+            )),
+        }
     }
 
     /// Returns `dbSize`, which must be at most `max`.

@@ -1,4 +1,4 @@
-//! Edits a stopped member's store, so that all checksums are right but one of its invariants is broken.
+//! Edits a stopped member's store, and keeps all checksums right. Most edits break one of its invariants.
 
 use super::checked::Checked;
 use super::formats::with_row_checksum;
@@ -13,6 +13,7 @@ use std::error::Error;
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 const KV: TableDefinition<(i64, i64), &[u8]> = TableDefinition::new("kv");
+const STAGED_USERS: TableDefinition<&str, &[u8]> = TableDefinition::new("staged_users");
 
 const ROW_CHECKSUM_BYTES: usize = 8;
 
@@ -23,17 +24,78 @@ type Edited<T> = Result<T, Box<dyn Error>>;
 
 /// Makes one random edit on `disk`. Returns a part of the error with which the member must refuse to start.
 pub(super) async fn break_invariant(disk: &SimDisk, rng: &mut Rng) -> Checked<&'static str> {
+    in_transaction(disk, |transaction| edit(transaction, rng)).await
+}
+
+/// Turns the store into one of release 0.1.0 that stopped while it received a snapshot. Such a release does not keep
+/// the rows `journaled` and `blobs` up to date.
+pub(super) async fn make_older(disk: &SimDisk) -> Checked {
+    in_transaction(disk, |transaction| {
+        let mut meta = transaction.open_table(META)?;
+        let rows = [
+            ("format", vec![0, 0, 0, 6]),
+            ("journaled", vec![0; 8]),
+            ("blobs", reference_beyond_end()),
+        ];
+        for (key, row) in rows {
+            meta.insert(key, &*with_row_checksum("meta", key.as_bytes(), &row))?;
+        }
+        drop(transaction.open_table(STAGED_USERS)?);
+        Ok(())
+    })
+    .await
+}
+
+/// Returns the store's format, and whether it has a table of an incoming snapshot.
+pub(super) async fn format_and_staging(disk: &SimDisk) -> Checked<(u32, bool)> {
+    in_transaction(disk, |transaction| {
+        let format = u32::from_be_bytes(read_number(transaction, "format")?);
+        Ok((format, transaction.delete_table(STAGED_USERS)?))
+    })
+    .await
+}
+
+/// Returns the store's id and the generation of its journal.
+pub(super) async fn id_and_generation(disk: &SimDisk) -> Checked<(u64, u64)> {
+    in_transaction(disk, |transaction| {
+        let number = |key| read_number(transaction, key).map(u64::from_be_bytes);
+        Ok((number("store_id")?, number("generation")?))
+    })
+    .await
+}
+
+async fn in_transaction<T>(
+    disk: &SimDisk,
+    work: impl FnOnce(&WriteTransaction) -> Edited<T>,
+) -> Checked<T> {
     let disk = Disk::simulated(disk.clone());
-    let mut edit_store = || -> Edited<_> {
+    let edit_store = || -> Edited<T> {
         let database = redb::Builder::new().create_with_backend(disk.backend()?)?;
         let transaction = database.begin_write()?;
-        let error = edit(&transaction, rng)?;
+        let result = work(&transaction)?;
         transaction.commit()?;
-        Ok(error)
+        Ok(result)
     };
-    let error = edit_store().map_err(|error| format!("the store cannot be edited: {error}"))?;
+    let result = edit_store().map_err(|error| format!("the store cannot be edited: {error}"))?;
     disk.barrier().await.map_err(|error| error.to_string())?;
-    Ok(error)
+    Ok(result)
+}
+
+/// Returns a reference to one byte, far beyond the end of `member.blobs`.
+fn reference_beyond_end() -> Vec<u8> {
+    let (offset, length) = (1_u64 << 24, 1_u32);
+    [
+        &[0][..],
+        &offset.to_be_bytes(),
+        &length.to_be_bytes(),
+        &[0; 8],
+    ]
+    .concat()
+}
+
+fn read_number<const N: usize>(transaction: &WriteTransaction, key: &str) -> Edited<[u8; N]> {
+    let row = read(&transaction.open_table(META)?, key)?;
+    Ok(*row.first_chunk::<N>().ok_or("a row is too short")?)
 }
 
 /// Returns the protobuf message in the row `stored`, with its `field` set to `value`.
@@ -56,7 +118,7 @@ fn edit(transaction: &WriteTransaction, rng: &mut Rng) -> Edited<&'static str> {
     );
     let (state, hard_state) = (read(&meta, "state")?, read(&meta, "hard_state")?);
     let is_truncated = meta.get("previous_term")?.is_some();
-    let (key, row, error) = match rng.between(1, 11) {
+    let (key, row, error) = match rng.between(1, 12) {
         1 if log.len()? > 1 => return Ok(log.pop_first().map(|_| "the log has a gap")?),
         2 if log.len()? > 1 => {
             let last = log
@@ -93,6 +155,18 @@ fn edit(transaction: &WriteTransaction, rng: &mut Rng) -> Edited<&'static str> {
         ),
         9 => ("format", vec![0, 0, 0, 8], "the store has format 8"),
         10 => ("format", vec![0, 0, 0, 5], "predates the first release"),
+        11 => {
+            let last = kv
+                .last()?
+                .map(|(at, row)| (at.value(), row.value().to_vec()));
+            let ((main, sub), stored) = last.ok_or("there are no keys")?;
+            let mut row = reference_beyond_end();
+            let message = if stored[0] == 0 { row.len() } else { 0 };
+            row.extend(&stored[message..stored.len() - ROW_CHECKSUM_BYTES]);
+            let key = [main.to_le_bytes(), sub.to_le_bytes()].concat();
+            kv.insert((main, sub), &*with_row_checksum("kv", &key, &row))?;
+            return Ok("a row refers to byte");
+        }
         _ => ("first_index", vec![0; 8], "the first log index is 0"),
     };
     meta.insert(key, &*with_row_checksum("meta", key.as_bytes(), &row))?;

@@ -4,6 +4,11 @@ use crate::bolt::BoltError;
 use crate::storage::tables::BACKUP_FORMAT;
 use std::io;
 
+pub(super) const MISSING_REVISION: BackupError = BackupError::Damaged("a revision is missing");
+
+pub(super) const REVISION_OUT_OF_RANGE: BackupError =
+    BackupError::Damaged("the compacted revision is out of range");
+
 /// An error from reading a backup file.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {

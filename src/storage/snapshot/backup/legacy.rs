@@ -5,7 +5,7 @@
 //! SHA-256 of all preceding bytes ends it.
 
 use super::checksum::{BLOCK_BYTES, CHECKSUM_BYTES, matches};
-use super::error::BackupError;
+use super::error::{BackupError, MISSING_REVISION, REVISION_OUT_OF_RANGE};
 use super::status::BackupStatus;
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
@@ -120,34 +120,38 @@ impl<F: Read + Seek> LegacyBackupFile<F> {
         }
         self.number += 1;
         self.ended = part.last;
-        if self.check_history(&rows).is_none() && !planted(Bug::UncheckedHistoryB) {
-            return Err(BackupError::Damaged("a revision is missing"));
+        match self.check_history(&rows) {
+            Err(error) if !planted(Bug::UncheckedHistoryB) => Err(error),
+            _ => Ok(Some(rows)),
         }
-        Ok(Some(rows))
     }
 
-    /// Returns `None` if the key history has a gap up to the end of `rows`. A member would reject such a store.
-    fn check_history(&mut self, rows: &[EncodedSnapshotRow]) -> Option<()> {
+    /// Checks that the key history has no gap up to the end of `rows`. A member would reject such a store.
+    fn check_history(&mut self, rows: &[EncodedSnapshotRow]) -> Result<(), BackupError> {
+        const INVALID_KEY: BackupError =
+            BackupError::Damaged("the row of a key version has an invalid key");
         for row in rows {
             match (row.table, &mut self.history) {
                 (SnapshotRowTable::State, history) => {
                     let meta = verify_checksum(META, &STATE_KEY, &row.value).and_then(decode_meta);
-                    *history = meta
-                        .ok()
-                        .map(|meta| (meta, RevisionGapChecker::after(meta.compact_revision)));
+                    // The caller reports metadata that cannot be read.
+                    let Ok(meta) = meta else { continue };
+                    let revisions = RevisionGapChecker::after(meta.compact_revision);
+                    *history = Some((meta, revisions.map_err(|_| REVISION_OUT_OF_RANGE)?));
                 }
-                (SnapshotRowTable::Kv, Some((meta, revisions))) => {
-                    let (main, sub) = <(i64, i64)>::unpack(&row.key)?;
-                    if main > meta.compact_revision.max(1) {
-                        revisions.advance(KvRevision { main, sub }).ok()?;
-                    }
+                (SnapshotRowTable::Kv, Some((_, revisions))) => {
+                    let (main, sub) = <(i64, i64)>::unpack(&row.key).ok_or(INVALID_KEY)?;
+                    let follows = revisions.advance_unless_compacted(KvRevision { main, sub });
+                    follows.map_err(|_| MISSING_REVISION)?;
                 }
                 _ => {}
             }
         }
         match &self.history {
-            Some((meta, revisions)) if self.ended && revisions.newest() != meta.kv_revision => None,
-            _ => Some(()),
+            Some((meta, revisions)) if self.ended => revisions
+                .check_end(meta.kv_revision)
+                .map_err(|_| MISSING_REVISION),
+            _ => Ok(()),
         }
     }
 

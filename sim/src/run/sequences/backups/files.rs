@@ -5,7 +5,8 @@ use crate::run::sequences::key_model::{KeyModel, KeyVersion, key_value};
 use crate::run::sequences::keys::add_revisions;
 use crate::run::sequences::random::between;
 use gatehouse::bolt::{PageWriter, TreeBuilder};
-use gatehouse::pb::{leasepb::Lease, mvccpb::KeyValue};
+use gatehouse::pb::{authpb, leasepb::Lease, mvccpb::KeyValue};
+use gatehouse::state::PermissionKind;
 use gatehouse_clients::rng::Rng;
 use prost::Message as _;
 use std::collections::BTreeMap;
@@ -14,6 +15,9 @@ use std::collections::BTreeMap;
 const INDEX: u64 = 50;
 
 const PAGE_BYTES: u64 = 1024;
+
+/// A role of etcd with the name of a maintenance role, about which a restore must warn.
+const ROLE: &str = "gatehouse:backup";
 
 /// A key and its value.
 type Row = (Vec<u8>, Vec<u8>);
@@ -26,6 +30,8 @@ pub(super) struct Backup {
     pub(super) error: Option<&'static str>,
     /// The keys that a restore must produce.
     pub(super) model: KeyModel,
+    /// The access that the restored role grants, if the file has a role.
+    pub(super) access: Option<PermissionKind>,
     /// A part of each warning that a restore must give.
     pub(super) remarks: Vec<&'static str>,
     /// The number of keys in the file's summary.
@@ -149,6 +155,26 @@ fn random_defect(next: i64, rng: &mut Rng) -> Option<(&'static str, Row, &'stati
     })
 }
 
+/// Returns the row of a role that lists one key twice, as etcd allows, and the access that it grants.
+fn random_role(rng: &mut Rng) -> (Vec<u8>, PermissionKind) {
+    let types = [(); 2].map(|()| rng.one_of(&[0, 1, 2]));
+    let permission = |perm_type| authpb::Permission {
+        perm_type,
+        key: "a".into(),
+        ..Default::default()
+    };
+    let role = authpb::Role {
+        name: ROLE.into(),
+        key_permission: types.map(permission).into(),
+    };
+    let access = match types {
+        [0, 0] => PermissionKind::Read,
+        [1, 1] => PermissionKind::Write,
+        _ => PermissionKind::ReadWrite,
+    };
+    (role.encode_to_vec(), access)
+}
+
 pub(super) fn random_etcd_backup(rng: &mut Rng) -> Backup {
     let mut model = random_model(rng);
     let (before_bump, bump) = (model.compacted, model.revision + between(rng, 1, 1_000));
@@ -177,8 +203,15 @@ pub(super) fn random_etcd_backup(rng: &mut Rng) -> Backup {
         set("other", b"k", b"v");
         remarks.push("bucket `other` is unknown");
     }
+    let role = rng.chance(0.5).then(|| random_role(rng));
+    if let Some((row, _)) = &role {
+        set("authRoles", ROLE.as_bytes(), row);
+        remarks.push(ROLE);
+    }
     set("cluster", b"clusterVersion", b"3.5.0");
     match rng.one_of(&["", "3.6.0", "3.7.0"]) {
+        // The warning about v2 data is only for files that etcd has written.
+        "" if rng.chance(0.3) => drop(set("gatehouse", b"format", &[0, 0, 0, 6])),
         "" => remarks.push("v2 API"),
         version => drop(set("meta", b"storageVersion", version.as_bytes())),
     }
@@ -197,6 +230,7 @@ pub(super) fn random_etcd_backup(rng: &mut Rng) -> Backup {
         bytes: bolt_file(&buckets),
         error,
         model,
+        access: role.map(|(_, access)| access),
         remarks,
         total_keys,
         hash: crc32c::crc32c(&hashed),
@@ -206,8 +240,14 @@ pub(super) fn random_etcd_backup(rng: &mut Rng) -> Backup {
 
 pub(super) fn random_legacy_backup(rng: &mut Rng) -> Backup {
     const INVALID: &str = "a batch of rows has an invalid";
-    let model = random_model(rng);
-    let (mut rows, defect) = (state_rows(&model, (INDEX, 1)), rng.between(1, 10));
+    let (mut model, defect) = (random_model(rng), rng.between(1, 12));
+    if defect == 6 {
+        model.compacted = i64::MAX;
+    }
+    let mut rows = state_rows(&model, (INDEX, 1));
+    if let (7, Some(row)) = (defect, rows.get_mut(1)) {
+        row.key.truncate(15);
+    }
     let mut versions = model.versions.iter().zip(1..);
     let first_kept = versions.find(|((at, _), _)| at.main > model.compacted);
     let gap = first_kept
@@ -230,6 +270,8 @@ pub(super) fn random_legacy_backup(rng: &mut Rng) -> Backup {
     let error = match defect {
         1 | 2 | 4 => Some(INVALID),
         3 => Some("the backup has format"),
+        6 => Some("is out of range"),
+        7 if rows.len() > 1 => Some("has an invalid key"),
         _ => gap.map(|_| "a revision is missing"),
     };
     let total_keys = model.versions.len();
@@ -238,6 +280,7 @@ pub(super) fn random_legacy_backup(rng: &mut Rng) -> Backup {
         bytes,
         error,
         model,
+        access: None,
         remarks: Vec::new(),
         total_keys,
         hash,

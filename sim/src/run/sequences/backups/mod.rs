@@ -7,13 +7,12 @@ use super::checked::{Checked, dump, expect, expect_errors};
 use super::client::call;
 use super::cluster::{SequenceCluster, SequenceMember};
 use super::key_model::KeyModel;
+use crate::run::backup_file::{remarks_and_status, restore_to_new_disk, restored_state};
 use files::{Backup, etcd_file, random_etcd_backup, random_legacy_backup, random_model};
-use gatehouse::node::{RestoredMemberConfig, restore, stored_state};
+use gatehouse::node::RestoredMemberConfig;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse::platform::{Disk, SimDisk};
-use gatehouse::storage::BackupFile;
+use gatehouse::platform::SimDisk;
 use gatehouse_clients::rng::Rng;
-use std::io::Cursor;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
@@ -46,11 +45,7 @@ async fn restored_disk(member: &SequenceMember, file: &[u8]) -> Checked<SimDisk>
         members: member.config.members.clone(),
         secured: false,
     };
-    let backup = BackupFile::open(Cursor::new(file)).map_err(|error| error.to_string())?;
-    let disk = SimDisk::new(0);
-    let restored = restore(&config, &Disk::simulated(disk.clone()), backup).await;
-    disk.crash();
-    restored.map_err(|error| error.to_string()).and(Ok(disk))
+    restore_to_new_disk(&config, file, 0, 0).await
 }
 
 async fn check_restore(member: &SequenceMember, backup: &Backup) -> Checked {
@@ -58,23 +53,21 @@ async fn check_restore(member: &SequenceMember, backup: &Backup) -> Checked {
     let Some(disk) = expect_errors(restored, backup.error.as_slice())? else {
         return Ok(());
     };
-    let (model, records) = (&backup.model, stored_state(&Disk::simulated(disk)).await);
-    let records = records.map_err(|error| error.to_string())?;
+    let about = |problem: String| format!("the backup {problem}");
+    let (model, records) = (&backup.model, restored_state(disk).await.map_err(about)?);
     let revisions = (records.meta.kv_revision, records.meta.compact_revision);
     expect(
         "the revisions",
         revisions,
         (model.revision, model.compacted),
     )?;
-    let (oldest, mut kept) = (model.keys_at(model.compacted), model.versions.clone());
-    kept.retain(|it| it.0.main >= model.compacted || oldest.get(&it.1.key) == Some(&it));
+    let permissions = records.roles.values().flatten();
+    let mut access = Vec::from_iter(permissions.map(|permission| permission.kind));
+    access.dedup();
+    expect("the role's access", access, Vec::from_iter(backup.access))?;
+    let kept = model.kept_versions(model.revision).cloned().collect();
     expect("the history", Vec::from_iter(records.history), kept)?;
-    let read = || {
-        let mut file = BackupFile::open(Cursor::new(&backup.bytes))?;
-        Ok((file.remarks()?, file.status()?))
-    };
-    let (remarks, status) =
-        read().map_err(|error: gatehouse::storage::BackupError| error.to_string())?;
+    let (remarks, status) = remarks_and_status(&backup.bytes).map_err(about)?;
     let summary = (status.revision, status.total_keys, status.hash);
     expect(
         "the summary",

@@ -1,7 +1,7 @@
 //! Decides which key versions of an etcd snapshot to restore. The snapshot may still hold compacted versions, because
 //! etcd removes them in the background.
 
-use super::super::error::BackupError;
+use super::super::error::{BackupError, MISSING_REVISION, REVISION_OUT_OF_RANGE};
 use super::buckets::KeyBucket;
 use super::rows::NUMBER_MAX;
 use super::version::{EtcdKeyBucketRow, EtcdRevisionKey};
@@ -44,7 +44,9 @@ impl EtcdRevisionHistory {
         mut compacted: i64,
         bump: u64,
     ) -> Result<EtcdRevisionHistory, BackupError> {
-        let mut revisions = RevisionGapChecker::after(compacted);
+        let after =
+            |revision| RevisionGapChecker::after(revision).map_err(|_| REVISION_OUT_OF_RANGE);
+        let mut revisions = after(compacted)?;
         let (mut last, mut newer) = (BTreeMap::new(), BTreeMap::new());
         let mut digest = Xxh3::new();
         let mut cursor = versions.cursor();
@@ -62,15 +64,14 @@ impl EtcdRevisionHistory {
                         last.insert(key, at);
                     } else {
                         newer.insert(key, at);
-                        let follows = revisions.advance(at);
-                        follows.map_err(|_| BackupError::Damaged("a revision is missing"))?;
+                        revisions.advance(at).map_err(|_| MISSING_REVISION)?;
                     }
                 }
                 // A revision bump leaves a gap. Treat all earlier revisions as compacted, so that the gap is not
                 // mistaken for damage.
                 EtcdKeyBucketRow::RevisionBump(revision) if revision > compacted => {
                     compacted = revision;
-                    revisions = RevisionGapChecker::after(revision);
+                    revisions = after(revision)?;
                     last.append(&mut newer);
                 }
                 EtcdKeyBucketRow::RevisionBump(_) => {}
@@ -81,7 +82,7 @@ impl EtcdRevisionHistory {
             let bumped = bumped.filter(|revision| *revision <= NUMBER_MAX);
             compacted =
                 bumped.ok_or(BackupError::RevisionBump("the revision would exceed 2^62"))?;
-            revisions = RevisionGapChecker::after(compacted);
+            revisions = after(compacted)?;
             last.append(&mut newer);
         }
         Ok(EtcdRevisionHistory {
