@@ -53,12 +53,22 @@ impl RestartSequence<'_> {
                 left = left.wrapping_sub(1);
                 left == 0
             });
-            let result = match writes {
-                true => self.write(&session, rng).await,
-                false => session.read_all(false).await.map(drop),
+            let snapshots = *self.snapshots_sent.0.lock();
+            let write = writes.then(|| self.next_write(rng));
+            let result = match &write {
+                Some((key, value)) => session.write(key, value).await,
+                None => session.read_all(false).await.map(drop),
             };
             message_hooks::decide(None);
-            result?;
+            let may_time_out = forwarder.is_some() && *self.snapshots_sent.0.lock() > snapshots;
+            match write.filter(|_| result.is_err() && may_time_out) {
+                // `docs/design.md`: "the entry may be part of the snapshot, or lost".
+                Some((key, value)) => {
+                    expect_errors(result, &["request timed out"])?;
+                    session.write(&key, &value).await?;
+                }
+                None => result?,
+            }
         }
         expect("the leader's position", self.leader().await?, leader)
     }
