@@ -280,7 +280,7 @@ impl LogEntryApplier {
     ) -> Result<(), MemberError> {
         let hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
         if must_sync && !planted(Bug::VoteNotStored) || !entries.is_empty() {
-            if self.storage.is_sync_due() {
+            if self.audit.is_on() && self.storage.is_sync_due() {
                 self.audit.sync_changes().await;
             }
             let started = self.clock.mono();

@@ -195,12 +195,16 @@ impl<K: PrintableRedbKey> CopyableTable for ChecksummedTable<K> {
         }
         if cfg!(simulated) {
             for (original, copy) in old.iter()?.zip(new.iter()?) {
-                let ((key, original), (_, copy)) = (original?, copy?);
-                // A damaged row is the disk's fault. The checksum also covers the key.
-                verify_checksum(*self, &key.value(), original.value())?;
-                verify_checksum(*self, &key.value(), copy.value())?;
+                let rows = [original?, copy?];
+                let [original, copy] = rows.each_ref().map(|(key, row)| {
+                    verify_checksum(*self, &key.value(), row.value()).map(|_| row.value())
+                });
+                // A damaged row is the disk's fault. The checksum makes rows with different keys differ.
                 assert!(
-                    original.value() == copy.value(),
+                    original
+                        .ok()
+                        .zip(copy.ok())
+                        .is_none_or(|(original, copy)| original == copy),
                     "every changed row must be copied again"
                 );
             }

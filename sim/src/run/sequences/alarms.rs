@@ -75,7 +75,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     for _ in 0..50 {
         it.is_root = rng.chance(0.8);
         it.caller = if it.is_root { &it.root } else { &guest }.clone();
-        match rng.between(1, 24) {
+        match rng.between(1, 25) {
             1..=7 => it.put(cluster, rng).await?,
             8..=13 => it.change_alarm(cluster, rng).await?,
             14 | 15 => it.free_space(cluster).await?,
@@ -89,6 +89,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
             }
             19 => it.downgrade(cluster, rng).await?,
             20 | 21 => it.send_invalid_change(cluster, rng).await?,
+            22 => it.write_without_user(cluster, rng).await?,
             _ => it.check_health(cluster, rng).await?,
         }
         let listed = it.root.alarm(pb::AlarmRequest::default()).await?;
@@ -151,6 +152,30 @@ impl AlarmSequence {
             }
         };
         expect_errors(result, &errors).map(drop)
+    }
+
+    /// `docs/behaviours.md`: a call without an identity "adds no log entry".
+    async fn write_without_user(
+        &mut self,
+        cluster: &mut SequenceCluster,
+        rng: &mut Rng,
+    ) -> Checked {
+        const WRITES: u64 = 4;
+        let (token, error) = rng.one_of(&[
+            (None, "user name is empty"),
+            (Some("a.1"), "invalid auth token"),
+        ]);
+        cluster.step(format_args!("write with the token {}", dump(token)));
+        self.caller.token = token.map(str::to_owned);
+        let index = self.root.member_status().await?.raft_index;
+        for _ in 0..WRITES {
+            expect_errors(self.caller.write("a", "").await, &[error, NO_SPACE])?;
+        }
+        // The member may also refresh the tokens meanwhile.
+        match self.root.member_status().await?.raft_index - index {
+            WRITES.. => Err("each rejected write has a log entry".to_owned()),
+            _ => Ok(()),
+        }
     }
 
     async fn grant_lease(&mut self, cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {

@@ -2,7 +2,7 @@
 
 use super::checked::Checked;
 use crate::run::plain_session::Session;
-use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::pb::{authpb, etcdserverpb as pb};
 use http_body_util::BodyExt as _;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -35,7 +35,7 @@ pub(super) async fn response<T>(
     result.map(Response::into_inner).map_err(error_text)
 }
 
-async fn next_message<T>(stream: &mut Streaming<T>) -> Checked<Option<T>> {
+pub(super) async fn next_message<T>(stream: &mut Streaming<T>) -> Checked<Option<T>> {
     response(async { stream.message().await.map(Response::new) }).await
 }
 
@@ -146,7 +146,11 @@ impl Session {
     }
 
     pub(super) async fn hash_kv(&self) -> Checked<pb::HashKvResponse> {
-        let request = pb::HashKvRequest::default();
+        self.hash_kv_at(0).await
+    }
+
+    pub(super) async fn hash_kv_at(&self, revision: i64) -> Checked<pb::HashKvResponse> {
+        let request = pb::HashKvRequest { revision };
         call!(
             self,
             maintenance_client::MaintenanceClient,
@@ -236,7 +240,7 @@ impl Session {
         let user = pb::AuthUserAddRequest {
             name: name.to_owned(),
             password: if no_password { "" } else { name }.to_owned(),
-            options: Some(gatehouse::pb::authpb::UserAddOptions { no_password }),
+            options: Some(authpb::UserAddOptions { no_password }),
             ..Default::default()
         };
         call!(self, auth_client::AuthClient, user_add, user)
@@ -249,6 +253,35 @@ impl Session {
             name: name.to_owned(),
         };
         call!(self, auth_client::AuthClient, role_add, role)
+            .await
+            .map(drop)
+    }
+
+    /// Adds a role with the permission `kind` on a range of keys.
+    pub(super) async fn add_role_for(
+        &self,
+        name: &str,
+        kind: authpb::permission::Type,
+        (key, range_end): (&str, &str),
+    ) -> Checked {
+        self.add_role(name).await?;
+        let grant = pb::AuthRoleGrantPermissionRequest {
+            name: name.to_owned(),
+            perm: Some(authpb::Permission {
+                perm_type: kind.into(),
+                key: key.to_owned().into(),
+                range_end: range_end.to_owned().into(),
+            }),
+        };
+        call!(self, auth_client::AuthClient, role_grant_permission, grant)
+            .await
+            .map(drop)
+    }
+
+    pub(super) async fn revoke_role(&self, user: &str, role: &str) -> Checked {
+        let (name, role) = (user.to_owned(), role.to_owned());
+        let revoke = pb::AuthUserRevokeRoleRequest { name, role };
+        call!(self, auth_client::AuthClient, user_revoke_role, revoke)
             .await
             .map(drop)
     }

@@ -8,7 +8,7 @@ use super::random::random_text;
 use crate::run::plain_session::Session;
 use futures_util::FutureExt as _;
 use gatehouse::pb::v3electionpb::{self as election, election_client::ElectionClient};
-use gatehouse::pb::{authpb, etcdserverpb as pb};
+use gatehouse::pb::{authpb::permission::Type::Readwrite, etcdserverpb as pb};
 use gatehouse_clients::rng::Rng;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -96,20 +96,10 @@ impl Candidate {
 
 impl ElectionSequence {
     async fn set_up(session: Session) -> Checked<ElectionSequence> {
-        session.add_role(ROLE).await?;
-        let name = ROLE.to_owned();
-        let perm = Some(authpb::Permission {
-            perm_type: authpb::permission::Type::Readwrite.into(),
-            key: format!("{NAME}/").into(),
-            range_end: format!("{NAME}0").into(),
-        });
-        call!(
-            session,
-            auth_client::AuthClient,
-            role_grant_permission,
-            pb::AuthRoleGrantPermissionRequest { name, perm }
-        )
-        .await?;
+        let (key, range_end) = (format!("{NAME}/"), format!("{NAME}0"));
+        session
+            .add_role_for(ROLE, Readwrite, (&key, &range_end))
+            .await?;
         session.enable_auth(&["root"]).await?;
         let (root, mut users) = (session.as_user("root", "root").await?, Vec::new());
         for user in USERS {
@@ -260,11 +250,7 @@ impl ElectionSequence {
         let mut waiter = self.queue.remove(place);
         let user = USERS[waiter.user];
         cluster.step(format_args!("{user} loses its role"));
-        let revoke = pb::AuthUserRevokeRoleRequest {
-            name: user.to_owned(),
-            role: ROLE.to_owned(),
-        };
-        call!(self.root, auth_client::AuthClient, user_revoke_role, revoke).await?;
+        self.root.revoke_role(user, ROLE).await?;
         expect_errors(waiter.result().await, &["permission denied"])?;
         self.root.grant_role(user, ROLE).await
     }

@@ -128,6 +128,8 @@ async fn damage_counter(member: &mut SequenceMember, rng: &mut Rng) -> Checked {
 /// it".
 async fn put_back_blobs(member: &mut SequenceMember, older: &SimDisk, rng: &mut Rng) -> Checked {
     let session = member.start().await?;
+    // The values that the start has replayed must be stored first, because the old file may contain their bytes.
+    session.hash_kv().await?;
     // The value is large with every tuning.
     session.write("large", &unique_value(200, rng)).await?;
     if rng.chance(0.5) {

@@ -276,15 +276,8 @@ impl KeySequence {
     }
 
     async fn hash(&self, cluster: &mut SequenceCluster, revision: i64) -> Checked {
-        let request = pb::HashKvRequest { revision };
-        cluster.step(dump(request));
-        let result = call!(
-            self.session,
-            maintenance_client::MaintenanceClient,
-            hash_kv,
-            request
-        )
-        .await;
+        cluster.step(format_args!("hash the keys at revision {revision}"));
+        let result = self.session.hash_kv_at(revision).await;
         let Some(response) = expect_errors(result, self.model.unreadable(revision))? else {
             return Ok(());
         };
@@ -307,14 +300,14 @@ fn is_valid(txn: &pb::TxnRequest) -> bool {
         .is_some()
 }
 
-pub(super) fn txn_of(op: TxnOp) -> pb::TxnRequest {
+fn txn_of(op: TxnOp) -> pb::TxnRequest {
     pb::TxnRequest {
         success: vec![pb::RequestOp { request: Some(op) }],
         ..Default::default()
     }
 }
 
-pub(super) fn put_txn(key: Bytes, value: String) -> pb::TxnRequest {
+fn put_txn(key: Bytes, value: String) -> pb::TxnRequest {
     let value = value.into();
     txn_of(TxnOp::RequestPut(pb::PutRequest {
         key,

@@ -2,13 +2,14 @@
 //! is compacted, and the client loses permissions or its password.
 
 use super::checked::{Checked, dump, expect};
-use super::client::{call, read_due, response};
+use super::client::{call, next_message, read_due};
 use super::cluster::SequenceCluster;
 use super::key_model::KeyModel;
 use super::random::{KEYS, between, random_range, random_text};
 use super::watches::{NO_WATCH, event, revision_of};
 use crate::run::plain_session::{Session, put};
-use gatehouse::pb::{authpb, etcdserverpb as pb, mvccpb};
+use gatehouse::pb::authpb::permission::Type::Read;
+use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use gatehouse::tuning;
 use gatehouse_clients::rng::Rng;
 use pb::request_op::Request as TxnOp;
@@ -17,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
-use tonic::{Response, Streaming};
+use tonic::Streaming;
 
 const USER: &str = "watcher";
 
@@ -106,22 +107,7 @@ pub(super) async fn run(
 async fn enable_auth(session: &Session) -> Checked<Session> {
     session.add_user(USER, false).await?;
     for (role, key, range_end) in [WIDE_ROLE, NARROW_ROLE] {
-        session.add_role(role).await?;
-        let grant = pb::AuthRoleGrantPermissionRequest {
-            name: role.to_owned(),
-            perm: Some(authpb::Permission {
-                perm_type: authpb::permission::Type::Read.into(),
-                key: key.into(),
-                range_end: range_end.into(),
-            }),
-        };
-        call!(
-            session,
-            auth_client::AuthClient,
-            role_grant_permission,
-            grant
-        )
-        .await?;
+        session.add_role_for(role, Read, (key, range_end)).await?;
         session.grant_role(USER, role).await?;
     }
     session.enable_auth(&["root"]).await?;
@@ -203,9 +189,7 @@ impl SlowStream {
             }
             4..=6 if self.has_wide_role => {
                 cluster.step("revoke the wide role");
-                let (name, role) = (USER.to_owned(), role.to_owned());
-                let revoke = pb::AuthUserRevokeRoleRequest { name, role };
-                call!(self.root, auth_client::AuthClient, user_revoke_role, revoke).await?;
+                self.root.revoke_role(USER, role).await?;
                 self.has_wide_role = false;
                 for watch in self.open.values_mut().filter(|it| !it.is_narrow()) {
                     watch.loss.get_or_insert((newest, "permission denied"));
@@ -263,8 +247,8 @@ impl SlowStream {
     async fn read_until_progress(&mut self) -> Checked<Vec<pb::WatchResponse>> {
         let mut responses = Vec::new();
         while responses.len() < 10_000 {
-            let next = response(async { self.responses.message().await.map(Response::new) });
-            let next = next.await?.ok_or("the watch stream has ended")?;
+            let next = next_message(&mut self.responses).await?;
+            let next = next.ok_or("the watch stream has ended")?;
             if next.watch_id == NO_WATCH && !next.created {
                 let revision = next.header.unwrap_or_default().revision;
                 expect(
@@ -272,11 +256,11 @@ impl SlowStream {
                     revision,
                     self.model.revision,
                 )?;
-                break;
+                return Ok(responses);
             }
             responses.push(next);
         }
-        Ok(responses)
+        Err("the progress request has no response".into())
     }
 
     /// Checks that no replay ends before all have begun, if each large previous value fills a batch.

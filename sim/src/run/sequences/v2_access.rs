@@ -11,6 +11,7 @@ use super::v2_model::V2Model;
 use crate::run::plain_session::Session;
 use base64::Engine as _;
 use gatehouse::config::V2PermissionCheckMode;
+use gatehouse::pb::etcdserverpb::{self as pb, alarm_request::AlarmAction};
 use gatehouse_clients::rng::Rng;
 use serde_json::{Value, json};
 use tonic::body::Body;
@@ -77,6 +78,7 @@ pub(super) async fn run(
             1..=8 => it.write(cluster, rng).await?,
             9..=15 => it.read_or_watch(cluster, rng).await?,
             16 | 17 => it.change_user(cluster, rng).await?,
+            18 => it.request_during_alarm(cluster, rng).await?,
             _ => it.send_other_request(cluster, rng).await?,
         }
     }
@@ -199,7 +201,8 @@ impl AccessSequence<'_> {
             return self.add_record(call, "user", decision).await;
         }
         let mut expected = self.model.read(path, is_recursive);
-        // `docs/v2.md`: "its listing shows only the keys that other patterns cover".
+        // `docs/v2.md`: "its listing shows only the keys that other patterns cover". `docs/differences.md` lists etcd's
+        // full listing, which `receiver` keeps.
         for listing in expected.iter_mut().filter(|_| target == "/ab") {
             if let Some(node) = listing["node"]
                 .as_object_mut()
@@ -244,6 +247,35 @@ impl AccessSequence<'_> {
             }
         }
         Ok(())
+    }
+
+    /// `docs/server.md`: the cluster "raises the alarm `CORRUPT` and rejects calls for data".
+    async fn request_during_alarm(
+        &mut self,
+        cluster: &mut SequenceCluster,
+        rng: &mut Rng,
+    ) -> Checked {
+        let (method, target, call) = rng.one_of(&[
+            ("GET", "/v2/keys/a", "V2Get"),
+            ("GET", "/v2/keys/a?wait=true", "V2Watch"),
+            ("PUT", "/v2/keys/a?value=1", "V2Put"),
+        ]);
+        cluster.step(format_args!("{method} {target} during the alarm CORRUPT"));
+        let change = |action: AlarmAction| pb::AlarmRequest {
+            action: action.into(),
+            member_id: 1,
+            alarm: pb::AlarmType::Corrupt.into(),
+        };
+        self.guest.alarm(change(AlarmAction::Activate)).await?;
+        let (_, body) = self.root.http(method, target).await?;
+        if !body.contains("corrupt") {
+            return Err(format!("the response is `{body}`"));
+        }
+        self.add_record(call, "root", "failed").await?;
+        self.guest
+            .alarm(change(AlarmAction::Deactivate))
+            .await
+            .map(drop)
     }
 
     /// Sends a request below `/v2/auth` that changes nothing. Only an administrator may learn what is wrong with it.

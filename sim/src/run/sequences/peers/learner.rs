@@ -6,10 +6,9 @@ use super::{SETTLING_TIME, TICK, encode};
 use crate::run::extra_checks::server_log::CapturedLog;
 use crate::run::plain_session::Session;
 use crate::run::sequences::checked::{Checked, dump, expect, expect_errors};
-use crate::run::sequences::client::{call, response};
+use crate::run::sequences::client::response;
 use crate::run::sequences::cluster::SequenceCluster;
 use gatehouse::config::Version;
-use gatehouse::pb::etcdserverpb::{MemberAddRequest, MemberRemoveRequest};
 use gatehouse::pb::gatehousepb::{
     self as pb, SnapshotPart, SnapshotProgress, peer_client::PeerClient,
 };
@@ -53,11 +52,7 @@ pub(super) async fn run(
     let session = start_voter(cluster, rng).await?;
     cluster.step("add a learner");
     let peer = ScriptedPeer::listen(LEARNER_PORT).await?;
-    let add = MemberAddRequest {
-        peer_ur_ls: vec![url(LEARNER_PORT)],
-        is_learner: true,
-    };
-    let added = call!(session, cluster_client::ClusterClient, member_add, add).await?;
+    let id = session.add_learner_at(url(LEARNER_PORT)).await?;
     let last_index = session.member_status().await?.raft_index;
     let mut voter = PeerClient::new(cluster.members[3].connect_as_peer());
     let (frames, outgoing) = mpsc::unbounded_channel();
@@ -74,7 +69,7 @@ pub(super) async fn run(
         session,
         peer,
         frames,
-        id: added.member.unwrap_or_default().id,
+        id,
         last_index,
         has_received_bulk: false,
         snapshot_id: None,
@@ -273,6 +268,7 @@ impl Learner<'_> {
             .step(format_args!("refuse streams: {}", dump(refusal)));
         let is_reachable = refusal == Refusal::NoHeartbeats;
         let warnings = self.count_warnings(reason) + usize::from(!is_reachable);
+        let [_, dropped_before, _] = self.metrics().await?;
         self.peer.refuse(Some(refusal));
         self.lose_messages().await;
         let has_heard = !self.follow(2, true).await.is_empty();
@@ -284,7 +280,11 @@ impl Learner<'_> {
         // The streams that a member of another cluster ends are open for a moment.
         if refusal != Refusal::OtherCluster {
             let [active, dropped, _] = self.metrics().await?;
-            let actual = [has_heard, active == 1, is_reachable || dropped > 0];
+            let actual = [
+                has_heard,
+                active == 1,
+                is_reachable || dropped > dropped_before,
+            ];
             let what =
                 "whether messages arrive, the peer is active, and dropped messages are counted";
             expect(what, actual, [is_reachable, is_reachable, true])?;
@@ -440,14 +440,7 @@ impl Learner<'_> {
             self.cluster.wait_until_idle().await?;
         }
         self.cluster.step("remove the learner");
-        let remove = MemberRemoveRequest { id: self.id };
-        call!(
-            self.session,
-            cluster_client::ClusterClient,
-            member_remove,
-            remove
-        )
-        .await?;
+        self.session.remove_member(self.id).await?;
         sleep(SETTLING_TIME).await;
         self.end_transfer(needs(1)).await?;
         let open = self.peer.connections.lock().open;
