@@ -64,14 +64,14 @@ pub(super) fn simulate(
         let rng = &mut Rng::new(seed, RngPurpose::Sequence);
         let checked = match check {
             ExtraCheck::KeySequence => keys::run(cluster, rng).await,
-            ExtraCheck::V2Sequence => v2::run(cluster, rng).await,
+            ExtraCheck::V2Sequence => v2_sequence(cluster, rng).await,
             ExtraCheck::AlarmSequence => alarms::run(cluster, rng).await,
             ExtraCheck::RestartSequence => restarts::run(cluster, rng).await,
             ExtraCheck::FileSequence => files::run(cluster, rng).await,
             ExtraCheck::JwtSequence => jwt::run(cluster, rng, &log).await,
             ExtraCheck::ElectionSequence => elections::run(cluster, rng).await,
             ExtraCheck::SpaceSequence => space::run(cluster, rng, &plan).await,
-            ExtraCheck::PeerSequence => peers::run(cluster, rng, &log).await,
+            ExtraCheck::PeerSequence => peer_sequence(cluster, rng, &log).await,
             ExtraCheck::BackupSequence => backups::run(cluster, rng).await,
             _ => unreachable!("the check is not a sequence"),
         };
@@ -84,4 +84,14 @@ pub(super) fn simulate(
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         (checked, madsim::rand::random())
     })
+}
+
+async fn v2_sequence(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+    let mut model = v2::run(cluster, rng).await?;
+    v2_access::run(cluster, &mut model, rng).await
+}
+
+async fn peer_sequence(cluster: &mut SequenceCluster, rng: &mut Rng, log: &CapturedLog) -> Checked {
+    peers::run(cluster, rng, log).await?;
+    peers::learner::run(cluster, rng, log).await
 }

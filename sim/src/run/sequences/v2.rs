@@ -1,10 +1,9 @@
 //! The sequence of the v2 API: writes with every condition, directories, TTLs, listings, and watches from the past.
-//! Then a guest tries to learn values without the permission to read them, and [`v2_access`] follows.
+//! Then a guest tries to learn values without the permission to read them.
 
 use super::checked::{Checked, dump, expect};
 use super::cluster::SequenceCluster;
 use super::random::random_text;
-use super::v2_access;
 use super::v2_model::{EVENTS_MAX, KeyError, KeyWrite, SHORT_TTL, V2Model};
 use crate::run::plain_session::Session;
 use gatehouse::config::V2PermissionCheckMode;
@@ -22,7 +21,8 @@ const COMPARE_FAILED: u64 = 101;
 /// The responses of the member, or its error.
 pub(super) type Responses = Result<Vec<Value>, KeyError>;
 
-pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+/// Returns the model of the keys that remain.
+pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked<V2Model> {
     let member = cluster.add(1, 500);
     member.extras.http.v2 = Some(V2PermissionCheckMode::Apply);
     member.config.snapshot_count = rng.one_of(&[5, 10_000]);
@@ -97,7 +97,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     }
     write_without_read_permission(cluster, &session, &mut model, rng).await?;
     read_directory_or_plain_key(cluster, rng).await?;
-    v2_access::run(cluster, &mut model, rng).await
+    Ok(model)
 }
 
 pub(super) async fn current_index(session: &Session) -> Checked<u64> {

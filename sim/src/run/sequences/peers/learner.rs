@@ -44,7 +44,7 @@ struct Learner<'a> {
     answer: Option<oneshot::Sender<SnapshotProgress>>,
 }
 
-pub(super) async fn run(
+pub(in crate::run::sequences) async fn run(
     cluster: &mut SequenceCluster,
     rng: &mut Rng,
     log: &CapturedLog,

@@ -1,8 +1,8 @@
 //! The sequence of the peer protocol: the client takes the place of the leader, and sends a follower valid and invalid
 //! raft messages and snapshots. An invalid one must change nothing, or stop the member if it shows that data is lost.
-//! It then takes the place of a learner in another cluster ([`learner`]).
+//! It then takes the place of a learner in another cluster.
 
-mod learner;
+pub(super) mod learner;
 mod scripted_peer;
 mod snapshots;
 
@@ -54,7 +54,7 @@ pub(super) async fn run(
     start_members(cluster, log).await?;
     lead(cluster, rng).await?;
     cluster.members[1].crash();
-    learner::run(cluster, rng, log).await
+    Ok(())
 }
 
 /// Starts three members. The first one to start must say for whom it waits, every five seconds.
