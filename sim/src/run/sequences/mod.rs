@@ -4,6 +4,7 @@
 //! its own cluster with random flags, and one client whose calls rarely overlap, so a small sequential model predicts
 //! each response. That covers the calls, flags and operator's actions which a history cannot express.
 
+mod accounts;
 mod alarms;
 mod backups;
 mod checked;
@@ -69,7 +70,7 @@ pub(super) fn simulate(
             ExtraCheck::RestartSequence => restarts::run(cluster, rng).await,
             ExtraCheck::FileSequence => files::run(cluster, rng).await,
             ExtraCheck::JwtSequence => jwt::run(cluster, rng, &log).await,
-            ExtraCheck::ElectionSequence => elections::run(cluster, rng).await,
+            ExtraCheck::ElectionSequence => election_sequence(cluster, rng).await,
             ExtraCheck::SpaceSequence => space::run(cluster, rng, &plan).await,
             ExtraCheck::PeerSequence => peer_sequence(cluster, rng, &log).await,
             ExtraCheck::BackupSequence => backups::run(cluster, rng).await,
@@ -94,4 +95,9 @@ async fn v2_sequence(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
 async fn peer_sequence(cluster: &mut SequenceCluster, rng: &mut Rng, log: &CapturedLog) -> Checked {
     peers::run(cluster, rng, log).await?;
     peers::learner::run(cluster, rng, log).await
+}
+
+async fn election_sequence(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
+    elections::run(cluster, rng).await?;
+    accounts::run(cluster, rng).await
 }

@@ -14,10 +14,15 @@ use gatehouse::config::V2PermissionCheckMode;
 use gatehouse::pb::etcdserverpb::{self as pb, alarm_request::AlarmAction};
 use gatehouse_clients::rng::Rng;
 use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::time::timeout;
 use tonic::body::Body;
 
 const DENIED: &str = "permission denied";
 const WRONG_PASSWORD: &str = "authentication failed";
+
+/// Longer than the latency of the network, and shorter than the comparison of a password.
+const PATIENCE: Duration = Duration::from_millis(25);
 
 /// The paths that the user requests. Its patterns are `/a/*` and `/ab`.
 const TARGETS: [&str; 6] = ["/a/", "/a/", "/a/a", "/ab", "/a", "/_h"];
@@ -49,12 +54,12 @@ pub(super) async fn run(
     model: &mut V2Model,
     rng: &mut Rng,
 ) -> Checked {
-    cluster.step("add a user who may read /a/* and /ab");
+    cluster.step("add a user who may read /a/* and /ab, and write /a/*");
     let guest = cluster.members[0].connect();
     let root = with_password(&guest, "root", "root");
     let changes = [
         json!({ "role": "guest", "revoke": { "kv": { "write": ["*"] } } }),
-        json!({ "role": "reader", "permissions": { "kv": { "read": ["/a/*", "/ab"] } } }),
+        json!({ "role": "reader", "permissions": { "kv": { "read": ["/a/*", "/ab"], "write": ["/a/*"] } } }),
     ];
     root.put_json("/v2/auth/roles/guest", &changes[0]).await?;
     root.put_json("/v2/auth/roles/reader", &changes[1]).await?;
@@ -74,11 +79,12 @@ pub(super) async fn run(
         root,
     };
     for _ in 0..30 {
-        match rng.between(1, 20) {
+        match rng.between(1, 21) {
             1..=8 => it.write(cluster, rng).await?,
             9..=15 => it.read_or_watch(cluster, rng).await?,
             16 | 17 => it.change_user(cluster, rng).await?,
             18 => it.request_during_alarm(cluster, rng).await?,
+            19 => it.give_up(cluster).await?,
             _ => it.send_other_request(cluster, rng).await?,
         }
     }
@@ -111,9 +117,21 @@ impl AccessSequence<'_> {
     async fn write(&mut self, cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
         let mut write = random_write(random_path(rng), self.model, rng);
         write.ttl = write.ttl.map(|_| 1_000_000);
-        let (method, target) = (write.method, query(&write));
+        let (method, mut target) = (write.method, query(&write));
+        // `docs/v2.md`: the pattern "allows a read or write of `/app/` only if `/app` is not a plain key".
+        let is_of_user = write.path == "/a" && self.has_role && rng.chance(0.6);
+        let is_plain_key = (self.model.nodes.get("/a")).is_some_and(|node| node.value.is_some());
+        if is_of_user {
+            target.insert(write.path.len(), '/');
+        }
         let call = format!("V2{}{}", &method[..1], method[1..].to_lowercase());
         cluster.step(format_args!("{method} {target}"));
+        if is_of_user && (is_plain_key || method == "PUT" && !write.is_directory) {
+            let user = with_password(&self.guest, "user", &self.password);
+            let (status, _) = user.http(method, &format!("/v2/keys{target}")).await?;
+            expect("the status", status, 401)?;
+            return self.add_record(&call, "user", DENIED).await;
+        }
         if rng.chance(0.15) {
             let index = self.applied_index().await?;
             let sent = self.guest.http(method, &format!("/v2/keys{target}")).await;
@@ -125,7 +143,8 @@ impl AccessSequence<'_> {
             return self.add_record(&call, "", DENIED).await;
         }
         let expected = self.model.write(&write).map(|event| vec![event]);
-        self.send_permitted(&call, "root", (method, &target), expected)
+        let user = if is_of_user { "user" } else { "root" };
+        self.send_permitted(&call, user, (method, &target), expected)
             .await?;
         for watch in &mut self.watches {
             let path = watch.target.trim_end_matches('/');
@@ -246,6 +265,16 @@ impl AccessSequence<'_> {
                 false => self.watches.push(watch),
             }
         }
+        Ok(())
+    }
+
+    /// Gives up while the member compares a password. The record must still name the user.
+    async fn give_up(&mut self, cluster: &mut SequenceCluster) -> Checked {
+        cluster.step("give up during the check of the password");
+        let session = with_password(&self.guest, "user", "?");
+        let read = timeout(PATIENCE, session.http("GET", "/v2/keys/ab")).await;
+        expect("the response", read.ok(), None)?;
+        self.audited.push("null V2Get user unknown".to_owned());
         Ok(())
     }
 

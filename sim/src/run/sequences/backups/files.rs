@@ -17,7 +17,7 @@ const INDEX: u64 = 50;
 const PAGE_BYTES: u64 = 1024;
 
 /// A role of etcd with the name of a maintenance role, about which a restore must warn.
-const ROLE: &str = "gatehouse:backup";
+pub(super) const ROLE: &str = "gatehouse:backup";
 
 /// A key and its value.
 type Row = (Vec<u8>, Vec<u8>);
@@ -97,7 +97,13 @@ fn bolt_file(buckets: &Buckets) -> Vec<u8> {
 
 /// Returns a valid snapshot of etcd.
 pub(super) fn etcd_file(model: &KeyModel) -> Vec<u8> {
-    with_sha256(&bolt_file(&buckets(model, "finishedCompactRev")))
+    let mut buckets = buckets(model, "finishedCompactRev");
+    let role = authpb::Role {
+        name: ROLE.into(),
+        ..Default::default()
+    };
+    buckets.insert("authRoles", [(ROLE.into(), role.encode_to_vec())].into());
+    with_sha256(&bolt_file(&buckets))
 }
 
 /// At times returns a bucket, a row that makes it invalid, and a part of the error. `next` is the next revision.

@@ -4,11 +4,10 @@
 mod files;
 
 use super::checked::{Checked, dump, expect, expect_errors};
-use super::client::call;
 use super::cluster::{SequenceCluster, SequenceMember};
 use super::key_model::KeyModel;
 use crate::run::backup_file::{remarks_and_status, restore_to_new_disk, restored_state};
-use files::{Backup, etcd_file, random_etcd_backup, random_legacy_backup, random_model};
+use files::{Backup, ROLE, etcd_file, random_etcd_backup, random_legacy_backup, random_model};
 use gatehouse::node::RestoredMemberConfig;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::SimDisk;
@@ -138,11 +137,8 @@ async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Che
         let suspects = (1..)
             .zip(variants)
             .filter(|(_, number)| votes(number) == 1 && (running == 3 || check > 1));
-        let list = pb::AlarmRequest::default();
         let before = std::mem::replace(&mut index, session.member_status().await?.raft_index);
-        let alarms = call!(session, maintenance_client::MaintenanceClient, alarm, list)
-            .await?
-            .alarms;
+        let alarms = session.alarm(pb::AlarmRequest::default()).await?;
         let alarms = Vec::from_iter(alarms.iter().map(|it| (it.member_id, it.alarm())));
         expect(
             "the alarms",
@@ -155,5 +151,11 @@ async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Che
             expect("the last index, without new alarms", index, before)?;
         }
     }
-    Ok(())
+    cluster.step("grant the restored role, and ask for a backup");
+    // `docs/maintenance-roles.md`: a role from etcd is "an ordinary role, also after the upgrade".
+    session.add_user("user", false).await?;
+    session.grant_role("user", ROLE).await?;
+    session.enable_auth(&["root"]).await?;
+    let user = session.as_user("user", "user").await?;
+    expect_errors(user.read_backup().await, &["permission denied"]).map(drop)
 }
