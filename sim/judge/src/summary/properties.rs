@@ -230,7 +230,7 @@ const PROPERTIES: &[PropertyDescription] = &[
         id: "P34",
         name: "sequential behaviour",
         headline: "a step of a sequence had the wrong result",
-        rule: "if calls and an operator's actions do not overlap, each has the result that the manual describes",
+        rule: "every call and every action of an operator has the result that the manual describes",
     },
     PropertyDescription {
         id: "scenario",
