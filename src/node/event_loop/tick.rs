@@ -74,7 +74,7 @@ impl EventLoop {
         let due = before.read_ticks.map(|ticks| (ticks + 1) % RETRY_TICKS);
         assert!(
             now.read_ticks.is_none() || now.read_ticks == due && !self.barriers.is_abandoned(),
-            "a read must be repeated periodically, but only while somebody waits for it"
+            "a ReadIndex request must be retried periodically, and only while it has a caller"
         );
         assert_eq!(
             now.slow_reads - before.slow_reads,

@@ -7,7 +7,6 @@ use super::cluster::SequenceCluster;
 use crate::run::plain_session::Session;
 use futures_util::future::join_all;
 use gatehouse::pb::{authpb::UserAddOptions, etcdserverpb as pb};
-use gatehouse::state::PasswordHash;
 use gatehouse_clients::rng::Rng;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -77,8 +76,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
             cluster.step("reset the password of root");
             let member = &mut cluster.members[0];
             member.stop().await?;
-            let hash = bcrypt::hash_with_salt(ROOT, 4, [7; 16]).expect("the cost is valid");
-            member.extras.root_password = Some(PasswordHash(hash.to_string().into()));
+            member.set_root_password(ROOT);
             session = member.start().await?;
             // `docs/recovery.md` names another remedy "If `root` was created with `--no-password`".
             model.revision += u64::from(model.user == Some(true));

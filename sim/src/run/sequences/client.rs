@@ -4,6 +4,7 @@ use super::checked::Checked;
 use crate::run::plain_session::Session;
 use gatehouse::pb::{authpb, etcdserverpb as pb};
 use http_body_util::BodyExt as _;
+use pb::alarm_request::AlarmAction;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::body::Body;
@@ -163,6 +164,16 @@ impl Session {
     pub(super) async fn alarm(&self, request: pb::AlarmRequest) -> Checked<Vec<pb::AlarmMember>> {
         let response = call!(self, maintenance_client::MaintenanceClient, alarm, request);
         Ok(response.await?.alarms)
+    }
+
+    /// Raises or disarms `alarm` for the first member.
+    pub(super) async fn set_alarm(&self, alarm: pb::AlarmType, action: AlarmAction) -> Checked {
+        let request = pb::AlarmRequest {
+            action: action.into(),
+            member_id: 1,
+            alarm: alarm.into(),
+        };
+        self.alarm(request).await.map(drop)
     }
 
     pub(super) async fn defragment(&self) -> Checked {

@@ -7,6 +7,7 @@ use gatehouse::credential::jwt::Jwt;
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::platform::{Channel, ChannelOptions, Clock, Disk, SimClock, SimDataFile, SimDisk};
 use gatehouse::server::{MemberDependencies, MemberTlsConfig, run_with};
+use gatehouse::state::PasswordHash;
 use gatehouse_madsim::{CLIENT_PORT, Machine, settings};
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
@@ -325,6 +326,12 @@ impl SequenceMember {
         for (file, copy) in FILES.into_iter().zip(copies) {
             self.machine.disk().copy_file(file, copy);
         }
+    }
+
+    /// Makes the member reset the password of `root`, from its next start on.
+    pub(super) fn set_root_password(&mut self, password: &str) {
+        let hash = bcrypt::hash_with_salt(password, 4, [7; 16]).expect("the cost is valid");
+        self.extras.root_password = Some(PasswordHash(hash.to_string().into()));
     }
 
     /// Makes the member record every call, from its next start on.

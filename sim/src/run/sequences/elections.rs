@@ -170,13 +170,6 @@ impl ElectionSequence {
             self.root.clone(),
             rng.one_of(&[pb::AlarmType::None, Nospace, Corrupt]),
         );
-        let change = |action: pb::alarm_request::AlarmAction| {
-            root.alarm(pb::AlarmRequest {
-                action: action.into(),
-                member_id: 1,
-                alarm: alarm.into(),
-            })
-        };
         let leases = || {
             call!(
                 root,
@@ -187,7 +180,7 @@ impl ElectionSequence {
         };
         let (before, place) = (leases().await?.leases, self.queue.len());
         if alarm == Nospace {
-            change(Activate).await?;
+            root.set_alarm(alarm, Activate).await?;
             self.campaign(cluster, user, (0, value)).await?;
             let result = self.queue.remove(place).result().await;
             expect_errors(result, &["database space exceeded"])?;
@@ -199,11 +192,11 @@ impl ElectionSequence {
                 "the waiter gives up; alarm: {}",
                 alarm.as_str_name()
             ));
-            change(Activate).await?;
+            root.set_alarm(alarm, Activate).await?;
             self.queue.remove(place).call.abort();
             sleep(SETTLE_TIME).await;
         }
-        change(Deactivate).await?;
+        root.set_alarm(alarm, Deactivate).await?;
         sleep(SETTLE_TIME).await;
         expect("the list of leases", leases().await?.leases, before)
     }

@@ -11,7 +11,7 @@ use super::v2_model::V2Model;
 use crate::run::plain_session::Session;
 use base64::Engine as _;
 use gatehouse::config::V2PermissionCheckMode;
-use gatehouse::pb::etcdserverpb::{self as pb, alarm_request::AlarmAction};
+use gatehouse::pb::etcdserverpb::{AlarmType::Corrupt, alarm_request::AlarmAction};
 use gatehouse_clients::rng::Rng;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -120,7 +120,7 @@ impl AccessSequence<'_> {
         let (method, mut target) = (write.method, query(&write));
         // `docs/v2.md`: the pattern "allows a read or write of `/app/` only if `/app` is not a plain key".
         let is_of_user = write.path == "/a" && self.has_role && rng.chance(0.6);
-        let is_plain_key = (self.model.nodes.get("/a")).is_some_and(|node| node.value.is_some());
+        let is_plain_key = self.model.is_plain_key("/a");
         if is_of_user {
             target.insert(write.path.len(), '/');
         }
@@ -194,7 +194,7 @@ impl AccessSequence<'_> {
             "GET {request}; right password: {}",
             password.is_some()
         ));
-        let is_plain_key = (self.model.nodes.get(path)).is_some_and(|node| node.value.is_some());
+        let is_plain_key = self.model.is_plain_key(path);
         let is_permitted = self.has_role
             && !["/a", "/_h"].contains(&target)
             && (is_watch || target != "/a/" || !is_plain_key);
@@ -290,21 +290,13 @@ impl AccessSequence<'_> {
             ("PUT", "/v2/keys/a?value=1", "V2Put"),
         ]);
         cluster.step(format_args!("{method} {target} during the alarm CORRUPT"));
-        let change = |action: AlarmAction| pb::AlarmRequest {
-            action: action.into(),
-            member_id: 1,
-            alarm: pb::AlarmType::Corrupt.into(),
-        };
-        self.guest.alarm(change(AlarmAction::Activate)).await?;
+        self.guest.set_alarm(Corrupt, AlarmAction::Activate).await?;
         let (_, body) = self.root.http(method, target).await?;
         if !body.contains("corrupt") {
             return Err(format!("the response is `{body}`"));
         }
         self.add_record(call, "root", "failed").await?;
-        self.guest
-            .alarm(change(AlarmAction::Deactivate))
-            .await
-            .map(drop)
+        self.guest.set_alarm(Corrupt, AlarmAction::Deactivate).await
     }
 
     /// Sends a request below `/v2/auth` that changes nothing. Only an administrator may learn what is wrong with it.

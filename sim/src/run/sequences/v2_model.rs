@@ -88,6 +88,12 @@ impl V2Model {
         }
     }
 
+    pub(super) fn is_plain_key(&self, path: &str) -> bool {
+        self.nodes
+            .get(path)
+            .is_some_and(|node| node.value.is_some())
+    }
+
     pub(super) fn read(&self, path: &str, is_recursive: bool) -> Result<Value, KeyError> {
         self.find(path)?;
         let depth = if is_recursive { usize::MAX } else { 1 };

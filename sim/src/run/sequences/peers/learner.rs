@@ -27,7 +27,7 @@ const LEARNER_PORT: u16 = 2381;
 /// tick, or a snapshot".
 const BULK_BYTES: usize = 1 << 10;
 
-/// How often in a row the receiver of a snapshot may ask for the same part again.
+/// Maximum number of consecutive requests for the same part of a snapshot.
 const REPEATS_MAX: usize = 8;
 
 struct Learner<'a> {

@@ -15,7 +15,6 @@ use crate::run::plain_session::Session;
 use gatehouse::config::V2PermissionCheckMode;
 use gatehouse::credential::jwt::Jwt;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse::state::PasswordHash;
 use gatehouse_clients::rng::Rng;
 use madsim::net::NetSim;
 use snapshot_counter::SnapshotCounter;
@@ -446,9 +445,8 @@ impl RestartSequence<'_> {
             .step(format_args!("reset the password of root at n{}", at + 1));
         let old = self.log_in(at + 1).await?;
         self.password += "!";
-        let hash = bcrypt::hash_with_salt(&self.password, 4, [7; 16]).expect("the cost is valid");
         self.member(at).end(rng.chance(0.5)).await?;
-        self.member(at).extras.root_password = Some(PasswordHash(hash.to_string().into()));
+        self.cluster.members[at].set_root_password(&self.password);
         self.start([at]).await?;
         self.member(at).extras.root_password = None;
         expect_errors(
