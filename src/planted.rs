@@ -389,6 +389,8 @@ bugs! {
     WatchOutlivesStream = "watch-outlives-stream" [P27],
     /// A deletion without a key passes validation.
     EmptyKeyDeleted = "empty-key-deleted" [P28],
+    /// A put with a lease fails validation if it keeps the key's value.
+    ValidPutRejected = "valid-put-rejected" [P1],
     /// The leader expires a lease although its renewal is waiting at a member that applies a large deletion.
     DeletionExpiresLeases = "deletion-expires-leases" [P21],
     /// The last step of a defragmentation copies all changed rows on the event loop and without heartbeats, even after

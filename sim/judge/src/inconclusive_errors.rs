@@ -1,5 +1,6 @@
 //! Error responses that reveal nothing about the replicated state.
 
+use crate::malformed_requests::may_have_defect;
 use crate::model::{Refusal, sets_too_long_password};
 use crate::record::Op;
 
@@ -10,16 +11,6 @@ const TRANSIENT_CODES: [&str; 5] = [
     "DeadlineExceeded",
     "Cancelled",
     "Aborted",
-];
-
-/// Errors for malformed requests. They do not depend on the state.
-const VALIDATION_ERRORS: [&str; 6] = [
-    "lease is provided",
-    "key is not provided",
-    "value is provided",
-    "duplicate key given in txn request",
-    "too many operations in txn request",
-    "request is too large",
 ];
 
 /// Error that a learner returns for a request that it does not serve. The checker verifies separately that the member
@@ -44,7 +35,7 @@ pub(crate) fn is_inconclusive(op: &Op, code: &str, message: &str) -> bool {
         // etcd uses this text both for an empty name in UserAdd and for an anonymous caller.
         return matches!(op, Op::UserAdd { user, .. } if user.is_empty());
     }
-    VALIDATION_ERRORS.contains(&text)
+    may_have_defect(op, text) == Some(true)
         || (text == Refusal::PasswordTooLong.text() && sets_too_long_password(op))
         || text == LEARNER
         || QUEUE_ERRORS.contains(&text)

@@ -10,6 +10,7 @@ use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::is_inconclusive;
+use crate::malformed_requests::may_have_defect;
 use crate::model::Refusal;
 use crate::record::{Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,6 +51,14 @@ impl RejectedCallChecker {
             if evidence.log.deciding_entry(call.number).is_some()
                 || is_inconclusive(call.op, code, message)
             {
+                continue;
+            }
+            if may_have_defect(call.op, message) == Some(false) {
+                let sentence = format!(
+                    "{} was refused with `{message}`, but the request does not have that defect",
+                    describe::call(call)
+                );
+                findings.violation(end.event, "P1", &sentence, vec![call.number]);
                 continue;
             }
             let Some(refusal) = Refusal::from_message(message) else {

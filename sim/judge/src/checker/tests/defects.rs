@@ -316,25 +316,30 @@ fn contradictory_event_from_a_member_gives_an_undecided_verdict() {
     );
 }
 
+/// Returns a history whose only call is a put of `key` that fails.
+fn refused_put(key: &str, code: &str, message: &str) -> History {
+    let mut script = TestHistoryBuilder::new();
+    let call = script.invoke("a", 1, None, put(key, "1"));
+    let (code, message) = (code.into(), message.into());
+    let outcome = Outcome::Refused { code, message };
+    script.push(HistoryEventKind::Return { call, outcome });
+    script.history()
+}
+
 #[test]
 fn error_response_gives_an_undecided_verdict_only_if_the_error_is_unrecognised() {
-    let refuse = |code: &str, message: &str| {
-        let mut script = TestHistoryBuilder::new();
-        let call = script.invoke("a", 1, None, put("x", "1"));
-        let (code, message) = (code.into(), message.into());
-        let outcome = Outcome::Refused { code, message };
-        script.push(HistoryEventKind::Return { call, outcome });
-        script.history()
-    };
     assert_undecided(
-        &refuse("Internal", "etcdserver: oops"),
+        &refused_put("x", "Internal", "etcdserver: oops"),
         "refused with `etcdserver: oops`",
     );
-    assert_passes(&refuse("Unavailable", "etcdserver: no leader"));
-    assert_passes(&refuse(
-        "InvalidArgument",
-        "etcdserver: key is not provided",
-    ));
+    assert_passes(&refused_put("x", "Unavailable", "etcdserver: no leader"));
+}
+
+#[test]
+fn valid_request_must_not_be_rejected_as_malformed() {
+    let refused = |key| refused_put(key, "InvalidArgument", "etcdserver: key is not provided");
+    assert_passes(&refused(""));
+    assert_violates(&refused("x"), "P1", &[1], &["does not have that defect"]);
 }
 
 #[test]
