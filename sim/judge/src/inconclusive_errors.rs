@@ -1,7 +1,6 @@
 //! Error responses that reveal nothing about the replicated state.
 
-use crate::malformed_requests::may_have_defect;
-use crate::model::{Refusal, sets_too_long_password};
+use crate::model::{Refusal, may_have_defect, sets_too_long_password};
 use crate::record::Op;
 
 /// gRPC codes of transient failures: the cluster could not serve the request at that moment.

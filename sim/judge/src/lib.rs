@@ -87,7 +87,6 @@ mod clocks;
 
 // The reference model of etcd's behaviour.
 mod inconclusive_errors;
-mod malformed_requests;
 mod model;
 mod reply_comparison;
 

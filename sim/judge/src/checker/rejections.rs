@@ -10,8 +10,7 @@ use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::is_inconclusive;
-use crate::malformed_requests::may_have_defect;
-use crate::model::Refusal;
+use crate::model::{Refusal, may_have_defect, why_unexplained};
 use crate::record::{Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -55,8 +54,9 @@ impl RejectedCallChecker {
             }
             if may_have_defect(call.op, message) == Some(false) {
                 let sentence = format!(
-                    "{} was refused with `{message}`, but the request does not have that defect",
-                    describe::call(call)
+                    "{} was refused with `{message}`, {}",
+                    describe::call(call),
+                    why_unexplained(call.op, message)
                 );
                 findings.violation(end.event, "P1", &sentence, vec![call.number]);
                 continue;

@@ -12,7 +12,7 @@ use super::requirements::{self, CallAuthorisationCategory, RequiredPermission};
 use super::rules::ToleratedServerBehaviour;
 use crate::calls::Call;
 use crate::inconclusive_errors::is_inconclusive;
-use crate::model::{AuthAccounts, Refusal};
+use crate::model::{AuthAccounts, Refusal, why_unexplained};
 use crate::record::{Op, Outcome};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
@@ -116,13 +116,8 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             && call.error().is_none()
             && !is_inconclusive(call.op, code, message)
         {
-            let message = message.escape_debug();
-            findings.add_uncheckable(
-                call,
-                &format!(
-                    "was refused with `{message}`, an error that the checker's model does not know"
-                ),
-            );
+            let (why, message) = (why_unexplained(call.op, message), message.escape_debug());
+            findings.add_uncheckable(call, &format!("was refused with `{message}`, {why}"));
         }
         if call.reply().is_none() && call.error().is_none() {
             return false;

@@ -3,7 +3,7 @@
 
 use crate::calls::NEVER;
 use crate::inconclusive_errors::is_inconclusive;
-use crate::model::Refusal;
+use crate::model::{Refusal, why_unexplained};
 use crate::operations::{is_read, leaf_ops};
 use crate::record::{History, HistoryEventKind, Op, Outcome, Reply, SimpleTokenSettings};
 use crate::words;
@@ -258,11 +258,12 @@ fn classify_outcome<'h>(
             Some(refusal) => CallOutcomeForLinearization::Refused(refusal),
             None => {
                 let sentence = format!(
-                    "call {} ({} {}) was refused with `{}`, an error that the checker's model does not know",
+                    "call {} ({} {}) was refused with `{}`, {}",
                     call.number,
                     call.client,
                     words::describe_op(call.op),
-                    message.escape_debug()
+                    message.escape_debug(),
+                    why_unexplained(call.op, message)
                 );
                 let call = call.number;
                 return Err(UnsupportedCall { sentence, call });

@@ -1,6 +1,6 @@
 //! The errors with which a server rejects a malformed request, whatever its state.
 
-use crate::model::KeyRange;
+use super::KeyRange;
 use crate::operations::{key_accesses, leaf_ops};
 use crate::record::Op;
 
@@ -22,6 +22,14 @@ pub(crate) fn may_have_defect(op: &Op, message: &str) -> Option<bool> {
         "request is too large" => true,
         _ => return None,
     })
+}
+
+/// Says why the reference model cannot explain the error `message`, as the end of a sentence.
+pub(crate) fn why_unexplained(op: &Op, message: &str) -> &'static str {
+    match may_have_defect(op, message) {
+        Some(false) => "but the request does not have that defect",
+        _ => "an error that the checker's model does not know",
+    }
 }
 
 /// Whether two operations of one branch write the same key, and one of them is a put. A server accepts some of these
