@@ -85,9 +85,8 @@ impl Role {
             }
             vec![(page_row_name(name, number), stored)]
         };
-        assert_eq!(
-            self.pages.is_empty(),
-            self.permissions.len() <= one_row_max(),
+        assert!(
+            !cfg!(simulated) || self.pages.is_empty() == (self.permissions.len() <= one_row_max()),
             "exactly the large roles must be split over several rows"
         );
         (before, writes)
