@@ -285,3 +285,21 @@ fn report_tells_a_generated_plan_from_its_edited_copy() {
     let summary = simulate(report.path(), &["report", &file("")]);
     assert_eq!(summary.status.code(), Some(1), "{}", stdout(&summary));
 }
+
+#[test]
+fn passing_run_of_an_edited_scenario_keeps_its_own_plan() {
+    let directory = tempfile::tempdir().unwrap();
+    let original = include_str!("../../../scenarios/single-member.toml");
+    let file = directory.path().join("edited.toml");
+    for (tuning, is_kept) in [("", false), ("[tuning]\njournal_records = 1\n", true)] {
+        std::fs::write(&file, format!("{original}\n{tuning}")).unwrap();
+        for command in ["run", "replay"] {
+            let report = tempfile::tempdir().unwrap();
+            let arguments = [command, file.to_str().unwrap(), "--seed", "1"];
+            let output = simulate(report.path(), &arguments);
+            assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+            let plan = report.path().join("single-member-1.toml");
+            assert_eq!(plan.exists(), is_kept, "{command}");
+        }
+    }
+}

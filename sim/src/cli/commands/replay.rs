@@ -8,7 +8,6 @@ use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::member_states;
 use crate::cli::report_directory::keep_plan;
-use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::run::run;
 use std::io::Write;
 use std::time::Duration;
@@ -44,7 +43,7 @@ pub(crate) fn execute(
             report.warn(&warning, ExitStatus::Success);
         }
         let history = report.add_run(&run, &selected.replay_args(&run))?;
-        if let Some(history) = history.filter(|_| run.verdict.kind != VerdictKind::Ok) {
+        if let Some(history) = history {
             keep_plan(&history, &spec.plan)?;
         }
         if let Some(until) = until {

@@ -88,6 +88,8 @@ pub(crate) fn execute(
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let scenarios = scenarios(files, args)?;
+    // A given file may have the name of a scenario, but another plan.
+    let may_be_edited = !files.is_empty();
     let mut work = run_specs(&scenarios, seed_args, args);
     if args.backwards {
         work.reverse();
@@ -106,7 +108,7 @@ pub(crate) fn execute(
         let stored = report
             .add_run(&run, &replay_args)
             .and_then(|history| match history {
-                Some(history) if run.verdict.kind != VerdictKind::Ok => {
+                Some(history) if may_be_edited || run.verdict.kind != VerdictKind::Ok => {
                     Ok(keep_plan(&history, &spec.plan)?)
                 }
                 _ => Ok(()),
