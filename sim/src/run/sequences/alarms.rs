@@ -167,9 +167,11 @@ impl AlarmSequence {
         ]);
         cluster.step(format_args!("write with the token {}", dump(token)));
         self.caller.token = token.map(str::to_owned);
+        let is_full = self.used_bytes().await? + 1 >= self.quota || self.has(Nospace);
+        let errors = Vec::from_iter([error].into_iter().chain(is_full.then_some(NO_SPACE)));
         let index = self.root.member_status().await?.raft_index;
         for _ in 0..WRITES {
-            expect_errors(self.caller.write("a", "").await, &[error, NO_SPACE])?;
+            expect_errors(self.caller.write("a", "").await, &errors)?;
         }
         // The member may also refresh the tokens meanwhile.
         match self.root.member_status().await?.raft_index - index {
