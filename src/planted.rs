@@ -390,7 +390,7 @@ bugs! {
     /// A deletion without a key passes validation.
     EmptyKeyDeleted = "empty-key-deleted" [P28],
     /// A put with a lease fails validation if it keeps the key's value.
-    ValidPutRejected = "valid-put-rejected" [P1],
+    ValidPutRejected = "valid-put-rejected" [P28],
     /// The leader expires a lease although its renewal is waiting at a member that applies a large deletion.
     DeletionExpiresLeases = "deletion-expires-leases" [P21],
     /// The last step of a defragmentation copies all changed rows on the event loop and without heartbeats, even after

@@ -58,7 +58,7 @@ impl RejectedCallChecker {
                     describe::call(call),
                     why_unexplained(call.op, message)
                 );
-                findings.violation(end.event, "P1", &sentence, vec![call.number]);
+                findings.violation(end.event, "P28", &sentence, vec![call.number]);
                 continue;
             }
             let Some(refusal) = Refusal::from_message(message) else {

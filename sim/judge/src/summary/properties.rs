@@ -193,8 +193,8 @@ const PROPERTIES: &[PropertyDescription] = &[
     PropertyDescription {
         id: "P28",
         name: "invalid requests",
-        headline: "an invalid request did not get its error",
-        rule: "a malformed request is rejected with the error that names its defect",
+        headline: "an invalid request did not get its error, or a valid one did",
+        rule: "a malformed request is rejected with the error that names its defect, and no other request is",
     },
     PropertyDescription {
         id: "P29",

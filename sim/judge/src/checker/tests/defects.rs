@@ -339,7 +339,7 @@ fn error_response_gives_an_undecided_verdict_only_if_the_error_is_unrecognised()
 fn valid_request_must_not_be_rejected_as_malformed() {
     let refused = |key| refused_put(key, "InvalidArgument", "etcdserver: key is not provided");
     assert_passes(&refused(""));
-    assert_violates(&refused("x"), "P1", &[1], &["does not have that defect"]);
+    assert_violates(&refused("x"), "P28", &[1], &["does not have that defect"]);
 }
 
 #[test]
