@@ -118,7 +118,7 @@ impl AccessSequence<'_> {
         let mut write = random_write(random_path(rng), self.model, rng);
         write.ttl = write.ttl.map(|_| 1_000_000);
         let (method, mut target) = (write.method, query(&write));
-        // `docs/v2.md`: the pattern "allows a read or write of `/app/` only if `/app` is not a plain key".
+        // `docs/v2.md`: the pattern allows `/app/` "only if `/app` neither is nor becomes a plain key".
         let is_of_user = write.path == "/a" && self.has_role && rng.chance(0.6);
         let is_plain_key = self.model.is_plain_key("/a");
         if is_of_user {
