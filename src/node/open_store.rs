@@ -46,7 +46,7 @@ pub(super) async fn open_as(
     may_create: bool,
     disk: &Disk,
 ) -> Result<(Storage, LoadedStore, DatabaseCommitCounter), MemberError> {
-    let backend = disk.backend().map_err(MemberError::Disk)?;
+    let backend = disk.member_backend().map_err(MemberError::Disk)?;
     let counter = DatabaseCommitCounter::read(&disk.register()).map_err(MemberError::Disk)?;
     let identity = StoreOpenOrCreateOptions {
         cluster_id,

@@ -110,6 +110,23 @@ impl Disk {
         }
     }
 
+    /// Opens the database file like [`Disk::backend`], for a caller that will call [`Disk::mark_initialised`]. A
+    /// simulated disk then discards a database that was never marked, as a real disk always does.
+    pub(crate) fn member_backend(&self) -> io::Result<DiskFile> {
+        let backend = self.backend()?;
+        #[cfg(simulated)]
+        if let RealOrSimulatedDisk::Simulated(disk) = &self.0 {
+            let mut state = disk.state();
+            if state.files[state.store].visible.is_empty() {
+                state.is_store_unfinished = true;
+            } else if state.is_store_unfinished {
+                drop(state);
+                redb::StorageBackend::set_len(&backend, 0)?;
+            }
+        }
+        Ok(backend)
+    }
+
     /// Opens the write-ahead log (journal), a file next to the database. The member appends its writes to the journal
     /// and syncs the journal. This makes the writes durable without waiting for the next sync of the database.
     ///
@@ -251,7 +268,10 @@ impl Disk {
         match &self.0 {
             RealOrSimulatedDisk::File(path) => file::mark_initialised(path),
             #[cfg(simulated)]
-            RealOrSimulatedDisk::Simulated(_) => Ok(()),
+            RealOrSimulatedDisk::Simulated(disk) => {
+                disk.state().is_store_unfinished = false;
+                Ok(())
+            }
         }
     }
 

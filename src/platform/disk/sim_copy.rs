@@ -22,7 +22,10 @@ impl SimDisk {
     pub fn copy_file(&self, file: SimDataFile, from: &SimDisk) {
         let (mut own, other) = (self.state(), from.state());
         let (to, from) = match file {
-            SimDataFile::Store => (own.store, other.store),
+            SimDataFile::Store => {
+                own.is_store_unfinished = other.is_store_unfinished;
+                (own.store, other.store)
+            }
             SimDataFile::Journal => (JOURNAL, JOURNAL),
             SimDataFile::Blobs => (BLOBS, BLOBS),
             SimDataFile::Counter => return own.register.copy_from(&other.register),

@@ -86,6 +86,8 @@ pub(super) struct SimDiskState {
     /// The file that would be the database after a power cut. It is normally `store`, the current database file. After
     /// a new file has been renamed to the database, it stays the old file until the rename is durable.
     durable_store: SimFileId,
+    /// Whether a member has begun to create the database and has not finished. A real file then has a temporary name.
+    pub(super) is_store_unfinished: bool,
     /// File syncs and renames that have been issued but are not durable yet, oldest first.
     pending_changes: VecDeque<PendingDiskChange>,
     /// Sequence number of the oldest change in `pending_changes`, the queue of syncs and renames that are not durable
@@ -134,6 +136,7 @@ impl SimDisk {
             files: empty_files(),
             store: FIRST_STORE,
             durable_store: FIRST_STORE,
+            is_store_unfinished: false,
             pending_changes: VecDeque::new(),
             first_pending_sequence: 0,
             spare: Vec::new(),
@@ -239,6 +242,7 @@ impl SimDisk {
         state.pending_changes.clear();
         state.files = empty_files();
         (state.store, state.durable_store) = (FIRST_STORE, FIRST_STORE);
+        state.is_store_unfinished = false;
         state.register.wipe();
         state.blocks_max = None;
     }
