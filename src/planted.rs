@@ -447,6 +447,8 @@ bugs! {
     LeaseCheckpointB = "lease-checkpoint/b" [P34],
     /// A member that catches up by the log ignores the checkpoints of the renewals that it has missed.
     LeaseCheckpointC = "lease-checkpoint/c" [P34],
+    /// A restarted member reports a lease's remaining time without asking its peers, and so overstates it.
+    LateLeaseDeadlineReported = "late-lease-deadline-reported" [P34],
     /// A start writes to the store and the journal before the commit counter refuses them.
     RefusedStartWrites = "refused-start-writes" [P34],
     /// The leader waits for ever for a snapshot transfer that it has aborted because the receiver's URLs changed.

@@ -2,6 +2,7 @@
 
 use super::conf_change::{ProposalRejection, conf_change};
 use super::event::EventLoopInput;
+use super::lease_correction::DeadlineCorrector;
 use super::proposal::send_state::ProposalSendState;
 use super::proposal::{Proposal, ProposalOutcome};
 use super::shared::SharedNodeState;
@@ -43,6 +44,7 @@ struct NodeInner {
     events: mpsc::Sender<EventLoopInput>,
     view: WatchChannelReceiver<Arc<ReadView>>,
     status: watch::Receiver<NodeStatus>,
+    lease_corrector: DeadlineCorrector,
     common: SharedNodeState,
     startup: StartupCatchUpTracker,
     proposals: Semaphore,
@@ -108,6 +110,7 @@ impl Node {
                 events,
                 view,
                 status,
+                lease_corrector: DeadlineCorrector::new(&common),
                 common,
                 startup,
                 proposals: Semaphore::new(PROPOSALS_WAITING_MAX),
@@ -187,6 +190,15 @@ impl Node {
     /// not know the lease.
     pub fn lease_time_left(&self, id: i64) -> Option<Duration> {
         self.inner.common.lease_clock.remaining_time(id)
+    }
+
+    /// Like [`Node::lease_time_left`], but first asks the peers if this member's deadline may be too late.
+    pub(crate) async fn corrected_lease_time_left(&self, id: i64) -> Option<Duration> {
+        let (corrector, leader) = (&self.inner.lease_corrector, self.status().leader);
+        corrector
+            .correct(id, self.config(), &self.view(), leader)
+            .await;
+        self.lease_time_left(id)
     }
 
     /// Acts as a read barrier: returns a snapshot of the state that contains every write that was acknowledged before

@@ -19,6 +19,7 @@ mod failure;
 mod handle;
 mod join;
 mod lease;
+mod lease_correction;
 mod log;
 mod member;
 mod open_store;

@@ -7,7 +7,7 @@ use super::token::uses::RecentlyUsedTokens;
 use super::{OpenWatches, ReadView};
 use crate::config::Config;
 use crate::metrics::MemberMetrics;
-use crate::platform::{Clock, WatchChannelReceiver};
+use crate::platform::{ClientTls, Clock, WatchChannelReceiver};
 use crate::state::Version;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -19,6 +19,7 @@ pub(super) struct SharedNodeState {
     pub(super) request_ids: Arc<RequestIdGenerator>,
     pub(super) token_uses: Arc<RecentlyUsedTokens>,
     pub(super) lease_clock: Arc<SharedLeaseDeadlines>,
+    pub(super) peer_tls: Option<ClientTls>,
     pub(super) watches: Arc<OpenWatches>,
     pub(super) digests: Arc<StateHashHistory>,
     pub(super) metrics: Arc<MemberMetrics>,
@@ -43,12 +44,14 @@ impl SharedNodeState {
         boot_nonce: u64,
         clock: &Clock,
         defragments: WatchChannelReceiver<bool>,
+        peer_tls: Option<ClientTls>,
     ) -> SharedNodeState {
         let state = &first.state;
         SharedNodeState {
             request_ids: Arc::new(RequestIdGenerator::from(boot_nonce)),
             token_uses: Arc::default(),
             lease_clock: Arc::new(SharedLeaseDeadlines::new(clock.clone(), state)),
+            peer_tls,
             digests: Arc::new(StateHashHistory::new(&state.meta())),
             watches: Arc::new(OpenWatches::new(first, config.watch.rechecks)),
             metrics: Arc::default(),

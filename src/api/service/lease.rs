@@ -72,7 +72,7 @@ impl Api {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let lease = view.state.lease(&caller, message.id, message.keys)?;
         let (ttl, granted_ttl, keys) = match lease {
-            Some((lease, keys)) => (self.seconds_left(message.id), lease.ttl, keys),
+            Some((lease, keys)) => (self.seconds_left(message.id).await, lease.ttl, keys),
             None => (-1, 0, Vec::new()),
         };
         Ok(pb::LeaseTimeToLiveResponse {
@@ -98,11 +98,11 @@ impl Api {
         })
     }
 
-    /// Returns the remaining TTL of a lease in whole seconds, by this member's clock. It is 0 for a lease that has
+    /// Returns the remaining TTL of a lease in whole seconds. It is 0 for a lease that has
     /// expired but is not revoked yet.
-    fn seconds_left(&self, id: i64) -> i64 {
-        let left = self.node.lease_time_left(id).unwrap_or_default();
-        i64::try_from(left.as_secs()).unwrap_or(i64::MAX)
+    async fn seconds_left(&self, id: i64) -> i64 {
+        let left = self.node.corrected_lease_time_left(id).await;
+        i64::try_from(left.unwrap_or_default().as_secs()).unwrap_or(i64::MAX)
     }
 }
 

@@ -449,9 +449,11 @@ impl EventLoop {
                 self.assert_started_afresh();
             }
         }
-        self.lease_keeper.applied(results.leases);
+        let index = self.applier.state.meta().applied_index;
+        self.lease_keeper.applied(results.leases, index);
         if results.term_began {
-            self.lease_keeper.term_began();
+            let first = self.status.borrow().applied_index + 1;
+            self.lease_keeper.term_began(first..=index);
         }
         if results.members_changed {
             let closed = self.peers.set_members(self.applier.state.members());
@@ -460,7 +462,6 @@ impl EventLoop {
         self.peers.set_cluster_version(self.applier.state.version());
         window::pass(ServerDelayPoint::CommitToPublish, self.raft.raft.id).await;
         let state = self.applier.state.clone();
-        let index = state.meta().applied_index;
         let values = self.applier.storage.reader()?;
         let view = Arc::new(ReadView {
             state,

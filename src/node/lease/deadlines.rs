@@ -14,9 +14,11 @@ pub(in crate::node) struct LeaseDeadlines {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct TrackedLease {
-    record: LeaseRecord,
-    deadline: Duration,
+pub(super) struct TrackedLease {
+    pub(super) record: LeaseRecord,
+    pub(super) deadline: Duration,
+    /// If the deadline may be later than those of other members, the applied index at which it was set.
+    pub(super) set_late_at: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,17 +35,24 @@ impl LeaseDeadlines {
     pub(in crate::node) fn restore(
         now: Duration,
         leases: BTreeMap<i64, LeaseRecord>,
+        applied_index: u64,
     ) -> LeaseDeadlines {
         let mut deadlines = LeaseDeadlines::default();
         for (id, record) in leases {
-            deadlines.applied(now, id, Some(record));
+            deadlines.applied(now, id, Some(record), Some(applied_index));
         }
         deadlines
     }
 
     /// Updates the deadline of lease `id` after an applied log entry has changed the lease. A `record` of `None` means
-    /// that the lease was deleted.
-    pub(in crate::node) fn applied(&mut self, now: Duration, id: i64, record: Option<LeaseRecord>) {
+    /// that the lease was deleted. `set_late_at` is the applied index if a renewal may have been made long ago.
+    pub(in crate::node) fn applied(
+        &mut self,
+        now: Duration,
+        id: i64,
+        record: Option<LeaseRecord>,
+        set_late_at: Option<u64>,
+    ) {
         let known = self.leases.get(&id).copied();
         let Some(record) = record else {
             if let Some(known) = known {
@@ -54,12 +63,28 @@ impl LeaseDeadlines {
             return;
         };
         let same_renewal = known.filter(|known| known.record.renewed_index == record.renewed_index);
-        let deadline = match same_renewal {
+        let lease = match same_renewal {
             // A checkpoint does not move the deadline on a member that has seen the renewal itself.
-            Some(known) => known.deadline,
-            None => now + recorded_remaining_time(&record),
+            Some(known) => TrackedLease { record, ..known },
+            None => TrackedLease {
+                record,
+                deadline: now + recorded_remaining_time(&record),
+                set_late_at,
+            },
         };
-        self.set(id, TrackedLease { record, deadline });
+        self.set(id, lease);
+    }
+
+    /// Moves the deadline of lease `id` forward to a peer's `deadline`, if it is still the one that was set late at
+    /// `index`. If `is_accurate`, it needs no further correction.
+    pub(super) fn correct(&mut self, id: i64, index: u64, deadline: Duration, is_accurate: bool) {
+        if let Some(mut lease) = self.get(id)
+            && lease.set_late_at == Some(index)
+        {
+            lease.deadline = lease.deadline.min(deadline.max(self.postponed_until));
+            lease.set_late_at.take_if(|_| is_accurate);
+            self.set(id, lease);
+        }
     }
 
     /// Moves the deadline of lease `id` forward to the remaining time of its last checkpoint, which has been applied at
@@ -68,20 +93,22 @@ impl LeaseDeadlines {
     /// Only a renewal up to `late_index` is corrected. The deadline of a later one is right, whereas a leader of an
     /// earlier release can append a checkpoint that it computed before the renewal.
     pub(super) fn follow_checkpoint(&mut self, now: Duration, id: i64, late_index: u64) {
-        if let Some(&TrackedLease { record, deadline }) = self.leases.get(&id)
-            && record.renewed_index <= late_index
+        if let Some(mut lease) = self.get(id)
+            && lease.record.renewed_index <= late_index
         {
-            let latest = now + recorded_remaining_time(&record) + Duration::from_secs(1);
-            let deadline = deadline.min(latest.max(self.postponed_until));
-            self.set(id, TrackedLease { record, deadline });
+            let latest = now + recorded_remaining_time(&lease.record) + Duration::from_secs(1);
+            lease.deadline = lease.deadline.min(latest.max(self.postponed_until));
+            self.set(id, lease);
         }
     }
 
-    /// Gives every lease its full TTL again, counted from `now`.
-    pub(in crate::node) fn restart(&mut self, now: Duration) {
+    /// Gives every lease its full TTL again, counted from `now`. `set_late_at` is the applied index if the leader may
+    /// have done so long ago.
+    pub(in crate::node) fn restart(&mut self, now: Duration, set_late_at: Option<u64>) {
         for lease in self.leases.values_mut() {
             let ttl = u64::try_from(lease.record.ttl).unwrap_or(0);
             lease.deadline = now + Duration::from_secs(ttl);
+            lease.set_late_at = set_late_at;
         }
         let leases = self.leases.iter();
         self.order = leases.map(|(id, lease)| (lease.deadline, *id)).collect();
@@ -92,16 +119,18 @@ impl LeaseDeadlines {
         self.postponed_until = earliest;
         let early: Vec<i64> = self.until(earliest).map(|(_, id)| *id).collect();
         for id in early {
-            let record = self.leases[&id].record;
-            let deadline = earliest;
-            self.set(id, TrackedLease { record, deadline });
+            let mut lease = self.leases[&id];
+            lease.deadline = earliest;
+            self.set(id, lease);
         }
     }
 
     /// Returns the leases that have expired by `now`, starting with the lease that expired first.
     pub(in crate::node) fn due(&self, now: Duration) -> impl Iterator<Item = ExpiredLease> {
         self.until(now).map(|&(ordered_at, id)| {
-            let TrackedLease { record, deadline } = self.leases[&id];
+            let TrackedLease {
+                record, deadline, ..
+            } = self.leases[&id];
             assert_eq!(
                 ordered_at, deadline,
                 "a lease must expire by its latest deadline"
@@ -111,6 +140,10 @@ impl LeaseDeadlines {
                 renewed_index: record.renewed_index,
             }
         })
+    }
+
+    pub(super) fn get(&self, id: i64) -> Option<TrackedLease> {
+        self.leases.get(&id).copied()
     }
 
     pub(super) fn records(&self) -> impl Iterator<Item = (i64, LeaseRecord)> {
@@ -193,15 +226,15 @@ mod tests {
     #[test]
     fn lease_expires_one_ttl_after_its_last_renewal() {
         let mut deadlines = LeaseDeadlines::default();
-        deadlines.applied(seconds(100), 7, record(10, 0, 1));
-        deadlines.applied(seconds(101), 8, record(5, 0, 2));
+        deadlines.applied(seconds(100), 7, record(10, 0, 1), None);
+        deadlines.applied(seconds(101), 8, record(5, 0, 2), None);
         assert_eq!(due(&deadlines, 105), []);
         assert_eq!(due(&deadlines, 106), [(8, 2)]);
-        deadlines.applied(seconds(106), 8, record(5, 0, 3));
+        deadlines.applied(seconds(106), 8, record(5, 0, 3), None);
         assert_eq!(due(&deadlines, 110), [(7, 1)]);
         assert_eq!(due(&deadlines, 111), [(7, 1), (8, 3)]);
         assert_eq!(deadlines.remaining_time(seconds(104), 7), Some(seconds(6)));
-        deadlines.applied(seconds(111), 7, None);
+        deadlines.applied(seconds(111), 7, None, None);
         assert_eq!(due(&deadlines, 200), [(8, 3)]);
         assert_eq!(deadlines.remaining_time(seconds(111), 7), None);
     }
@@ -209,18 +242,18 @@ mod tests {
     #[test]
     fn lease_checkpoint_does_not_change_an_existing_lease_deadline() {
         let mut deadlines = LeaseDeadlines::default();
-        deadlines.applied(seconds(0), 7, record(100, 0, 1));
-        deadlines.applied(seconds(50), 7, record(100, 60, 1));
+        deadlines.applied(seconds(0), 7, record(100, 0, 1), None);
+        deadlines.applied(seconds(50), 7, record(100, 60, 1), None);
         assert_eq!(deadlines.remaining_time(seconds(50), 7), Some(seconds(50)));
         let leases = BTreeMap::from([(7, record(100, 60, 1).unwrap())]);
-        let started = LeaseDeadlines::restore(seconds(3), leases);
+        let started = LeaseDeadlines::restore(seconds(3), leases, 2);
         assert_eq!(started.remaining_time(seconds(3), 7), Some(seconds(60)));
     }
 
     #[test]
     fn following_a_checkpoint_shortens_only_a_deadline_that_is_too_late() {
         let mut deadlines = LeaseDeadlines::default();
-        deadlines.applied(seconds(0), 7, record(100, 0, 1));
+        deadlines.applied(seconds(0), 7, record(100, 0, 1), None);
         deadlines.postpone_until(seconds(60));
         for (late_index, recorded, expected) in [
             (0, 30, 50),
@@ -229,7 +262,7 @@ mod tests {
             (1, 30, 31),
             (1, 1, 10),
         ] {
-            deadlines.applied(seconds(50), 7, record(100, recorded, 1));
+            deadlines.applied(seconds(50), 7, record(100, recorded, 1), None);
             deadlines.follow_checkpoint(seconds(50), 7, late_index);
             let left = deadlines.remaining_time(seconds(50), 7);
             assert_eq!(left, Some(seconds(expected)));
@@ -237,11 +270,32 @@ mod tests {
     }
 
     #[test]
+    fn peer_corrects_only_the_late_deadline_for_which_it_was_asked() {
+        let mut deadlines = LeaseDeadlines::default();
+        deadlines.applied(seconds(0), 7, record(100, 0, 1), Some(3));
+        deadlines.postpone_until(seconds(20));
+        for (index, reported, is_accurate, expected) in [
+            (2, 50, true, 100),
+            (3, 60, false, 60),
+            (3, 70, false, 60),
+            (3, 10, false, 20),
+        ] {
+            deadlines.correct(7, index, seconds(reported), is_accurate);
+            assert_eq!(
+                deadlines.remaining_time(seconds(0), 7),
+                Some(seconds(expected))
+            );
+        }
+        deadlines.correct(7, 3, seconds(20), true);
+        assert_eq!(deadlines.get(7).unwrap().set_late_at, None);
+    }
+
+    #[test]
     fn resetting_lease_deadlines_restores_the_full_ttl_even_after_a_checkpoint() {
         let mut deadlines = LeaseDeadlines::default();
-        deadlines.applied(seconds(0), 7, record(100, 60, 1));
-        deadlines.applied(seconds(0), 8, record(10, 0, 2));
-        deadlines.restart(seconds(50));
+        deadlines.applied(seconds(0), 7, record(100, 60, 1), None);
+        deadlines.applied(seconds(0), 8, record(10, 0, 2), None);
+        deadlines.restart(seconds(50), None);
         assert_eq!(due(&deadlines, 59), []);
         assert_eq!(due(&deadlines, 149), [(8, 2)]);
         assert_eq!(due(&deadlines, 150), [(8, 2), (7, 1)]);
@@ -250,8 +304,8 @@ mod tests {
     #[test]
     fn new_leader_postpones_imminent_lease_expiries() {
         let mut deadlines = LeaseDeadlines::default();
-        deadlines.applied(seconds(0), 7, record(10, 0, 1));
-        deadlines.applied(seconds(0), 8, record(20, 0, 2));
+        deadlines.applied(seconds(0), 7, record(10, 0, 1), None);
+        deadlines.applied(seconds(0), 8, record(20, 0, 2), None);
         deadlines.postpone_until(seconds(15));
         assert_eq!(due(&deadlines, 14), []);
         assert_eq!(due(&deadlines, 15), [(7, 1)]);
@@ -261,7 +315,7 @@ mod tests {
     #[test]
     fn checkpoint_is_rounded_up() {
         let mut deadlines = LeaseDeadlines::default();
-        deadlines.applied(seconds(0), 7, record(1000, 0, 1));
+        deadlines.applied(seconds(0), 7, record(1000, 0, 1), None);
         let now = Duration::from_millis(300_050);
         assert!(deadlines.checkpoints(now, seconds(300)).eq([(7, 700)]));
     }
@@ -269,14 +323,14 @@ mod tests {
     #[test]
     fn remaining_lease_ttl_is_checkpointed_once_per_interval() {
         let mut deadlines = LeaseDeadlines::default();
-        deadlines.applied(seconds(0), 7, record(1000, 0, 1));
-        deadlines.applied(seconds(0), 8, record(10, 0, 2));
+        deadlines.applied(seconds(0), 7, record(1000, 0, 1), None);
+        deadlines.applied(seconds(0), 8, record(10, 0, 2), None);
         let checkpoints = |deadlines: &LeaseDeadlines, now| -> Vec<_> {
             deadlines.checkpoints(seconds(now), seconds(300)).collect()
         };
         assert_eq!(checkpoints(&deadlines, 299), []);
         assert_eq!(checkpoints(&deadlines, 300), [(7, 700)]);
-        deadlines.applied(seconds(300), 7, record(1000, 700, 1));
+        deadlines.applied(seconds(300), 7, record(1000, 700, 1), None);
         assert_eq!(checkpoints(&deadlines, 599), []);
         assert_eq!(checkpoints(&deadlines, 600), [(7, 400)]);
         assert_eq!(

@@ -7,6 +7,7 @@
 
 pub(in crate::node) mod deadlines;
 mod grace;
+pub(in crate::node) mod report;
 
 use crate::config::Config;
 use crate::node::log::RaftLogStore;
@@ -24,6 +25,7 @@ use grace::BusyPeriods;
 use raft::eraftpb::{Entry, Message};
 use raft::{GetEntriesContext, RawNode};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -51,7 +53,12 @@ pub(in crate::node) struct SharedLeaseDeadlines {
 
 impl SharedLeaseDeadlines {
     pub(in crate::node) fn new(clock: Clock, state: &State) -> SharedLeaseDeadlines {
-        let deadlines = Mutex::new(LeaseDeadlines::restore(clock.mono(), state.leases()));
+        let applied = state.meta().applied_index;
+        let deadlines = Mutex::new(LeaseDeadlines::restore(
+            clock.mono(),
+            state.leases(),
+            applied,
+        ));
         SharedLeaseDeadlines { clock, deadlines }
     }
 
@@ -132,20 +139,24 @@ impl LeaseExpirer {
         self.expiries.clear();
         (self.checkpoint_index, self.v2_expiry) = (0, None);
         if term.is_some() {
-            self.restart_leases();
+            self.restart_leases(None);
+            if !self.uses_checkpoints {
+                // Every lease starts afresh, even if its renewal is still unapplied.
+                self.late_index = 0;
+            }
             let earliest = self.clock.clock.mono() + self.election_timeout;
             self.clock.deadlines().postpone_until(earliest);
         }
     }
 
     /// Gives every lease its full TTL again if this member is a follower and lease checkpoints are disabled. Call this
-    /// when the member has applied the first log entry of a new raft term.
+    /// when the entries at `indexes`, which the member has applied, include the first one of a new raft term.
     ///
     /// The new leader resets its lease deadlines in the same way. A follower must match it, because a follower answers
     /// LeaseTimeToLive from its own deadlines.
-    pub(in crate::node) fn term_began(&mut self) {
+    pub(in crate::node) fn term_began(&mut self, indexes: RangeInclusive<u64>) {
         if self.leader_term.is_none() {
-            self.restart_leases();
+            self.restart_leases((*indexes.start() <= self.late_index).then_some(*indexes.end()));
         }
     }
 
@@ -169,22 +180,29 @@ impl LeaseExpirer {
         );
     }
 
-    fn restart_leases(&self) {
+    fn restart_leases(&self, set_late_at: Option<u64>) {
         if !self.uses_checkpoints && !planted(Bug::NewLeaderKeepsLeaseDeadlines) {
-            self.clock.deadlines().restart(self.clock.clock.mono());
+            self.clock
+                .deadlines()
+                .restart(self.clock.clock.mono(), set_late_at);
         }
     }
 
-    /// Updates the lease deadlines after log entries have been applied. `changes` lists each lease that those entries
-    /// granted, changed or deleted.
-    pub(in crate::node) fn applied(&mut self, changes: Vec<(i64, Option<LeaseRecord>)>) {
+    /// Updates the lease deadlines after the log has been applied up to `index`. `changes` lists each lease that the
+    /// entries granted, changed or deleted.
+    pub(in crate::node) fn applied(
+        &mut self,
+        changes: Vec<(i64, Option<LeaseRecord>)>,
+        index: u64,
+    ) {
         if changes.is_empty() {
             return;
         }
         let now = self.clock.clock.mono();
         let mut deadlines = self.clock.deadlines();
         for (id, record) in changes {
-            deadlines.applied(now, id, record);
+            let is_late = record.is_some_and(|record| record.renewed_index <= self.late_index);
+            deadlines.applied(now, id, record, is_late.then_some(index));
             if self.uses_checkpoints && !planted(Bug::LeaseCheckpointB) {
                 deadlines.follow_checkpoint(now, id, self.late_index);
             }
@@ -209,9 +227,9 @@ impl LeaseExpirer {
     /// Rebuilds all lease deadlines from `state`. Called after a snapshot has been installed and has replaced the
     /// previous state.
     pub(in crate::node) fn installed(&mut self, state: &State) {
-        let now = self.clock.clock.mono();
-        *self.clock.deadlines() = LeaseDeadlines::restore(now, state.leases());
-        self.late_index = self.late_index.max(state.meta().applied_index);
+        let (now, applied) = (self.clock.clock.mono(), state.meta().applied_index);
+        *self.clock.deadlines() = LeaseDeadlines::restore(now, state.leases(), applied);
+        self.late_index = self.late_index.max(applied);
     }
 
     /// Records that this member or a follower has been unable to process renewals for the last `duration`. Leases and

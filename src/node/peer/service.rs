@@ -10,6 +10,7 @@ use crate::node::ReadView;
 use crate::node::conf_change::{ProposalAppendOutcome, conf_change};
 use crate::node::digests::StateHashHistory;
 use crate::node::event::{EventLoopInput, ForwardedProposal};
+use crate::node::lease::SharedLeaseDeadlines;
 use crate::node::shared::SharedNodeState;
 use crate::node::versions::handshake::{CLUSTER_ID_KEY, MEMBER_ID_KEY};
 use crate::node::versions::{check_readable, handshake, required_cluster_version};
@@ -66,6 +67,7 @@ struct PeerServiceInner {
     member_id: u64,
     view: WatchChannelReceiver<Arc<ReadView>>,
     digests: Arc<StateHashHistory>,
+    leases: Arc<SharedLeaseDeadlines>,
     events: mpsc::Sender<EventLoopInput>,
     metrics: Arc<MemberMetrics>,
     version: Version,
@@ -89,6 +91,7 @@ impl PeerService {
                 member_id: config.member_id,
                 view,
                 digests: Arc::clone(&common.digests),
+                leases: Arc::clone(&common.lease_clock),
                 events,
                 metrics: Arc::clone(&common.metrics),
                 version: common.version,
@@ -224,17 +227,20 @@ impl Peer for PeerService {
         &self,
         request: Request<DigestRequest>,
     ) -> Result<Response<DigestResponse>, Status> {
-        let DigestRequest { cluster_id, index } = request.into_inner();
+        let DigestRequest { cluster_id, index } = *request.get_ref();
         self.member.check_cluster(cluster_id)?;
         let view = &self.member.view;
         // This wait needs no timeout: the caller has a deadline and cancels the RPC.
         let reached = view.wait_for(|view| view.applied_index() >= index).await;
         reached.ok_or_else(|| Status::unavailable("the member is stopping"))?;
         let digest = self.member.digests.at(index);
-        Ok(Response::new(DigestResponse {
+        let mut response = Response::new(DigestResponse {
             known: digest.is_some(),
             digest: digest.unwrap_or_default(),
-        }))
+        });
+        let leases = &self.member.leases;
+        leases.answer_peer(request.metadata(), response.metadata_mut());
+        Ok(response)
     }
 }
 

@@ -2,13 +2,14 @@
 //! the quorum or of messages, and finally one change of the cluster.
 
 mod leaders;
+mod leases;
 mod members;
 mod replication;
 mod snapshot_counter;
 
 use super::checked::{Checked, expect, expect_errors};
 use super::client::{call, read_due};
-use super::cluster::{SequenceCluster, SequenceMember, set_latency};
+use super::cluster::{SequenceCluster, SequenceMember};
 use super::health::Condition;
 use super::random::random_text;
 use crate::run::plain_session::Session;
@@ -16,10 +17,9 @@ use gatehouse::config::V2PermissionCheckMode;
 use gatehouse::credential::jwt::Jwt;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
-use madsim::net::NetSim;
 use snapshot_counter::SnapshotCounter;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 
 const LEASE: i64 = 7;
 const LEASE_TTL: i64 = 100_000;
@@ -182,23 +182,6 @@ impl RestartSequence<'_> {
         self.check_v2_statistics().await
     }
 
-    /// Returns the time that has passed of the lease's TTL, according to the cluster.
-    async fn lease_age(session: &Session) -> Checked<Duration> {
-        let request = pb::LeaseTimeToLiveRequest {
-            id: LEASE,
-            keys: false,
-        };
-        let left = call!(
-            session,
-            lease_client::LeaseClient,
-            lease_time_to_live,
-            request
-        )
-        .await?
-        .ttl;
-        Ok(Duration::from_secs(LEASE_TTL.abs_diff(left)))
-    }
-
     /// `docs/behaviours.md`: a shutdown "transfers leadership first, immediately ends watches".
     async fn stop_one(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster
@@ -234,7 +217,16 @@ impl RestartSequence<'_> {
                 new_age.as_secs()
             ));
         }
-        self.start([at]).await
+        self.start([at]).await?;
+        let own_age = Self::lease_age(&self.log_in(at).await?).await?;
+        if own_age + self.election / 4 < new_age {
+            return Err(format!(
+                "the lease is {} s old, but only {} s at the restarted member",
+                new_age.as_secs(),
+                own_age.as_secs()
+            ));
+        }
+        Ok(())
     }
 
     /// `docs/server.md`: a member that was stopped by SIGTERM "needs no quorum" to serve from its own log.
@@ -393,51 +385,6 @@ impl RestartSequence<'_> {
         self.stop_all(at, rng).await?;
         self.renew_near_checkpoint(at, rng).await?;
         self.stop_all(at, rng).await
-    }
-
-    /// Renews the lease while a member is down or cut off, and lets the member return only after the next checkpoint.
-    async fn miss_renewal(&mut self, at: usize, stops: bool) -> Checked {
-        let absence = if stops { "down" } else { "cut off" };
-        self.cluster.step(format_args!(
-            "renew the lease while n{} is {absence}",
-            at + 1
-        ));
-        if stops {
-            self.member(at).stop().await?;
-        } else {
-            NetSim::current().clog_node(self.member(at).machine.node());
-        }
-        self.lease_started = Instant::now();
-        self.log_in(at + 1).await?.renew(LEASE).await?;
-        sleep(CHECKPOINT_INTERVAL + 2 * self.election).await;
-        if stops {
-            self.start([at]).await?;
-        } else {
-            NetSim::current().unclog_node(self.member(at).machine.node());
-            sleep(2 * self.election).await;
-        }
-        match Self::lease_age(&self.log_in(at).await?).await? {
-            age if age + self.election < CHECKPOINT_INTERVAL => {
-                Err(format!("the lease is only {} s old there", age.as_secs()))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Renews the lease, and does so again over a slow network when its checkpoint is about to be written.
-    async fn renew_near_checkpoint(&mut self, at: usize, rng: &mut Rng) -> Checked {
-        self.cluster
-            .step("renew the lease just before its checkpoint");
-        self.log_in(at).await?.renew(LEASE).await?;
-        let checkpoint = Instant::now() + CHECKPOINT_INTERVAL;
-        sleep_until(checkpoint - Duration::from_millis(rng.between(1_000, 4_000))).await;
-        let session = self.log_in(at).await?;
-        set_latency(Some(Duration::from_secs(1)));
-        self.lease_started = Instant::now();
-        session.renew(LEASE).await?;
-        set_latency(None);
-        sleep(self.election / 4).await;
-        Ok(())
     }
 
     async fn reset_password(&mut self, at: usize, rng: &mut Rng) -> Checked {

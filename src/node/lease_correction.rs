@@ -1,0 +1,104 @@
+//! Corrects a lease deadline that may be too late, by the deadlines of the other members.
+//!
+//! A member that restarts or catches up does not know when a lease was renewed, and assumes the latest possible time.
+//! The earliest deadline for the same renewal is therefore the most accurate one.
+
+use super::ReadView;
+use super::lease::SharedLeaseDeadlines;
+use super::lease::report::DeadlineReport;
+use super::peer::timeouts::PeerTimeouts;
+use super::shared::SharedNodeState;
+use crate::config::Config;
+use crate::pb::gatehousepb::DigestRequest;
+use crate::pb::gatehousepb::peer_client::PeerClient;
+use crate::planted::{Bug, planted};
+use crate::platform::{ClientTls, addresses_in};
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+
+/// Maximum number of leases for which a member asks at the same time. Each needs a connection to every peer.
+const QUERIES_MAX: usize = 16;
+
+pub(super) struct DeadlineCorrector {
+    deadlines: Arc<SharedLeaseDeadlines>,
+    peer_tls: Option<ClientTls>,
+    queries: Semaphore,
+}
+
+impl DeadlineCorrector {
+    pub(super) fn new(common: &SharedNodeState) -> DeadlineCorrector {
+        DeadlineCorrector {
+            deadlines: Arc::clone(&common.lease_clock),
+            peer_tls: common.peer_tls.clone(),
+            queries: Semaphore::new(QUERIES_MAX),
+        }
+    }
+
+    /// Corrects the deadline of lease `id` if it may be too late. Waits for at most half an election timeout. If no peer
+    /// has an accurate deadline and some peer does not answer, the next call asks again.
+    pub(super) async fn correct(&self, id: i64, config: &Config, view: &ReadView, leader: u64) {
+        if self.late_deadline(id).is_none() || planted(Bug::LateLeaseDeadlineReported) {
+            return;
+        }
+        let mut confirmed = None;
+        let correction = async {
+            let _permit = self.queries.acquire().await;
+            let Some((query, index)) = self.late_deadline(id) else {
+                return;
+            };
+            let mut calls: FuturesUnordered<_> = (view.state.members())
+                .filter(|(peer, member)| *peer != config.member_id && !member.name.is_empty())
+                .map(|(peer, member)| (peer, addresses_in(&member.peer_urls)))
+                .filter(|(_, addresses)| !addresses.is_empty())
+                .map(|(peer, addresses)| async move {
+                    (peer, self.ask(config, addresses, index, query).await)
+                })
+                .collect();
+            let mut unanswered = calls.len();
+            while let Some((peer, result)) = calls.next().await {
+                unanswered -= usize::from(result.is_ok());
+                let Ok(Some(report)) = result else { continue };
+                self.deadlines.adopt(id, index, &report);
+                if report.set_late_at.is_none() {
+                    confirmed = Some(index);
+                    // A follower may have learnt of a commit late, but the leader has not.
+                    if peer == leader {
+                        return;
+                    }
+                }
+            }
+            if unanswered == 0 {
+                confirmed = Some(index);
+            }
+        };
+        // The answers that have arrived by the timeout are used.
+        let _ = tokio::time::timeout(config.election / 2, correction).await;
+        if let Some(index) = confirmed {
+            self.deadlines.confirm(id, index);
+        }
+    }
+
+    /// If the deadline of lease `id` may be too late, returns it with the applied index at which it was set.
+    fn late_deadline(&self, id: i64) -> Option<(DeadlineReport, u64)> {
+        let own = self.deadlines.report(id)?;
+        Some((own, own.set_late_at?))
+    }
+
+    /// Returns the deadline that the peer at `addresses` has for the renewal of `query`, once it has applied `index`.
+    async fn ask(
+        &self,
+        config: &Config,
+        addresses: Vec<String>,
+        index: u64,
+        query: DeadlineReport,
+    ) -> Result<Option<DeadlineReport>, tonic::Status> {
+        let cluster_id = config.cluster_id;
+        let mut request = tonic::Request::new(DigestRequest { cluster_id, index });
+        query.attach(request.metadata_mut());
+        let channel = PeerTimeouts::new(config).channel(addresses, self.peer_tls.clone());
+        let response = PeerClient::new(channel).digest(request).await?;
+        let report = DeadlineReport::read(response.metadata());
+        Ok(report.filter(|report| report.renewed_index == query.renewed_index))
+    }
+}
