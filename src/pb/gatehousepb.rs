@@ -1032,7 +1032,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::pb::SmallBufferCodec::default();
             let path = http::uri::PathAndQuery::from_static("/gatehousepb.Peer/Raft");
             let mut req = request.into_streaming_request();
             req.extensions_mut().insert(GrpcMethod::new("gatehousepb.Peer", "Raft"));
@@ -1055,7 +1055,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::pb::SmallBufferCodec::default();
             let path = http::uri::PathAndQuery::from_static("/gatehousepb.Peer/Propose");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("gatehousepb.Peer", "Propose"));
@@ -1078,7 +1078,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::pb::SmallBufferCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/gatehousepb.Peer/Snapshot",
             );
@@ -1102,7 +1102,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::pb::SmallBufferCodec::default();
             let path = http::uri::PathAndQuery::from_static("/gatehousepb.Peer/Members");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("gatehousepb.Peer", "Members"));
@@ -1121,7 +1121,7 @@ pub mod peer_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::pb::SmallBufferCodec::default();
             let path = http::uri::PathAndQuery::from_static("/gatehousepb.Peer/Digest");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("gatehousepb.Peer", "Digest"));
@@ -1285,7 +1285,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RaftSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::pb::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1328,7 +1328,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ProposeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::pb::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1371,7 +1371,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SnapshotSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::pb::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1414,7 +1414,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = MembersSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::pb::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -1457,7 +1457,7 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DigestSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::pb::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,

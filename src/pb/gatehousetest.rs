@@ -104,7 +104,7 @@ pub mod probe_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::pb::SmallBufferCodec::default();
             let path = http::uri::PathAndQuery::from_static("/gatehousetest.Probe/Echo");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("gatehousetest.Probe", "Echo"));
@@ -126,7 +126,7 @@ pub mod probe_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::pb::SmallBufferCodec::default();
             let path = http::uri::PathAndQuery::from_static("/gatehousetest.Probe/Tail");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("gatehousetest.Probe", "Tail"));
@@ -148,7 +148,7 @@ pub mod probe_client {
                         format!("Service was not ready: {}", e.into()),
                     )
                 })?;
-            let codec = tonic_prost::ProstCodec::default();
+            let codec = crate::pb::SmallBufferCodec::default();
             let path = http::uri::PathAndQuery::from_static(
                 "/gatehousetest.Probe/Exchange",
             );
@@ -304,7 +304,7 @@ pub mod probe_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = EchoSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::pb::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -348,7 +348,7 @@ pub mod probe_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TailSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::pb::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,
@@ -392,7 +392,7 @@ pub mod probe_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ExchangeSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
+                        let codec = crate::pb::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
                                 accept_compression_encodings,

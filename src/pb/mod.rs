@@ -7,6 +7,10 @@
 #![allow(clippy::allow_attributes_without_reason, reason = "generated code")]
 #![allow(unreachable_pub, reason = "generated code")]
 
+use std::marker::PhantomData;
+use tonic::codec::{BufferSettings, Codec};
+use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
+
 // Keys and events.
 #[rustfmt::skip]
 pub mod mvccpb;
@@ -39,3 +43,33 @@ pub mod gatehousepb;
 #[cfg(test)]
 #[rustfmt::skip]
 pub(crate) mod gatehousetest;
+
+/// Initial size of the two buffers of a call. Most messages fit, and the allocator is much faster for this size than
+/// for tonic's default of 8 KiB.
+const BUFFER_BYTES: usize = 1 << 10;
+
+/// Size up to which the messages of a stream are sent together. It is tonic's default.
+const BATCH_BYTES: usize = 32 << 10;
+
+/// tonic's protobuf codec, with smaller initial buffers.
+#[derive(Default)]
+struct SmallBufferCodec<T, U>(PhantomData<(T, U)>);
+
+impl<T, U> Codec for SmallBufferCodec<T, U>
+where
+    T: prost::Message + 'static,
+    U: prost::Message + Default + 'static,
+{
+    type Encode = T;
+    type Decode = U;
+    type Encoder = ProstEncoder<T>;
+    type Decoder = ProstDecoder<U>;
+
+    fn encoder(&mut self) -> ProstEncoder<T> {
+        ProstCodec::<T, U>::raw_encoder(BufferSettings::new(BUFFER_BYTES, BATCH_BYTES))
+    }
+
+    fn decoder(&mut self) -> ProstDecoder<U> {
+        ProstCodec::<T, U>::raw_decoder(BufferSettings::new(BUFFER_BYTES, BATCH_BYTES))
+    }
+}

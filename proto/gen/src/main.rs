@@ -60,6 +60,7 @@ fn generate_files() -> Result<BTreeMap<String, Vec<u8>>, Box<dyn Error>> {
     tonic_prost_build::configure()
         // Use `Bytes`, so that keys and values pass from the socket to the store without a copy.
         .bytes(".")
+        .codec_path("crate::pb::SmallBufferCodec")
         .build_transport(false)
         .emit_rerun_if_changed(false)
         .out_dir(folder.path())

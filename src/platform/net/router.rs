@@ -6,9 +6,10 @@
 use super::client_address::ClientAddress;
 use super::deadline::{grpc_timeout, within_deadline};
 use super::tls::CommonName;
+use crate::platform::Clock;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use http::{Request, Response};
+use http::{HeaderValue, Request, Response, header::DATE};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -99,7 +100,7 @@ impl RequestRouter {
         }
         let Some(handler) = self.handler(request.uri().path()) else {
             let response = self.0.fallback.clone().oneshot(request);
-            return Box::pin(async { Ok(response.await?.map(Body::new)) });
+            return Box::pin(async { Ok(with_date(response.await?.map(Body::new))) });
         };
         let limit = grpc_timeout(request.headers());
         let response = handler(request.map(Body::new));
@@ -118,6 +119,14 @@ impl RequestRouter {
         let (_, handler) = self.0.services.iter().find(|(name, _)| *name == service)?;
         (!method.is_empty()).then_some(handler)
     }
+}
+
+fn with_date(mut response: Response<Body>) -> Response<Body> {
+    let date = HeaderValue::try_from(httpdate::fmt_http_date(Clock::system().wall()));
+    response
+        .headers_mut()
+        .insert(DATE, date.expect("a date is ASCII text"));
+    response
 }
 
 /// Lets a gRPC client in the same process, such as the JSON gateway, call the services.
@@ -139,6 +148,22 @@ impl Service<Request<Body>> for RequestRouter {
 mod tests {
     use super::*;
     use tonic_health::pb::health_server::SERVICE_NAME;
+
+    #[test]
+    fn only_a_response_outside_grpc_has_a_date() {
+        let (_, health) = tonic_health::server::health_reporter();
+        let router = RequestRouter::default().with_service(health);
+        for (path, has_date) in [
+            (format!("/{SERVICE_NAME}/None"), false),
+            ("/health".to_owned(), true),
+        ] {
+            let response = router.route(Request::get(path).body(Body::empty()).unwrap());
+            let response = futures_util::FutureExt::now_or_never(response)
+                .unwrap()
+                .unwrap();
+            assert_eq!(response.headers().contains_key(DATE), has_date);
+        }
+    }
 
     #[test]
     fn only_a_path_with_a_known_service_and_a_method_reaches_the_service() {

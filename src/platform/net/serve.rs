@@ -357,6 +357,8 @@ fn http2_builder(
     let mut builder = http2::Builder::new(executor);
     builder
         .timer(HyperTimer)
+        // gRPC needs no date. The router adds it to all other responses.
+        .auto_date_header(false)
         .max_concurrent_streams(options.calls_max)
         .max_pending_accept_reset_streams(options.calls_max as usize)
         .initial_stream_window_size(options.window_bytes)

@@ -263,9 +263,11 @@ pub(in crate::storage) fn decode_kv(row: impl bytes::Buf) -> Result<KvRecord, St
 }
 
 pub(in crate::storage) fn encode_entry(entry: &Entry) -> Vec<u8> {
+    let mut row = Vec::with_capacity(entry.compute_size() as usize + CHECKSUM_BYTES);
     entry
-        .write_to_bytes()
-        .expect("an entry is below protobuf's 2 GiB limit, and writing to a Vec cannot fail")
+        .write_to_vec(&mut row)
+        .expect("an entry is below protobuf's 2 GiB limit, and writing to a Vec cannot fail");
+    row
 }
 
 pub(in crate::storage) fn decode_entry(index: u64, row: &[u8]) -> Result<Entry, StorageError> {

@@ -114,7 +114,8 @@ impl Api {
             );
             let raised = self.node.raise_alarm(id, Alarm::NoSpace, call.deadline());
             // If the proposal is lost, the next rejected write raises the alarm again.
-            let _ = raised.await;
+            // Boxed, so that it does not enlarge the future of every write.
+            let _ = Box::pin(raised).await;
         }
         Err(ApplyError::NoSpace.into())
     }
