@@ -118,6 +118,10 @@ impl AlarmSequence {
         Ok(self.root.metrics(["gatehouse_quota_used_bytes"]).await?[0])
     }
 
+    async fn reaches_quota(&self, added_bytes: u64) -> Checked<bool> {
+        Ok(self.used_bytes().await? + added_bytes >= self.quota)
+    }
+
     /// Returns the errors of a write that adds `bytes`. `docs/server.md`: "A write that would reach the limit is
     /// rejected and raises the alarm `NOSPACE`, and the cluster then rejects all writes that add data."
     async fn errors_of_growth(
@@ -125,7 +129,7 @@ impl AlarmSequence {
         bytes: u64,
         needs_root: bool,
     ) -> Checked<Vec<&'static str>> {
-        let reaches_quota = self.used_bytes().await? + bytes >= self.quota;
+        let reaches_quota = self.reaches_quota(bytes).await?;
         if reaches_quota && (self.is_root || !needs_root) {
             self.alarms.insert((1, Nospace));
         }
@@ -167,7 +171,7 @@ impl AlarmSequence {
         ]);
         cluster.step(format_args!("write with the token {}", dump(token)));
         self.caller.token = token.map(str::to_owned);
-        let is_full = self.used_bytes().await? + 1 >= self.quota || self.has(Nospace);
+        let is_full = self.reaches_quota(1).await? || self.has(Nospace);
         let errors = Vec::from_iter([error].into_iter().chain(is_full.then_some(NO_SPACE)));
         let index = self.root.member_status().await?.raft_index;
         for _ in 0..WRITES {
