@@ -1,4 +1,4 @@
-//! Corrects a lease deadline that may be too late, by the deadlines of the other members.
+//! Corrects a lease deadline that may be too late, using the deadlines of the other members.
 //!
 //! A member that restarts or catches up does not know when a lease was renewed, and assumes the latest possible time.
 //! The earliest deadline for the same renewal is therefore the most accurate one.

@@ -168,15 +168,8 @@ impl RunningMember {
         let first = first_view(&state, raft.raft.term, &storage)?;
         let (view, views) = watched(Arc::clone(&first));
         let (defragments, defragmenting) = watched(false);
-        let common = SharedNodeState::new(
-            &config,
-            own,
-            first,
-            boot_nonce,
-            &clock,
-            defragmenting,
-            tls.cloned(),
-        );
+        let common =
+            SharedNodeState::new(&config, own, first, boot_nonce, &clock, defragmenting, tls);
         let mut peers =
             PeerTransport::new(&config, peer_tls.clone(), events.clone(), &clock, &common);
         peers.connect_at_start(&config, &state);

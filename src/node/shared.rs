@@ -44,14 +44,14 @@ impl SharedNodeState {
         boot_nonce: u64,
         clock: &Clock,
         defragments: WatchChannelReceiver<bool>,
-        peer_tls: Option<ClientTls>,
+        peer_tls: Option<&ClientTls>,
     ) -> SharedNodeState {
         let state = &first.state;
         SharedNodeState {
             request_ids: Arc::new(RequestIdGenerator::from(boot_nonce)),
             token_uses: Arc::default(),
             lease_clock: Arc::new(SharedLeaseDeadlines::new(clock.clone(), state)),
-            peer_tls,
+            peer_tls: peer_tls.cloned(),
             digests: Arc::new(StateHashHistory::new(&state.meta())),
             watches: Arc::new(OpenWatches::new(first, config.watch.rechecks)),
             metrics: Arc::default(),

@@ -44,8 +44,8 @@ pub mod gatehousepb;
 #[rustfmt::skip]
 pub(crate) mod gatehousetest;
 
-/// Initial size of the two buffers of a call. Most messages fit, and the allocator is much faster for this size than
-/// for tonic's default of 8 KiB.
+/// Initial size of the two buffers of a call. A larger message makes them grow, but the allocator is faster for
+/// this size than for tonic's default of 8 KiB.
 const BUFFER_BYTES: usize = 1 << 10;
 
 /// Size up to which the messages of a stream are sent together. It is tonic's default.

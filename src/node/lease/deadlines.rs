@@ -75,7 +75,7 @@ impl LeaseDeadlines {
         self.set(id, lease);
     }
 
-    /// Moves the deadline of lease `id` forward to a peer's `deadline`, if it is still the one that was set late at
+    /// Shortens the deadline of lease `id` to a peer's `deadline`, if it is still the one that was set late at
     /// `index`. If `is_accurate`, it needs no further correction.
     pub(super) fn correct(&mut self, id: i64, index: u64, deadline: Duration, is_accurate: bool) {
         if let Some(mut lease) = self.get(id)
@@ -87,7 +87,7 @@ impl LeaseDeadlines {
         }
     }
 
-    /// Moves the deadline of lease `id` forward to the remaining time of its last checkpoint, which has been applied at
+    /// Shortens the deadline of lease `id` to the remaining time of its last checkpoint, which has been applied at
     /// `now`. Earlier releases round that time down, and it must not shorten a deadline that is right or postponed.
     ///
     /// Only a renewal up to `late_index` is corrected. The deadline of a later one is right, whereas a leader of an

@@ -152,8 +152,8 @@ impl LeaseExpirer {
     /// Gives every lease its full TTL again if this member is a follower and lease checkpoints are disabled. Call this
     /// when the entries at `indexes`, which the member has applied, include the first one of a new raft term.
     ///
-    /// The new leader resets its lease deadlines in the same way. A follower must match it, because a follower answers
-    /// LeaseTimeToLive from its own deadlines.
+    /// The new leader resets its lease deadlines in the same way. A follower must match it, because a follower that
+    /// does not lag answers LeaseTimeToLive from its own deadlines.
     pub(in crate::node) fn term_began(&mut self, indexes: RangeInclusive<u64>) {
         if self.leader_term.is_none() {
             self.restart_leases((*indexes.start() <= self.late_index).then_some(*indexes.end()));

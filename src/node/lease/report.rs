@@ -53,7 +53,7 @@ impl SharedLeaseDeadlines {
         }
     }
 
-    /// Moves the deadline of lease `id`, which was set late at `index`, forward to that of a peer's `report`.
+    /// Shortens the deadline of lease `id`, which was set late at `index`, to that of a peer's `report`.
     pub(in crate::node) fn adopt(&self, id: i64, index: u64, report: &DeadlineReport) {
         let deadline = self.clock.mono() + Duration::from_nanos(report.remaining_nanos);
         self.deadlines().correct(id, index, deadline, false);

@@ -357,7 +357,7 @@ fn http2_builder(
     let mut builder = http2::Builder::new(executor);
     builder
         .timer(HyperTimer)
-        // gRPC needs no date. The router adds it to all other responses.
+        // gRPC needs no date. The router adds it if a request names no gRPC service.
         .auto_date_header(false)
         .max_concurrent_streams(options.calls_max)
         .max_pending_accept_reset_streams(options.calls_max as usize)
