@@ -59,10 +59,15 @@ struct SelfChecks {
     problem: Shared<Option<String>>,
     /// While this is set, each tick replaces it by a part of the event loop that holds work.
     busy_part: Shared<Option<&'static str>>,
+    last_applied: Shared<u64>,
 }
 
 impl Observer for SelfChecks {
-    fn observe(&self, _event: ObservedEvent<'_>) {}
+    fn observe(&self, event: ObservedEvent<'_>) {
+        if let ObservedEvent::Applied { meta, .. } | ObservedEvent::Installed { meta } = event {
+            *self.last_applied.lock() = meta.applied_index;
+        }
+    }
 
     fn ticked(&self, first_busy: &dyn Fn() -> Option<&'static str>) {
         let mut part = self.busy_part.lock();
@@ -99,6 +104,8 @@ pub(super) struct SequenceMember {
     process: Option<MemberProcess>,
     pub(super) problem: Shared<Option<String>>,
     busy_part: Shared<Option<&'static str>>,
+    /// Index of the entry that the member applied last.
+    pub(super) last_applied: Shared<u64>,
 }
 
 struct MemberProcess {
@@ -175,6 +182,7 @@ impl SequenceCluster {
             process: None,
             problem: self.problem.clone(),
             busy_part: Shared::default(),
+            last_applied: Shared::default(),
         });
         self.members.last_mut().expect("a member was just added")
     }
@@ -233,6 +241,7 @@ impl SequenceMember {
             observer: Arc::new(SelfChecks {
                 problem: self.problem.clone(),
                 busy_part: self.busy_part.clone(),
+                last_applied: self.last_applied.clone(),
             }),
             jwt: self.jwt.take(),
             tls: MemberTlsConfig::default(),

@@ -5,7 +5,7 @@ mod leaders;
 mod leases;
 mod members;
 mod replication;
-mod snapshot_counter;
+mod sent_messages;
 
 use super::checked::{Checked, expect, expect_errors};
 use super::client::{call, read_due};
@@ -17,7 +17,7 @@ use gatehouse::config::V2PermissionCheckMode;
 use gatehouse::credential::jwt::Jwt;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::rng::Rng;
-use snapshot_counter::SnapshotCounter;
+use sent_messages::SentMessages;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -35,7 +35,7 @@ struct RestartSequence<'a> {
     values: Vec<String>,
     /// A time at or before the last grant or renewal of the lease.
     lease_started: Instant,
-    snapshots_sent: SnapshotCounter,
+    sent: SentMessages,
 }
 
 pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
@@ -57,9 +57,9 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         password: "root".to_owned(),
         values: Vec::new(),
         lease_started: Instant::now(),
-        snapshots_sent: SnapshotCounter::default(),
+        sent: SentMessages::default(),
     };
-    gatehouse::message_hooks::watch(Some(Box::new(it.snapshots_sent.clone())));
+    gatehouse::message_hooks::watch(Some(Box::new(it.sent.clone())));
     it.start_for_the_first_time(rng).await?;
     for _ in 0..4 {
         let at = rng.one_of(&[0, 1, 2]);
@@ -229,7 +229,8 @@ impl RestartSequence<'_> {
         Ok(())
     }
 
-    /// `docs/server.md`: a member that was stopped by SIGTERM "needs no quorum" to serve from its own log.
+    /// `docs/server.md`: a member that was stopped by SIGTERM "needs no quorum" to serve from its own log, "unless its log
+    /// ends in entries that it did not know to be committed".
     async fn stop_all(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster.step(format_args!(
             "stop all members by a signal, and start n{}",
@@ -239,8 +240,12 @@ impl RestartSequence<'_> {
         let leader = self.leader().await?;
         let age = Self::lease_age(&self.log_in(leader).await?).await?;
         let session = self.log_in(at).await?;
+        self.sent.take_last_entry();
         sleep(self.election / 4).await;
         self.member(at).stop().await?;
+        // The refresh or expiry of a token can be on its way at any time.
+        let applied = *self.member(at).last_applied.lock();
+        let may_need_quorum = self.sent.take_last_entry() > applied;
         for other in [at + 1, at + 2] {
             self.member(other).end(rng.chance(0.5)).await?;
         }
@@ -250,7 +255,10 @@ impl RestartSequence<'_> {
             token: session.token,
             ..self.member(at).connect()
         };
-        expect("the data", &session.read_all(true).await?, &self.values)?;
+        match session.read_all(true).await {
+            Err(error) if may_need_quorum && error.contains("no leader") => {}
+            data => expect("the data", &data?, &self.values)?,
+        }
         expect_errors(session.idle_watch(true).await, &["no leader"])?;
         self.start([at + 1, at + 2]).await?;
         let checkpoints = self.member(at).extras.lease_checkpoints;

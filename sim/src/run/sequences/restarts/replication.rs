@@ -53,14 +53,14 @@ impl RestartSequence<'_> {
                 left = left.wrapping_sub(1);
                 left == 0
             });
-            self.snapshots_sent.take_receivers();
+            self.sent.take_snapshot_receivers();
             let write = writes.then(|| self.next_write(rng));
             let result = match &write {
                 Some((key, value)) => session.write(key, value).await,
                 None => session.read_all(false).await.map(drop),
             };
             message_hooks::decide(None);
-            let receivers = self.snapshots_sent.take_receivers();
+            let receivers = self.sent.take_snapshot_receivers();
             let may_time_out = forwarder.is_some_and(|id| receivers.contains(&id));
             match write.filter(|_| result.is_err() && may_time_out) {
                 // `docs/design.md`: "the entry may be part of the snapshot, or lost".
@@ -111,7 +111,7 @@ impl RestartSequence<'_> {
         }
         message_hooks::decide(None);
         written?;
-        self.snapshots_sent.take_receivers();
+        self.sent.take_snapshot_receivers();
         set_latency(Some(SLOW_LATENCY));
         let heartbeat = self.member(at).config.heartbeat;
         sleep(heartbeat / 2 + SLOW_LATENCY * rng.one_of(&[0, 3, 6, 12, 24])).await;
@@ -128,7 +128,7 @@ impl RestartSequence<'_> {
             }
         }
         // `docs/design.md`: "The leader keeps the later entries until the follower has caught up".
-        match self.snapshots_sent.take_receivers().len() {
+        match self.sent.take_snapshot_receivers().len() {
             count @ 2.. if matches!(disturbance, Nothing | Writes) => {
                 Err(format!("the leader has sent {count} snapshots"))
             }
