@@ -16,7 +16,7 @@ use crate::planted::{Bug, planted};
 use crate::platform::WatchChannelSender;
 use crate::state::{
     ApplyError, Caller, CallerIdentity, KeyAndRangeEnd, KvRecord, KvRevision, State, StoreWrite,
-    UserName,
+    UserName, Version,
 };
 use crate::tuning;
 use queue::WatchQueue;
@@ -74,6 +74,8 @@ struct RegisteredWatch {
     caller: Caller,
     range: KeyAndRangeEnd,
     queue: WatchQueue,
+    /// See [`WatchStream::oldest_revision`].
+    oldest_complete_revision: i64,
 }
 
 struct RegisteredWatchStream {
@@ -142,6 +144,14 @@ impl OpenWatches {
         }
         if installed {
             registry.skip_to_snapshot(&before.state, &view.state, self.cancels_on_permission_loss);
+        }
+        let compacted = view.state.meta().compact_revision;
+        if before.state.version() < Version::V0_3
+            && compacted > before.state.meta().compact_revision
+        {
+            for watch in registry.watches.values_mut() {
+                watch.oldest_complete_revision = compacted + 1;
+            }
         }
         let mut checked = &before.state;
         for AppliedEntryEffects { writes, auth } in effects {
@@ -464,6 +474,7 @@ impl WatchStream {
             caller,
             range,
             queue,
+            oldest_complete_revision: 0,
         };
         registry.watches.insert(number, Box::new(watch));
         if let Some(stream) = registry.streams.get_mut(&self.id) {
@@ -540,6 +551,15 @@ impl WatchStream {
             registry.by_range.insert(&registered.range, watch);
         }
         Ok(())
+    }
+
+    /// Returns the oldest revision that the watch may read from `view`. Before cluster version 0.3, a compaction also
+    /// removes the deletions of its own revision, so the watches that are open at that time can read only later ones.
+    pub(crate) fn oldest_revision(&self, watch: u64, view: &ReadView) -> i64 {
+        let registry = self.watches.lock();
+        let registered = registry.watches.get(&watch);
+        let complete = registered.map_or(0, |watch| watch.oldest_complete_revision);
+        complete.max(view.state.meta().compact_revision)
     }
 
     /// If the watch has been cancelled, returns the last revision that it may deliver, and the reason.

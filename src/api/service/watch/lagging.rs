@@ -64,12 +64,12 @@ where
             }
             Err(view) => view,
         };
-        let compacted = view.state.meta().compact_revision;
+        let oldest = self.stream.oldest_revision(watch.number, &view);
         let header = self.api.view_header(&view);
-        if from < compacted {
+        if from < oldest {
             self.end(id);
             self.ready
-                .push_back(responses::compacted(header, id, compacted));
+                .push_back(responses::compacted(header, id, oldest));
             return Ok(None);
         }
         let newest = view.state.meta().kv_revision;

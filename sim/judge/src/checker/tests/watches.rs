@@ -363,6 +363,32 @@ fn watch_may_get_a_compacted_error_only_for_a_compacted_revision() {
 }
 
 #[test]
+fn open_watch_must_end_if_a_compaction_before_cluster_version_0_3_removes_its_next_deletion() {
+    let history = |versions: &[&str], changes, ended| {
+        let mut script = TestHistoryBuilder::new();
+        script.execute("a", 1, None, put("x", "1"));
+        let watching = WatchInTestHistory::open(&mut script, None, watch("x", ""));
+        let delete = Op::Delete {
+            key: "x".into(),
+            range_end: "".into(),
+            prev_kv: false,
+        };
+        script.execute("a", 1, None, delete);
+        script.execute("a", 1, None, Op::Compact { revision: 3 });
+        script.execute("a", 1, None, put("x", "2"));
+        watching.end(&mut script, changes, ended);
+        let mut history = script.history();
+        history.header.versions = versions.iter().map(ToString::to_string).collect();
+        (history, [watching.call])
+    };
+    assert_passes(&history(&["0.2"], vec![], Some(Refusal::Compacted)).0);
+    let (skipped, calls) = history(&["0.2"], vec![change(4, "x", "2")], None);
+    assert_violates(&skipped, "P11", &calls, &["expected the deletion of x"]);
+    let (cancelled, calls) = history(&[], vec![], Some(Refusal::Compacted));
+    assert_violates(&cancelled, "P13", &calls, &["was cancelled"]);
+}
+
+#[test]
 fn watch_may_miss_a_deletion_only_after_a_compaction_before_cluster_version_0_3() {
     for (versions, installed, compacted, is_allowed) in [
         (&["0.2.1"][..], None, 3, true),

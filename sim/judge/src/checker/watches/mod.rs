@@ -215,7 +215,10 @@ impl WatchChecker {
         let compacted = known.find(|(index, _)| *index <= reached);
         let received = watched.changes.last().map_or(0, |change| change.revision);
         let next = first_revision(call).unwrap_or(0).max(received + 1);
-        compacted.is_some_and(|(_, oldest)| next < *oldest)
+        compacted.is_some_and(|&(index, oldest)| {
+            next < oldest
+                || next == oldest && old_compactions::may_follow(pass.evidence, index, call)
+        })
     }
 
     /// Returns a violation if a watch response is overdue: the client kept its watch open long enough, but the response
