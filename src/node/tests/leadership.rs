@@ -1,13 +1,34 @@
-//! Tests of leadership transfer.
+//! Tests of elections and leadership transfer.
 
-use super::cluster::{NodeTestCluster, simulate, write};
+use super::cluster::{ELECTION, NodeTestCluster, simulate, write};
 use crate::node::NodeError;
 use futures_util::future::join;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 fn deadline() -> Instant {
     Instant::now() + Duration::from_secs(7)
+}
+
+/// raft-rs draws its election timeouts with a raw system call, which madsim alone does not intercept.
+#[test]
+fn seed_determines_the_winner_and_duration_of_an_election() {
+    let elect = |seed| {
+        simulate(seed, 0.0, move || async move {
+            let start = Instant::now();
+            let cluster = NodeTestCluster::start(3, seed);
+            cluster.isolate(cluster.leader().await);
+            let mut leaders = Vec::new();
+            sleep(5 * ELECTION).await;
+            for id in cluster.ids() {
+                leaders.push(cluster.node(id).await.status().leader);
+            }
+            (leaders, start.elapsed())
+        })
+    };
+    for seed in 0..8 {
+        assert_eq!(elect(seed), elect(seed), "seed {seed}");
+    }
 }
 
 #[test]

@@ -23,6 +23,11 @@ mod fixture;
 mod shutdown;
 #[cfg(simulated)]
 mod simulate;
+// Included by path, because its crate depends on this one.
+#[cfg(simulated)]
+#[path = "../../../sim/members/src/syscall_shim.rs"]
+#[expect(unreachable_pub, reason = "the module is public in its own crate")]
+mod syscall_shim;
 #[cfg(simulated)]
 mod torture;
 

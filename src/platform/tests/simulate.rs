@@ -1,5 +1,6 @@
 //! Runs the body of a test in its own simulation.
 
+use super::syscall_shim;
 use madsim::Config;
 use madsim::runtime::Runtime;
 use std::pin::Pin;
@@ -48,6 +49,7 @@ fn run_on_new_thread(
     machine: Option<(&str, &str)>,
     test: Box<dyn FnOnce() -> TestFuture + Send>,
 ) {
+    syscall_shim::install();
     let machine = machine.map(|(name, ip)| (name.to_owned(), ip.parse().unwrap()));
     let simulation = std::thread::spawn(move || {
         let mut runtime = Runtime::with_seed_and_config(seed, config);
