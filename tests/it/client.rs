@@ -14,7 +14,7 @@ use tonic::{Request, Status};
 use v3electionpb::election_client::ElectionClient;
 use v3lockpb::lock_client::LockClient;
 
-/// Timeout for a single call.
+/// Default timeout for a single call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// gRPC connection to one member, with an optional credential.
@@ -23,6 +23,7 @@ pub(crate) struct GrpcTestClient {
     channel: Channel,
     /// The auth token to send, if any. The first element is the gRPC metadata key, and the second element is the token.
     token: Option<(&'static str, String)>,
+    timeout: Duration,
 }
 
 /// Runs a future to completion on a new single-threaded runtime.
@@ -52,7 +53,7 @@ macro_rules! calls {
                         self.attach_token(&mut request);
                         client.$name(request).await
                     };
-                    Ok(with_deadline(CALL_TIMEOUT, message, call).await?.into_inner())
+                    Ok(with_deadline(self.timeout, message, call).await?.into_inner())
                 }
             )*
         }
@@ -123,7 +124,12 @@ impl GrpcTestClient {
         GrpcTestClient {
             channel,
             token: None,
+            timeout: CALL_TIMEOUT,
         }
+    }
+
+    pub(crate) fn with_timeout(self, timeout: Duration) -> GrpcTestClient {
+        GrpcTestClient { timeout, ..self }
     }
 
     /// Returns a client on the same connection that sends `token` under the metadata key `key`.
@@ -258,7 +264,7 @@ impl GrpcTestClient {
         let mut stream = client.watch(request).await?.into_inner();
         let mut responses = Vec::new();
         while responses.len() < count {
-            let response = timeout(CALL_TIMEOUT, stream.message()).await;
+            let response = timeout(self.timeout, stream.message()).await;
             let response = response.map_err(|_| Status::deadline_exceeded("no answer"))??;
             responses.push(response.ok_or_else(|| Status::aborted("the stream has ended"))?);
         }

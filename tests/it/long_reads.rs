@@ -9,9 +9,13 @@ use gatehouse::pb::etcdserverpb as pb;
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
 use std::cell::Cell;
+use std::time::Duration;
 
 /// Calls that must be answered during a long read. A blocked member answers only the few before and after it.
 const CALLS_MIN: usize = 15;
+
+/// Only detects a hang. The last of many large reads waits for all others, which takes over ten seconds on a slow machine.
+const QUEUED_READ_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Asserts that the member answers other calls during `read`, in one of several attempts, because the machine may be busy.
 async fn assert_serves_during(name: &str, client: &GrpcTestClient, read: impl AsyncFn()) {
@@ -88,7 +92,8 @@ fn member_with_one_worker_serves_during_long_reads() {
     member.start();
     member.wait_until_ready(1);
     let address = member.address();
-    let client = GrpcTestClient::anonymous(&address);
+    let connect = || GrpcTestClient::anonymous(&address).with_timeout(QUEUED_READ_TIMEOUT);
+    let client = connect();
     block_on(async {
         for batch in 0..10 {
             client.txn(many_puts(batch, 0)).await.unwrap();
@@ -119,10 +124,7 @@ fn member_with_one_worker_serves_during_long_reads() {
             while done.get() == 0 {
                 client.get("other").await.unwrap();
             }
-            GrpcTestClient::anonymous(&address)
-                .range(sorted.clone())
-                .await
-                .unwrap();
+            connect().range(sorted.clone()).await.unwrap();
             assert!(done.get() < 20, "the read waited for {} others", done.get());
         };
         tokio::join!(join_all(flood), other_connection);
