@@ -13,23 +13,30 @@ use crate::inconclusive_errors::is_inconclusive;
 use crate::model::Refusal;
 use crate::record::{Op, Outcome};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 type ExpectedFields = Vec<(&'static str, Value)>;
 
-/// Reports the first call of each member that lacks a record.
+/// Reports the first call of each member that lacks a record. `ended_streams` are the RangeStream calls that were
+/// allowed and later ended.
 pub(super) fn check(
     evidence: &IndexedHistory<'_>,
     permissions: &MissingPermissions,
+    ended_streams: &BTreeSet<u64>,
     findings: &mut CheckFindings,
 ) {
     for (member, records) in CallRecords::by_member(evidence.history) {
         let mut expected = Vec::new();
         for (number, reception, outcome) in records.due_calls() {
             let call = evidence.run.call(number);
-            if let Some(mut record) = first_record(evidence, call, reception, outcome) {
+            let is_ended = ended_streams.contains(&number);
+            if let Some(mut record) = first_record(evidence, call, reception, outcome, is_ended) {
                 let missing = permissions.by_call.get(&number).cloned();
                 record.require(missing.map(|missing| ("missing", missing)));
                 expected.push(record);
+            }
+            if is_ended {
+                expected.extend(opening_record(evidence, call));
             }
             expected.extend(second_record(evidence, call));
         }
@@ -51,6 +58,7 @@ fn first_record(
     call: &ClientCall<'_>,
     reception: Reception,
     outcome: &Outcome,
+    is_ended_stream: bool,
 ) -> Option<ExpectedRecord> {
     let (name, level) = rpc_name_and_level(call.op).filter(|_| !call.is_lock_step())?;
     let refusal = match outcome {
@@ -72,7 +80,10 @@ fn first_record(
         (Op::Login { .. }, None) => call.served.map(|served| served.index),
         (_, None) => evidence.view_index(call),
     };
-    if let Some(entry) = index.and_then(|index| evidence.log.entry(index)) {
+    if let Some(opened) = index.filter(|_| is_ended_stream) {
+        let later = opened + 1..=evidence.applied_indices.max_during(call);
+        record.require_one_of("index", later.map(Value::from).collect());
+    } else if let Some(entry) = index.and_then(|index| evidence.log.entry(index)) {
         record.require([
             ("index", json!(entry.applied.index)),
             ("auth_revision", json!(entry.applied.auth_revision)),
@@ -80,6 +91,16 @@ fn first_record(
     } else if call.is_ok() {
         record.require_present("index");
     }
+    Some(record)
+}
+
+/// Returns the record that allowed a RangeStream that later ended with an error.
+fn opening_record(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<ExpectedRecord> {
+    let (name, level) = rpc_name_and_level(call.op)?;
+    let mut record = ExpectedRecord::new(call.number, name, level, &["allowed"]);
+    record.require(caller_fields(evidence, call, None));
+    record.require([("index", json!(evidence.view_index(call)?))]);
+    require_targets(&mut record, call.op, true);
     Some(record)
 }
 

@@ -7,7 +7,8 @@
 //! 2. [`replay`] applies that log to the model and checks every log entry. The module [`pass`] holds the state of the
 //!    replay.
 //! 3. After each replayed entry, [`view_reads`], [`rejections`] and [`watches`] check responses that have no log entry,
-//!    [`queues`] checks lock holders, [`observers`] election observers, and [`running_backups`] long backups.
+//!    [`queues`] checks lock holders, [`observers`] election observers, [`running_backups`] long backups, and
+//!    [`range_streams`] reads that end between two chunks.
 //! 4. [`member_status`] checks the members' status and health responses.
 //! 5. The last checks need the complete replay. [`token_lifetimes`] checks the expiry of simple tokens in virtual time,
 //!    [`jwt_expiry`] the expiry of JWTs on the members' clocks, and [`lease_expiry`] the expiry of leases.
@@ -40,6 +41,7 @@ mod observers;
 mod pass;
 mod provider_expiry;
 mod queues;
+mod range_streams;
 mod rejections;
 mod replay;
 mod retention;
@@ -135,7 +137,12 @@ impl<'h> ParsedHistory<'h> {
         login_timeouts::check(&pass, &mut findings);
         retention::check(&pass, &mut findings);
         audit_log::check(&evidence, &mut findings);
-        audit_calls::check(&evidence, &missing, &mut findings);
+        audit_calls::check(
+            &evidence,
+            &missing,
+            &view_reads.ended_streams,
+            &mut findings,
+        );
         let staleness = staleness::measure(&evidence, &view_reads.stale, &mut findings);
         serializable_reads::recheck(&evidence, view_reads.mismatches, &mut findings);
         let mut verdict = findings.verdict();

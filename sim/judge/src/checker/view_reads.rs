@@ -9,10 +9,11 @@ use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{RaftLogReplayState, TokenUse};
+use super::range_streams::EndedRangeStream;
 use crate::model::Refusal;
 use crate::record::Outcome;
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 /// A serializable read that succeeded although the caller's access had already been revoked when the read was sent. The
@@ -52,6 +53,10 @@ pub(super) struct ReadResponseChecker {
     /// The calls that successfully used a token, among the calls that this checker has examined so far. A call is
     /// listed only if it needed its token.
     pub(super) uses: Vec<TokenUse>,
+    /// RangeStream calls whose error no state has justified yet, with the violation to report if none does.
+    unjustified_streams: BTreeMap<u64, (EndedRangeStream, PropertyViolation)>,
+    /// RangeStream calls that a later state than the one that answered them has correctly ended.
+    pub(super) ended_streams: BTreeSet<u64>,
 }
 
 impl ReadResponseChecker {
@@ -148,6 +153,12 @@ impl ReadResponseChecker {
         findings: &mut CheckFindings,
     ) {
         let run = pass.evidence.run;
+        let justified = self
+            .unjustified_streams
+            .extract_if(.., |call, (stream, _)| {
+                *indices.start() <= stream.last_index && stream.is_justified(pass, run.call(*call))
+            });
+        self.ended_streams.extend(justified.map(|(call, _)| call));
         let first = self
             .served
             .partition_point(|(index, _)| index < indices.start());
@@ -175,8 +186,22 @@ impl ReadResponseChecker {
     }
 
     /// Reports a violation for each stale linearizable read that has not been reported yet. A read is still unreported
-    /// if the replay of the raft log stopped before the log index that the read should have seen.
-    pub(super) fn finish(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+    /// if the replay of the raft log stopped before the log index that the read should have seen. Also reports
+    /// the RangeStream calls that ended without a reason.
+    pub(super) fn finish(&mut self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+        for (number, (stream, violation)) in std::mem::take(&mut self.unjustified_streams) {
+            let call = pass.evidence.run.call(number);
+            if stream.last_index < pass.stop_index {
+                self.report(call, violation, findings);
+            } else {
+                let sentence = format!(
+                    "the error of {} cannot be checked: the log replay stopped before index {}",
+                    describe::call(call),
+                    pass.stop_index
+                );
+                findings.undecided(violation.event, sentence, vec![number]);
+            }
+        }
         for call in self
             .outdated
             .range(pass.stop_index..)
@@ -225,9 +250,30 @@ impl ReadResponseChecker {
         } else {
             Some(attribution::wrong_decision(pass, call, end, decision))
         };
-        let Some(violation) = violation else { return };
+        let Some(mut violation) = violation else {
+            return;
+        };
         if call.is_serializable() {
-            let violation = disclosure::annotate(pass, call, violation);
+            violation = disclosure::annotate(pass, call, violation);
+        }
+        if let (Ok(expected), Err(error)) = (&expected, reported)
+            && let Some(stream) = EndedRangeStream::of(pass, call, expected, error)
+        {
+            self.unjustified_streams
+                .insert(call.number, (stream, violation));
+        } else {
+            self.report(call, violation, findings);
+        }
+    }
+
+    /// Records `violation`, or keeps it for the second check of serializable reads.
+    fn report(
+        &mut self,
+        call: &ClientCall<'_>,
+        violation: PropertyViolation,
+        findings: &mut CheckFindings,
+    ) {
+        if call.is_serializable() {
             self.mismatches.entry(call.number).or_insert(violation);
         } else {
             findings.record(violation);

@@ -143,6 +143,9 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
                 let call = &mut calls[*index];
                 (call.ended, call.ended_us) = (event, at.at_us);
                 call.result = classify_outcome(call, outcome)?;
+                if history.header.retention.is_some() {
+                    ensure_not_ended_by_compaction(call)?;
+                }
             }
             _ => {}
         }
@@ -205,6 +208,22 @@ fn ensure_supported(
         ),
         call: number,
     })
+}
+
+/// Rejects a RangeStream that an automatic compaction may have ended.
+fn ensure_not_ended_by_compaction(call: &ObservedCall<'_>) -> Result<(), UnsupportedCall> {
+    match call.result {
+        CallOutcomeForLinearization::Refused(Refusal::Compacted) if call.may_have_chunks() => {
+            Err(UnsupportedCall {
+                sentence: format!(
+                    "call {} may have been ended by automatic compaction, which clients cannot see",
+                    call.number
+                ),
+                call: call.number,
+            })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Returns whether the response depends on which revisions have been compacted.
@@ -308,6 +327,12 @@ fn mark_expirable_tokens(calls: &mut [ObservedCall<'_>], rules: SimpleTokenSetti
 }
 
 impl ObservedCall<'_> {
+    /// Whether the call is a RangeStream that may return several keys, so that a change can end it between two chunks.
+    pub(super) fn may_have_chunks(&self) -> bool {
+        matches!(self.op, Op::Get { in_parts: true, count_only: false, range_end, limit, .. }
+            if !range_end.is_empty() && *limit != 1)
+    }
+
     /// Returns whether the call is a local read that the linearization search leaves out. A local read, such as a
     /// serializable get, is answered from one member's own state and may be stale. The search leaves out all local
     /// reads except those for which `is_read_in_search` is set.

@@ -203,6 +203,21 @@ impl SearchState {
                     binding.is_none_or(|binding| accounts.epoch_floor() > binding.auth_revision);
                 accounts.is_enabled() && was_off_since
             }
+            // A running stream has its permission checked again, but not its token.
+            Refusal::PermissionDenied
+                if call.may_have_chunks()
+                    && binding.is_some()
+                    && accounts.is_enabled()
+                    && accounts.user(call.user).is_none() =>
+            {
+                true
+            }
+            // A stream of the latest revision can be overtaken by a compaction.
+            Refusal::Compacted
+                if call.may_have_chunks() && matches!(call.op, Op::Get { revision: ..=0, .. }) =>
+            {
+                self.authorise(call, scope).is_ok() && self.model.keys().compacted() > 1
+            }
             Refusal::UserEmpty | Refusal::PermissionDenied => match self.authorise(call, scope) {
                 // If the scope does not track the permissions, they may have been missing.
                 Ok(()) => {

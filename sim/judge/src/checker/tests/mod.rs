@@ -11,6 +11,7 @@ mod logins;
 mod mutations;
 mod passwords;
 mod properties;
+mod range_streams;
 mod reads;
 mod retention;
 mod script;
