@@ -219,7 +219,7 @@ impl LogEntryApplier {
     /// Removes up to `limit` old entries from the start of the raft log, if a truncation is due. A truncation is due
     /// once enough entries have been applied. It is also due after a membership change, which the caller indicates with
     /// `members_changed`.
-    fn truncate(
+    pub(super) fn truncate(
         &self,
         members_changed: bool,
         limit: u64,

@@ -69,14 +69,15 @@ impl RaftLogSizeTracker {
 
     /// Returns the index of the first raft log entry to keep, so that at most `bytes` bytes of entries remain.
     ///
-    /// Returns 0 if the log is already small enough. The tracker knows the log's size only at sampled indexes, so it
-    /// also returns 0 if no sampled index removes enough.
+    /// Returns 0 if the log is already small enough. The tracker knows the log's size only at sampled indexes, so up
+    /// to a megabyte may remain even if `bytes` is less. Only a simulation has such small limits.
     pub(crate) fn first_within(&self, bytes: u64) -> u64 {
         if self.bytes() <= bytes {
             return 0;
         }
         let enough = self.total - bytes;
         let sample = self.samples.iter().find(|(_, before)| *before >= enough);
+        let sample = sample.or(self.samples.back());
         sample.map_or(0, |(index, _)| index + 1)
     }
 }

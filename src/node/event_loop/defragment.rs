@@ -12,6 +12,7 @@ use crate::node::self_check::check_synced;
 use crate::planted::{Bug, planted};
 use crate::platform::{blocking, charge_rows};
 use crate::storage::{BlobMover, DefragmentedStore, StorageError, StoreCopy};
+use crate::tuning;
 
 impl EventLoop {
     /// Takes the next step of the running defragmentation, or starts one if a caller has requested it.
@@ -79,14 +80,26 @@ impl EventLoop {
             DefragmentPhase::AwaitingCompaction { revision }
                 if self.deferred.sweeper.has_completed(revision) =>
             {
-                Ok(DefragmentPhase::Syncing { passes: 0 })
+                Ok(DefragmentPhase::TruncatingLog)
             }
+            DefragmentPhase::TruncatingLog => self.truncate_for_defragmentation(),
             DefragmentPhase::Syncing { passes } => self.sync_for_defragmentation(passes).await,
             DefragmentPhase::MovingBlobs { mover, passes } => self.move_blobs(mover, passes).await,
             DefragmentPhase::CreatingCopy => Ok(self.start_copy().await),
             DefragmentPhase::CaughtUp(copy) => self.switch_or_catch_up(*copy).await,
             waiting => Ok(waiting),
         }
+    }
+
+    fn truncate_for_defragmentation(&mut self) -> Result<DefragmentPhase, MemberError> {
+        let (log, observer) = (self.raft.mut_store(), self.observer.as_ref());
+        let applied = self.applier.state.meta().applied_index;
+        if log.truncatable(applied, false).is_none() {
+            return Ok(DefragmentPhase::Syncing { passes: 0 });
+        }
+        let limit = tuning::truncation_step_entries() as u64;
+        self.applier.truncate(false, limit, log, observer)?;
+        Ok(DefragmentPhase::TruncatingLog)
     }
 
     /// Syncs the store to disk, and returns the next phase of the defragmentation. The sync turns the space of deleted
