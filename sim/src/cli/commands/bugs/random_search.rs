@@ -11,7 +11,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Default range of seeds to try for each planted bug. The nightly CI job has time for about this many seeds per bug.
+/// Default range of seeds to try for each planted bug.
 const DEFAULT_SEEDS: RangeInclusive<u64> = 1..=10_000;
 
 /// Runs generated plans until one detects `bug`, the seeds are exhausted, or the time limit is reached.
