@@ -34,6 +34,7 @@ jobs:
           GH_TOKEN: ${{ github.token }}
 
   image:
+    needs: packages
     runs-on: ubuntu-latest
     timeout-minutes: 120
     steps:
