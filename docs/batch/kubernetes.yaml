@@ -1,5 +1,6 @@
-# Runs the fuzzer in eight pods. Each pod runs one shard of the seeds. All pods write their results to one volume, which
-# must allow multiple writers. The image `gatehouse-sim` must contain the `gatehouse-sim` binary.
+# Runs the fuzzer in eight pods. Each pod runs one shard of the seeds. All pods write their results to the volume of the
+# claim `gatehouse-reports`, which must allow multiple writers. Replace the image with one of yours that contains the
+# `gatehouse-sim` binary.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -11,12 +12,14 @@ spec:
   # Do not retry: a pod fails when it finds a bug, and a retry would find the same bug.
   backoffLimitPerIndex: 0
   maxFailedIndexes: 8
+  # Fails the job if its pods never start. Keep this well above MINUTES.
+  activeDeadlineSeconds: 7200
   template:
     spec:
       restartPolicy: Never
       containers:
         - name: fuzz
-          image: gatehouse-sim
+          image: registry.invalid/gatehouse-sim
           resources:
             requests: { cpu: "2", memory: 4Gi }
           env:
