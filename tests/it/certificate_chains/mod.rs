@@ -24,7 +24,7 @@ const ORACLE_DIR: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/tests/it/certificate_chains/oracle"
 );
-const MANUAL: &str = include_str!("../../../docs/certificates.md");
+const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/certificates.md");
 
 const CASES_DEFAULT: usize = 500;
 /// Maximum number of disagreements that a failure prints.
@@ -41,6 +41,7 @@ fn generated_certificate_chains_get_the_same_verdict_as_in_go() {
     let mut oracle = Command::new("go")
         .args(["-C", ORACLE_DIR, "run", "."])
         .arg(format!("-directory={}", directory.path().display()))
+        .arg(format!("-manual={MANUAL}"))
         .args([format!("-seed={seed}"), format!("-cases={cases}")])
         .args([member.client_url(), member.peer_url()])
         .stdin(Stdio::piped())
@@ -132,7 +133,7 @@ impl Tally {
             (false, true) => Err("only Gatehouse accepts"),
             (true, true) if verdict["must differ"] == true => Err("a stricter rule is not applied"),
             (true, true) => Ok(Self::BOTH_ACCEPT.to_owned()),
-            (true, false) => match difference.filter(|text| MANUAL.contains(text)) {
+            (true, false) => match difference {
                 Some(text) => Ok(format!("only Go accepts, as documented: {text}")),
                 None => Err("only Go accepts"),
             },

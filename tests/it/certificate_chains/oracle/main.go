@@ -37,7 +37,9 @@ func main() {
 	directory := flag.String("directory", "", "directory for files and sockets")
 	first := flag.Uint64("seed", 1, "seed of the first case")
 	cases := flag.Uint64("cases", 1, "number of cases")
+	manual := flag.String("manual", "", "path of docs/certificates.md")
 	flag.Parse()
+	check(checkManual(*manual))
 	// The heap is small, so collections would be frequent.
 	debug.SetGCPercent(800)
 	var current atomic.Pointer[testCase]

@@ -10,17 +10,41 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strings"
 )
 
-const shortKey = "an RSA key below 2048 bits"
+// The words with which docs/certificates.md lets Gatehouse reject a chain that Go accepts.
+const (
+	shortKey        = "an RSA key below 2048 bits"
+	revokedByIssuer = "revoked by a list of its issuer"
+	smallCurve      = "a P-224 key"
+	oddEncoding     = "an invalid or unusual encoding"
+	quotedEmail     = "a quoted or escaped e-mail address under name constraints"
+	mappedAddress   = "an IPv4-mapped address in or under IP ones"
+	hostBits        = "an address in an excluded range with host bits"
+	finalDot        = "only with a final dot"
+)
+
+// checkManual fails if the manual lacks one of the differences, including those that few generated cases show.
+func checkManual(path string) error {
+	manual := strings.Join(strings.Fields(string(must(os.ReadFile(path)))), " ")
+	differences := []string{shortKey, revokedByIssuer, smallCurve, oddEncoding, quotedEmail, mappedAddress, hostBits, finalDot}
+	for _, words := range differences {
+		if !strings.Contains(manual, words) {
+			return fmt.Errorf("%s does not list the difference %q", path, words)
+		}
+	}
+	return nil
+}
 
 type verdict struct {
 	// The reason for a rejection.
 	Error string `json:"error,omitempty"`
-	// The words with which docs/certificates.md lets Gatehouse reject this chain although Go accepts it.
+	// The documented reason for which Gatehouse may reject this chain although Go accepts it.
 	Difference string `json:"difference,omitempty"`
 	MustDiffer bool   `json:"must differ,omitempty"`
 }
@@ -51,7 +75,7 @@ func (c *testCase) judge(asClient bool, listener net.Listener) verdict {
 		return verdict{Difference: shortKey, MustDiffer: true}
 	}
 	if !asClient && state.PeerCertificates[0].VerifyHostname(strings.TrimSuffix(c.host, ".")) != nil {
-		return verdict{Difference: "only with a final dot"}
+		return verdict{Difference: finalDot}
 	}
 	return c.difference(state.VerifiedChains, append(all, state.PeerCertificates...))
 }
@@ -103,20 +127,20 @@ func (c *testCase) checkAllowedNames(leaf *x509.Certificate) error {
 // certificates.
 func (c *testCase) difference(paths [][]*x509.Certificate, all []*x509.Certificate) verdict {
 	if slices.ContainsFunc(all, hasP224Key) {
-		return verdict{Difference: "a P-224 key"}
+		return verdict{Difference: smallCurve}
 	}
 	if c.isDamaged {
-		return verdict{Difference: "an invalid or unusual encoding"}
+		return verdict{Difference: oddEncoding}
 	}
 	result := verdict{MustDiffer: true}
 	for _, path := range paths {
-		switch {
+		switch ambiguity := constraintAmbiguity(path); {
 		case slices.ContainsFunc(path, hasShortRSAKey):
 			result.Difference = shortKey
 		case c.isRevokedByIssuer(path):
-			result.Difference = "revoked by a list of its issuer"
-		case hasAmbiguousConstraint(path):
-			result = verdict{Difference: "name constraints together with"}
+			result.Difference = revokedByIssuer
+		case ambiguity != "":
+			result = verdict{Difference: ambiguity}
 		default:
 			return verdict{}
 		}
@@ -150,9 +174,11 @@ func (c *testCase) isRevokedByIssuer(path []*x509.Certificate) bool {
 	return false
 }
 
-func hasAmbiguousConstraint(path []*x509.Certificate) bool {
+// constraintAmbiguity returns the difference that the name constraints of path cause, or "".
+func constraintAmbiguity(path []*x509.Certificate) string {
 	isMapped := func(ip net.IP) bool { return len(ip) == net.IPv6len && ip.To4() != nil }
 	isQuoted := func(email string) bool { return strings.ContainsAny(email, `"\`) }
+	hasHostBits := func(r *net.IPNet) bool { return !r.IP.Equal(r.IP.Mask(r.Mask)) }
 	for i, issuer := range path {
 		ranges := slices.Concat(issuer.PermittedIPRanges, issuer.ExcludedIPRanges)
 		isConstrained := false
@@ -161,15 +187,17 @@ func hasAmbiguousConstraint(path []*x509.Certificate) bool {
 		}
 		for _, it := range path[:i] {
 			if isConstrained && slices.ContainsFunc(it.EmailAddresses, isQuoted) {
-				return true
+				return quotedEmail
 			}
 			for _, ip := range it.IPAddresses {
-				if slices.ContainsFunc(ranges, func(r *net.IPNet) bool { return isMapped(ip) || isMapped(r.IP) }) ||
-					slices.ContainsFunc(issuer.ExcludedIPRanges, func(r *net.IPNet) bool { return r.Contains(ip) }) {
-					return true
+				if slices.ContainsFunc(ranges, func(r *net.IPNet) bool { return isMapped(ip) || isMapped(r.IP) }) {
+					return mappedAddress
+				}
+				if slices.ContainsFunc(issuer.ExcludedIPRanges, func(r *net.IPNet) bool { return hasHostBits(r) && r.Contains(ip) }) {
+					return hostBits
 				}
 			}
 		}
 	}
-	return false
+	return ""
 }
