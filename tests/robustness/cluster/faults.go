@@ -83,7 +83,17 @@ func (c *Cluster) replaceMember(ctx context.Context) error {
 	// A member that learns of its removal exits by itself.
 	_ = replaced.kill()
 	err = other.retry(ctx, "add a member", func(ctx context.Context, client *clientv3.Client) error {
-		_, err := client.MemberAdd(ctx, []string{replaced.peerURL})
+		// Once the member has been added, a repeated request fails with "unhealthy cluster" until that member runs.
+		list, err := client.MemberList(ctx)
+		if err != nil {
+			return err
+		}
+		for _, listed := range list.Members {
+			if slices.Contains(listed.PeerURLs, replaced.peerURL) {
+				return nil
+			}
+		}
+		_, err = client.MemberAdd(ctx, []string{replaced.peerURL})
 		return unless(err, rpctypes.ErrPeerURLExist)
 	})
 	if err != nil {
