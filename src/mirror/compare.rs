@@ -30,12 +30,14 @@ impl MirrorSession<'_, '_> {
     /// Prepares to follow the source from the stored position.
     pub(super) async fn resume(&mut self) -> Result<(), MirrorError> {
         let position = self.target.record.position;
-        if position.unfinished {
-            self.compare_with_newest().await
-        } else if !self.state.leases.complete {
-            self.compare(position).await
-        } else {
-            Ok(())
+        if !position.unfinished && self.state.leases.complete {
+            return Ok(());
+        }
+        // A client may have revoked a lease in the destination meanwhile. The comparison must not copy its keys again.
+        self.state.leases.renew([self.from, self.to]).await?;
+        match position.unfinished {
+            true => self.compare_with_newest().await,
+            false => self.compare(position).await,
         }
     }
 
