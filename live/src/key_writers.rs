@@ -42,7 +42,7 @@ fn may_write(op: &Op, key: &str, leases: &mut Vec<i64>) -> bool {
         written == key
     };
     match op {
-        Op::Put { key, lease, .. } | Op::PutWith { key, lease, .. } => put(key, *lease),
+        _ if let Some(it) = op.as_put() => put(it.key, it.lease),
         Op::Lock { name, lease }
         | Op::Unlock { name, lease }
         | Op::Campaign { name, lease, .. }

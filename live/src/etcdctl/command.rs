@@ -3,7 +3,7 @@
 
 use super::words::{EtcdctlArgument, as_input_line, go_quoted, shell_quoted};
 use gatehouse_judge::record::{
-    Compare, CompareOperatorKind, CompareTargetValue, GrantKind, Op, PutOptions,
+    Compare, CompareOperatorKind, CompareTargetValue, GrantKind, NormalisedWatch, Op, PutOptions,
 };
 use gatehouse_judge::words::op_name;
 use std::collections::BTreeSet;
@@ -51,8 +51,8 @@ pub(super) fn command(op: &Op, leases: &GrantedLeases) -> Result<EtcdctlCommand,
             fixed("txn")
         }
         // Only the interactive form can send an open range end.
-        Op::Watch { .. } | Op::WatchWith { .. } => {
-            command.input.push(as_input_line(&watch(op)?));
+        _ if let Some(it) = op.as_watch() => {
+            command.input.push(as_input_line(&watch(it)?));
             command.keeps_input_open = true;
             fixed("watch --interactive")
         }
@@ -152,19 +152,9 @@ fn key_value(op: &Op, leases: &GrantedLeases) -> Result<Vec<EtcdctlArgument>, Un
         append_texts(words, &texts[..if options.ignore_value { 1 } else { 2 }])
     };
     Ok(match op {
-        Op::Put {
-            key,
-            value,
-            prev_kv,
-            lease,
-        } => put([key, value], *prev_kv, *lease, PutOptions::default()),
-        Op::PutWith {
-            key,
-            value,
-            prev_kv,
-            lease,
-            options,
-        } => put([key, value], *prev_kv, *lease, *options),
+        _ if let Some(it) = op.as_put() => {
+            put([it.key, it.value], it.prev_kv, it.lease, it.options)
+        }
         Op::Get {
             key,
             range_end,
@@ -223,31 +213,17 @@ fn comparison(compare: &Compare) -> Result<String, UnsendableCall> {
     Ok(format!("{field}({key}) {relation} {value}"))
 }
 
-fn watch(op: &Op) -> Result<Vec<EtcdctlArgument>, UnsendableCall> {
-    let (key, range_end, start_revision, prev_kv) = match op {
-        Op::Watch {
-            key,
-            range_end,
-            start_revision,
-            ..
-        } => (key, range_end, start_revision, false),
-        Op::WatchWith {
-            key,
-            range_end,
-            start_revision,
-            options,
-            ..
-        } if !(options.no_put || options.no_delete || options.twin || options.twin_behind) => {
-            (key, range_end, start_revision, options.prev_kv)
-        }
-        _ => return Err("a watch with event filters or duplicates".to_owned()),
-    };
+fn watch(watch: NormalisedWatch<'_>) -> Result<Vec<EtcdctlArgument>, UnsendableCall> {
+    let (key, range_end, options) = (watch.key, watch.range_end, watch.options);
+    if options.no_put || options.no_delete || options.twin || options.twin_behind {
+        return Err("a watch with event filters or duplicates".to_owned());
+    }
     // `etcdctl watch` would run whatever follows `--` as a program.
     if key.starts_with('-') || range_end.starts_with('-') {
         return Err("a watch on a key that begins with a hyphen".to_owned());
     }
-    let revision = number_flag("--rev", *start_revision);
-    let words = format!("watch {revision} {}", flag_if(prev_kv, "--prev-kv"));
+    let revision = number_flag("--rev", watch.start_revision);
+    let words = format!("watch {revision} {}", flag_if(options.prev_kv, "--prev-kv"));
     let range = [key.as_str(), range_end];
     Ok(with_texts(
         &words,

@@ -24,13 +24,11 @@ const QUEUE_TIMEOUT_MS: u64 = 150;
 /// Returns whether the call is a write and was not rejected.
 fn may_have_changed_state(call: &Call<'_>) -> bool {
     let is_read = call.op.is_maintenance()
+        || call.op.is_get()
+        || call.op.is_watch()
         || matches!(
             call.op,
             Op::Login { .. }
-                | Op::Get { .. }
-                | Op::GetWith { .. }
-                | Op::Watch { .. }
-                | Op::WatchWith { .. }
                 | Op::Observe { .. }
                 | Op::Leader { .. }
                 | Op::Leases {}

@@ -33,32 +33,21 @@ fn collect_accesses<'o>(op: &'o Op, depth: usize, accesses: &mut Vec<KeyAccess<'
             depth,
         });
     };
-    let write = |prev_kv: &bool| match prev_kv {
+    let write = |prev_kv| match prev_kv {
         true => GrantKind::Readwrite,
         false => GrantKind::Write,
     };
     match op {
-        Op::Get { key, range_end, .. }
-        | Op::GetWith { key, range_end, .. }
-        | Op::Watch { key, range_end, .. }
-        | Op::WatchWith { key, range_end, .. } => add(key, range_end, GrantKind::Read, 0, depth),
-        Op::Put {
-            key,
-            prev_kv,
-            lease,
-            ..
+        _ if let Some(get) = op.as_get() => add(get.key, get.range_end, GrantKind::Read, 0, depth),
+        _ if let Some(watch) = op.as_watch() => {
+            add(watch.key, watch.range_end, GrantKind::Read, 0, depth)
         }
-        | Op::PutWith {
-            key,
-            prev_kv,
-            lease,
-            ..
-        } => add(key, "", write(prev_kv), *lease, depth),
+        _ if let Some(put) = op.as_put() => add(put.key, "", write(put.prev_kv), put.lease, depth),
         Op::Delete {
             key,
             range_end,
             prev_kv,
-        } => add(key, range_end, write(prev_kv), 0, depth),
+        } => add(key, range_end, write(*prev_kv), 0, depth),
         Op::Txn {
             compare,
             success,
@@ -107,7 +96,7 @@ pub(crate) fn executed_branch<'o, 'r>(
 
 /// Whether `op` is a key-value call, a watch, or a call on leases, locks or elections.
 pub(crate) fn touches_keys(op: &Op) -> bool {
-    op.is_data() || op.is_about_leases() || matches!(op, Op::Watch { .. } | Op::WatchWith { .. })
+    op.is_data() || op.is_about_leases() || op.is_watch()
 }
 
 /// Whether `op` modifies users or roles, or turns auth on or off.
@@ -131,9 +120,7 @@ pub(crate) fn is_auth_change(op: &Op) -> bool {
 /// Whether a member can serve `op` without writing a log entry. A nested transaction always needs one.
 pub(crate) fn is_read(op: &Op) -> bool {
     match op {
-        Op::Get { .. }
-        | Op::GetWith { .. }
-        | Op::AuthStatus {}
+        Op::AuthStatus {}
         | Op::UserGet { .. }
         | Op::UserList {}
         | Op::RoleGet { .. }
@@ -141,15 +128,10 @@ pub(crate) fn is_read(op: &Op) -> bool {
         | Op::LeaseTimeToLive { .. }
         | Op::Leases {}
         | Op::Leader { .. }
-        | Op::Observe { .. }
-        | Op::Watch { .. }
-        | Op::WatchWith { .. } => true,
+        | Op::Observe { .. } => true,
         Op::Txn {
             success, failure, ..
-        } => success
-            .iter()
-            .chain(failure)
-            .all(|op| matches!(op, Op::Get { .. } | Op::GetWith { .. })),
-        op => op.is_maintenance(),
+        } => success.iter().chain(failure).all(Op::is_get),
+        op => op.is_get() || op.is_watch() || op.is_maintenance(),
     }
 }

@@ -207,15 +207,12 @@ impl<'h> Scan<'h> {
         };
         let (op, is_denied) = (call.op, error.contains("permission denied"));
         let is_limited = call.user.is_some_and(|user| user != "root");
-        let is_read = matches!(op, Op::Get { .. } | Op::GetWith { .. });
-        let is_stream = matches!(
-            op,
-            Op::Watch { .. }
-                | Op::WatchWith { .. }
-                | Op::Observe { .. }
-                | Op::Lock { .. }
-                | Op::Campaign { .. }
-        );
+        let is_read = op.is_get();
+        let is_stream = op.is_watch()
+            || matches!(
+                op,
+                Op::Observe { .. } | Op::Lock { .. } | Op::Campaign { .. }
+            );
         let expiry = call
             .token
             .and_then(|token| self.provider_expiries.get(&token));
@@ -241,16 +238,15 @@ impl<'h> Scan<'h> {
                 self.users.insert(number, user);
                 self.note("P5", self.changed_passwords.contains(user.as_str()));
             }
-            Op::Get { range_end, .. }
-            | Op::GetWith { range_end, .. }
-            | Op::Delete { range_end, .. } => {
-                self.note("P14", is_limited && !range_end.is_empty());
+            _ if let Some(get) = op.as_get() => {
+                self.note("P14", is_limited && !get.range_end.is_empty())
             }
+            Op::Delete { range_end, .. } => self.note("P14", is_limited && !range_end.is_empty()),
             Op::V2 { .. } | Op::V2Extended(_) => self.note("P20", true),
             _ => {}
         }
         let Some(reply) = reply else { return };
-        self.has_write |= matches!(op, Op::Put { .. } | Op::PutWith { .. });
+        self.has_write |= op.is_put();
         if let Some(user) = call.user.filter(|_| is_limited && op.is_data()) {
             self.allowed_users.entry(user).or_default();
             self.note("P3", true);

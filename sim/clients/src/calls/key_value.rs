@@ -63,17 +63,13 @@ impl CallContext<'_> {
 
 fn txn_op(op: &Op) -> Result<TxnOp, Status> {
     Ok(match op {
-        Op::Put {
-            key,
-            value,
-            prev_kv,
-            lease,
-        } => TxnOp::RequestPut(pb::PutRequest {
-            key: bytes(key),
-            value: bytes(value),
-            prev_kv: *prev_kv,
-            lease: *lease,
-            ..Default::default()
+        _ if let Some(put) = op.as_put() => TxnOp::RequestPut(pb::PutRequest {
+            key: bytes(put.key),
+            value: bytes(put.value),
+            prev_kv: put.prev_kv,
+            lease: put.lease,
+            ignore_value: put.options.ignore_value,
+            ignore_lease: put.options.ignore_lease,
         }),
         Op::Get {
             key,
@@ -91,20 +87,6 @@ fn txn_op(op: &Op) -> Result<TxnOp, Status> {
             revision: *revision,
             count_only: *count_only,
             ..Default::default()
-        }),
-        Op::PutWith {
-            key,
-            value,
-            prev_kv,
-            lease,
-            options,
-        } => TxnOp::RequestPut(pb::PutRequest {
-            key: bytes(key),
-            value: bytes(value),
-            prev_kv: *prev_kv,
-            lease: *lease,
-            ignore_value: options.ignore_value,
-            ignore_lease: options.ignore_lease,
         }),
         Op::GetWith {
             key,

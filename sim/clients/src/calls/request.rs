@@ -13,12 +13,7 @@ impl CallContext<'_> {
     pub(super) async fn send(self, op: &Op) -> SendResult {
         match op {
             Op::Login { user, password: id } => self.login(user, self.password_text(id)).await,
-            Op::Put { .. }
-            | Op::PutWith { .. }
-            | Op::Get { .. }
-            | Op::GetWith { .. }
-            | Op::Delete { .. }
-            | Op::Txn { .. } => self.key_value(op).await.map(|reply| (reply, None)),
+            _ if op.is_data() => self.key_value(op).await.map(|reply| (reply, None)),
             Op::UserAdd { .. }
             | Op::UserDelete { .. }
             | Op::UserGet { .. }
@@ -58,8 +53,8 @@ impl CallContext<'_> {
             | Op::Hash {}
             | Op::HashKv {}
             | Op::Defragment {} => self.maintenance(op).await.map(|reply| (reply, None)),
-            Op::Watch { .. } | Op::WatchWith { .. } => {
-                self.watch(op).await.map(|reply| (reply, None))
+            _ if let Some(watch) = op.as_watch() => {
+                self.watch(watch).await.map(|reply| (reply, None))
             }
             Op::V2 { .. } | Op::V2Extended(_) => self.v2(op).await.map(|reply| (reply, None)),
             Op::Observe { name, for_ms } => {

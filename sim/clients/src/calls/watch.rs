@@ -1,11 +1,11 @@
 //! Watch calls: opens a watch, collects its events for a fixed time, then closes it.
 
-use super::request::{bytes, unsupported_op};
+use super::request::bytes;
 use super::{CallContext, code_name, reply};
 use futures_util::stream::{self, Stream, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::Refusal;
-use gatehouse_judge::record::{Op, Reply, WatchOptions};
+use gatehouse_judge::record::{NormalisedWatch, Reply, WatchOptions};
 use gatehouse_judge::text::Text;
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
@@ -27,40 +27,21 @@ const PROGRESS_REQUESTS: u32 = 8;
 impl CallContext<'_> {
     /// Opens one watch on a new stream and collects its events. Once the watch has been created, the call counts as
     /// successful, even if the stream later fails.
-    pub(super) async fn watch(&self, op: &Op) -> Result<Reply, Status> {
-        let (Op::Watch {
-            key,
-            range_end,
-            start_revision,
-            for_ms,
-        }
-        | Op::WatchWith {
-            key,
-            range_end,
-            start_revision,
-            for_ms,
-            ..
-        }) = op
-        else {
-            return Err(unsupported_op(op));
-        };
-        let options = match op {
-            Op::WatchWith { options, .. } => *options,
-            _ => WatchOptions::default(),
-        };
+    pub(super) async fn watch(&self, watch: NormalisedWatch<'_>) -> Result<Reply, Status> {
+        let options = watch.options;
         let filters = [
             options.no_put.then_some(FilterType::Noput),
             options.no_delete.then_some(FilterType::Nodelete),
         ];
         let create = pb::WatchCreateRequest {
-            key: bytes(key),
-            range_end: bytes(range_end),
-            start_revision: *start_revision,
+            key: bytes(watch.key),
+            range_end: bytes(watch.range_end),
+            start_revision: watch.start_revision,
             prev_kv: options.prev_kv,
             filters: filters.into_iter().flatten().map(Into::into).collect(),
             ..Default::default()
         };
-        let listening = Duration::from_millis(*for_ms);
+        let listening = Duration::from_millis(watch.for_ms);
         // The stream is cancelled only when both of its directions are dropped, so the requests end with this call.
         let (_is_open, closed) = oneshot::channel::<()>();
         let mut request = self.request(requests(create, options, listening).take_until(closed));

@@ -14,11 +14,7 @@ pub(super) fn starting_at(op: &Op, revision: i64) -> Op {
 /// Returns the revision at which to resume the watch `op`, or `None` if `op` is not a watch or the watch was not
 /// created.
 pub(super) fn next_revision(op: &Op, outcome: &Outcome) -> Option<i64> {
-    let (
-        Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. },
-        Outcome::Ok(reply),
-    ) = (op, outcome)
-    else {
+    let (Some(watch), Outcome::Ok(reply)) = (op.as_watch(), outcome) else {
         return None;
     };
     let changes = &reply.watched.as_ref()?.changes;
@@ -29,7 +25,7 @@ pub(super) fn next_revision(op: &Op, outcome: &Outcome) -> Option<i64> {
     let last = progress
         .map(|progress| progress.revision)
         .or(changes.last().map(|change| change.revision));
-    Some(match (last, *start_revision) {
+    Some(match (last, watch.start_revision) {
         (Some(revision), _) => revision + 1,
         (None, 0) => reply.revision + 1,
         (None, start) => start,

@@ -47,8 +47,6 @@ fn is_idempotent(op: &Op) -> bool {
         | Op::UserList {}
         | Op::RoleGet { .. }
         | Op::RoleList {}
-        | Op::Get { .. }
-        | Op::GetWith { .. }
         | Op::LeaseKeepAlive { .. }
         | Op::LeaseTimeToLive { .. }
         | Op::Leases {}
@@ -61,12 +59,10 @@ fn is_idempotent(op: &Op) -> bool {
         | Op::Alarms {}
         | Op::Defragment {}
         | Op::Hash {}
-        | Op::HashKv {}
-        | Op::Watch { .. }
-        | Op::WatchWith { .. } => true,
+        | Op::HashKv {} => true,
         Op::V2 { ask, .. } => ask.is_read(),
         Op::V2Extended(call) => call.ask.is_read(),
-        _ => false,
+        _ => op.is_get() || op.is_watch(),
     }
 }
 

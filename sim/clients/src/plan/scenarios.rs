@@ -166,7 +166,8 @@ fn scenario_files(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
     Ok(files)
 }
 
-/// Loads the plans in `files`, in order. A path that does not exist is also tried as the name of a scenario.
+/// Loads the plans in `files`, in order. A path that does not exist is also tried as the name of a scenario, or of a
+/// plan in `scenarios/found`.
 ///
 /// # Errors
 /// Returns the error for the first file that cannot be loaded.
@@ -189,11 +190,15 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
     if !is_missing && !file.is_dir() {
         return Err(cause.into());
     }
-    let in_directory = directory().join(file).with_extension("toml");
-    if file.components().count() == 1 && file.extension().is_none() && in_directory.is_file() {
-        return from_file(&in_directory);
+    let is_name = file.components().count() == 1 && file.extension().is_none();
+    for directory in [directory(), directory().join("found")] {
+        let in_directory = directory.join(file).with_extension("toml");
+        if is_name && in_directory.is_file() {
+            return from_file(&in_directory);
+        }
     }
-    if let Some(own) = BUILT_IN.iter().find(|(name, _)| Path::new(name) == file) {
+    let mut built_in = BUILT_IN.iter().chain(BUILT_IN_FOUND);
+    if let Some(own) = built_in.find(|(name, _)| Path::new(name) == file) {
         return parse_built_in(own);
     }
     if !is_missing {

@@ -131,27 +131,26 @@ fn require_options(record: &mut ExpectedRecord, op: &Op) {
 }
 
 fn leases_of(op: &Op) -> Vec<Value> {
-    let items = leaf_ops(op).filter_map(|op| match op {
-        Op::Put { lease: 0, .. } | Op::PutWith { lease: 0, .. } => None,
-        Op::Put { lease, .. }
-        | Op::PutWith { lease, .. }
-        | Op::LeaseGrant { lease, .. }
+    let leases = leaf_ops(op).filter_map(|op| match op {
+        Op::LeaseGrant { lease, .. }
         | Op::LeaseRevoke { lease }
         | Op::LeaseKeepAlive { lease }
-        | Op::LeaseTimeToLive { lease, .. } => Some(json!({ "id": format!("{lease:x}") })),
-        _ => None,
+        | Op::LeaseTimeToLive { lease, .. } => Some(*lease),
+        _ => op.as_put().map(|put| put.lease).filter(|lease| *lease != 0),
     });
-    items.collect()
+    leases
+        .map(|lease| json!({ "id": format!("{lease:x}") }))
+        .collect()
 }
 
 /// Returns the items of the field `keys`: the keys that `op` needs, or the permission that it grants or revokes.
 fn keys_of(op: &Op) -> Vec<Value> {
     vec![match op {
         // A watch of the empty key begins at the lowest key.
-        Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. }
-            if key.is_empty() =>
+        _ if let Some(watch) = op.as_watch()
+            && watch.key.is_empty() =>
         {
-            key_item(Some(GrantKind::Read), "\0", range_end)
+            key_item(Some(GrantKind::Read), "\0", watch.range_end)
         }
         Op::Leader { name } | Op::Observe { name, .. } => queue_item(name),
         Op::GrantPermission { grant, .. } => {

@@ -59,7 +59,7 @@ impl<'e> RunningCall<'e> {
         end_us: u64,
     ) -> Option<RunningCall<'e>> {
         let accepted = match call.op {
-            Op::Watch { .. } | Op::WatchWith { .. } | Op::Observe { .. } if call.is_ok() => {
+            op if call.is_ok() && (op.is_watch() || matches!(op, Op::Observe { .. })) => {
                 evidence.log.entry(evidence.view_index(call)?)?
             }
             Op::Lock { .. } | Op::Campaign { .. } => {

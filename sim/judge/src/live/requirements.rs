@@ -32,7 +32,7 @@ impl CallAuthorisationCategory {
     pub(super) fn of(op: &Op) -> CallAuthorisationCategory {
         match op {
             _ if op.is_data() => CallAuthorisationCategory::KeyValue,
-            Op::Watch { .. } | Op::WatchWith { .. } => CallAuthorisationCategory::Watch,
+            _ if op.is_watch() => CallAuthorisationCategory::Watch,
             Op::Lock { .. }
             | Op::Unlock { .. }
             | Op::Campaign { .. }
@@ -246,7 +246,8 @@ impl RequiredPermissionList<'_, '_> {
 
     fn add_watch_or_lease(&mut self, op: &Op) {
         match op {
-            Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. } => {
+            _ if let Some(watch) = op.as_watch() => {
+                let (key, range_end) = (watch.key, watch.range_end);
                 if KeyRange::new(key, range_end).is_open() {
                     self.add(causes::WATCH_PERMISSION, READ, key, "");
                     self.add(causes::WATCH_OPEN_ENDED, READ, key, range_end);

@@ -10,7 +10,7 @@ use super::rules::ToleratedServerBehaviour;
 use super::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutation};
 use crate::calls::Call;
 use crate::model::KeyRange;
-use crate::record::{Op, ReceivedWatchEvent};
+use crate::record::ReceivedWatchEvent;
 use crate::words;
 use std::collections::BTreeSet;
 
@@ -41,27 +41,13 @@ struct Watch<'e, 'h> {
 
 impl<'e, 'h> Watch<'e, 'h> {
     fn of(indexed: &'e IndexedHistory<'h>, call: &'e Call<'h>) -> Option<Self> {
-        let (Op::Watch {
-            key,
-            range_end,
-            start_revision,
-            ..
-        }
-        | Op::WatchWith {
-            key,
-            range_end,
-            start_revision,
-            ..
-        }) = call.op
-        else {
-            return None;
-        };
+        let watch = call.op.as_watch()?;
         let reply = call.reply()?;
         Some(Watch {
             indexed,
             call,
-            range: KeyRange::new(key, range_end),
-            start_revision: *start_revision,
+            range: KeyRange::new(watch.key, watch.range_end),
+            start_revision: watch.start_revision,
             created_at: reply.revision,
             events: &reply.watched.as_ref()?.changes,
         })
@@ -105,7 +91,7 @@ impl<'e, 'h> Watch<'e, 'h> {
 
     /// Checks that the watch delivered every acknowledged put in its range, up to the revision of its last event.
     fn check_gaps(&self, findings: &mut FindingCollector) {
-        let filters_puts = matches!(self.call.op, Op::WatchWith { options, .. } if options.no_put);
+        let filters_puts = self.call.op.as_watch().is_some_and(|it| it.options.no_put);
         let Some(last) = self.events.last().filter(|_| !filters_puts) else {
             return;
         };

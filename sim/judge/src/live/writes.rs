@@ -146,16 +146,11 @@ impl DefiniteOrIndeterminateWrite<'_> {
 /// it is unknown which branch of a transaction ran, so the writes of both branches are appended.
 fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<KeyOrLeaseMutation>) {
     match op {
-        Op::Put {
-            key, value, lease, ..
-        }
-        | Op::PutWith {
-            key, value, lease, ..
-        } => {
+        _ if let Some(put) = op.as_put() => {
             effects.push(KeyOrLeaseMutation::Put {
-                key: key.clone(),
-                value: value.clone(),
-                lease: *lease,
+                key: put.key.clone(),
+                value: put.value.clone(),
+                lease: put.lease,
             });
         }
         Op::Delete { key, range_end, .. } if reply.is_none_or(|reply| reply.count > 0) => {

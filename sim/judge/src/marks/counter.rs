@@ -409,9 +409,8 @@ impl<'h> CoverageCounter<'h> {
 /// Whether the call is a write. A write changes keys, leases, the cluster's membership, alarms or the auth state.
 fn is_write(op: &Op) -> bool {
     match op {
-        Op::Put { .. }
-        | Op::PutWith { .. }
-        | Op::Delete { .. }
+        _ if op.is_put() => true,
+        Op::Delete { .. }
         | Op::LeaseGrant { .. }
         | Op::LeaseRevoke { .. }
         | Op::LeaseKeepAlive { .. }
@@ -434,8 +433,6 @@ fn is_protected_read(op: &Op) -> bool {
         op,
         Op::Login { .. }
             | Op::AuthStatus {}
-            | Op::Watch { .. }
-            | Op::WatchWith { .. }
             | Op::Lock { .. }
             | Op::Unlock { .. }
             | Op::Campaign { .. }
@@ -448,5 +445,5 @@ fn is_protected_read(op: &Op) -> bool {
             | Op::V2 { .. }
             | Op::V2Extended(_)
     );
-    !is_write(op) && !is_other
+    !is_write(op) && !op.is_watch() && !is_other
 }

@@ -62,7 +62,7 @@ impl ReferenceModel {
                 touches && !self.accounts.is_admin(user)
             }
             Op::Leader { .. } | Op::Observe { .. } => true,
-            op => op.is_data() || matches!(op, Op::Watch { .. } | Op::WatchWith { .. }),
+            op => op.is_data() || op.is_watch(),
         }
     }
 }
@@ -108,8 +108,7 @@ impl AuthAccounts {
             | Op::Leases {} => true,
             Op::UserGet { user: other } if other == user => self.user(user).is_some(),
             Op::RoleGet { role } if self.holds(user, role) => true,
-            Op::Watch { .. } | Op::WatchWith { .. } => self.may_touch(user, op),
-            _ if op.is_data() => self.may_touch(user, op),
+            _ if op.is_data() || op.is_watch() => self.may_touch(user, op),
             _ if maintenance_role_for(op).is_some_and(|role| self.holds(user, role)) => true,
             _ => self.is_admin(user),
         }

@@ -28,7 +28,7 @@ impl Keyspace {
                 let attached = leases.by_key.keys().cloned();
                 attached.map(get).collect()
             }
-            Op::Put { .. } | Op::PutWith { .. } => self.expand_put(op),
+            _ if op.is_put() => self.expand_put(op),
             Op::Leader { name } | Op::Observe { name, .. } => vec![get_range(
                 format!("{name}/").into(),
                 format!("{name}0").into(),
@@ -57,12 +57,12 @@ impl Keyspace {
     }
 
     fn expand_put(&self, op: &Op) -> Vec<Op> {
-        match op {
-            Op::Put { lease, .. } | Op::PutWith { lease, .. } if *lease != 0 => {
-                let attached = self.puts_of_attached_keys(*lease);
+        match op.as_put() {
+            Some(put) if put.lease != 0 => {
+                let attached = self.puts_of_attached_keys(put.lease);
                 std::iter::once(op.clone()).chain(attached).collect()
             }
-            op => vec![self.with_leased_keys(op).into_owned()],
+            _ => vec![self.with_leased_keys(op).into_owned()],
         }
     }
 

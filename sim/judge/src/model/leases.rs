@@ -54,8 +54,9 @@ impl LeaseTable {
         match op {
             Op::LeaseGrant { ttl, .. } if *ttl > TTL_MAX => Err(Refusal::LeaseTooLong),
             Op::LeaseGrant { lease, .. } if is_known(lease) => Err(Refusal::LeaseExists),
-            Op::Put { lease, .. } | Op::PutWith { lease, .. }
-                if *lease != 0 && !is_known(lease) =>
+            _ if let Some(put) = op.as_put()
+                && put.lease != 0
+                && !is_known(&put.lease) =>
             {
                 Err(Refusal::LeaseNotFound)
             }

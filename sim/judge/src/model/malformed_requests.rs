@@ -8,14 +8,11 @@ use crate::record::Op;
 /// malformed request.
 pub(crate) fn may_have_defect(op: &Op, message: &str) -> Option<bool> {
     let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
+    let mut puts = leaf_ops(op).filter_map(Op::as_put);
     Some(match text {
         "key is not provided" => key_accesses(op).iter().any(|it| it.key.is_empty()),
-        "value is provided" => leaf_ops(op).any(|op| {
-            matches!(op, Op::PutWith { value, options, .. } if options.ignore_value && !value.is_empty())
-        }),
-        "lease is provided" => leaf_ops(op).any(|op| {
-            matches!(op, Op::PutWith { lease, options, .. } if options.ignore_lease && *lease != 0)
-        }),
+        "value is provided" => puts.any(|put| put.options.ignore_value && !put.value.is_empty()),
+        "lease is provided" => puts.any(|put| put.options.ignore_lease && put.lease != 0),
         "duplicate key given in txn request" => has_duplicate_key(op),
         // Flags set these two limits, and a history does not record them.
         "too many operations in txn request" => matches!(op, Op::Txn { .. }),
@@ -62,10 +59,7 @@ fn puts_key_of(op: &Op, other: &Op) -> bool {
 }
 
 fn put_key(op: &Op) -> Option<&str> {
-    match op {
-        Op::Put { key, .. } | Op::PutWith { key, .. } => Some(key),
-        _ => None,
-    }
+    Some(op.as_put()?.key)
 }
 
 #[cfg(test)]

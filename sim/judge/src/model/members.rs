@@ -117,12 +117,7 @@ impl Membership {
 /// Whether the call may write new data. Such a call is rejected while a NOSPACE alarm is active. A transaction may
 /// write new data if either of its branches may.
 fn writes(op: &Op) -> bool {
-    leaf_ops(op).any(|op| {
-        matches!(
-            op,
-            Op::Put { .. } | Op::PutWith { .. } | Op::LeaseGrant { .. }
-        )
-    })
+    leaf_ops(op).any(|op| op.is_put() || matches!(op, Op::LeaseGrant { .. }))
 }
 
 #[cfg(test)]

@@ -266,9 +266,8 @@ impl ReferenceModel {
             | Op::Status {}
             | Op::Snapshot {}
             | Op::Health { .. }
-            | Op::Leader { .. }
-            | Op::Watch { .. }
-            | Op::WatchWith { .. } => self.look_up(op),
+            | Op::Leader { .. } => self.look_up(op),
+            _ if op.is_watch() => self.look_up(op),
             Op::MemberAdd { .. }
             | Op::MemberRemove { .. }
             | Op::MemberPromote { .. }
@@ -396,7 +395,8 @@ impl ReferenceModel {
             ..Reply::default()
         };
         match op {
-            Op::Get { .. } | Op::GetWith { .. } | Op::Txn { .. } => return self.keys.look_up(op),
+            _ if op.is_get() => return self.keys.look_up(op),
+            Op::Txn { .. } => return self.keys.look_up(op),
             Op::LeaseTimeToLive { .. } | Op::Leases {} => return self.keys.look_up_lease(op),
             Op::AuthStatus {} => {
                 let enabled = self.accounts.is_enabled();

@@ -107,32 +107,17 @@ impl KeyspaceTxn<'_> {
 
     fn run_on_path(&mut self, op: &Op, path: &ExecutedTxnBranches) -> Reply {
         match op {
-            Op::Get { .. } | Op::GetWith { .. } => self.keys.get(op),
-            Op::Put {
-                key,
-                value,
-                prev_kv,
-                lease,
-            } => {
-                let reply = self.put(key, value, *prev_kv);
-                self.keys.leases.attach(key, *lease);
-                reply
-            }
-            Op::PutWith {
-                key,
-                value,
-                prev_kv,
-                lease,
-                options,
-            } => {
+            _ if op.is_get() => self.keys.get(op),
+            _ if let Some(put) = op.as_put() => {
+                let (key, options) = (put.key, put.options);
                 let kept = self.keys.pair(key).filter(|_| options.ignore_value);
-                let value = kept.map_or(value, |pair| &pair.value).clone();
+                let value = kept.map_or(put.value, |pair| &pair.value).clone();
                 let lease = if options.ignore_lease {
                     self.keys.leases.of(key)
                 } else {
-                    *lease
+                    put.lease
                 };
-                let reply = self.put(key, &value, *prev_kv);
+                let reply = self.put(key, &value, put.prev_kv);
                 self.keys.leases.attach(key, lease);
                 reply
             }

@@ -440,7 +440,7 @@ impl Op {
             | Op::Leader { .. }
             | Op::Observe { .. }
             | Op::Resign { .. } => true,
-            Op::Put { lease, .. } | Op::PutWith { lease, .. } => *lease != 0,
+            _ if let Some(put) = self.as_put() => put.lease != 0,
             Op::Txn {
                 success, failure, ..
             } => success.iter().chain(failure).any(Op::is_about_leases),
@@ -551,44 +551,21 @@ impl Op {
     /// Returns whether this operation is a put, a range read, a delete or a transaction. Only these key-value
     /// operations may appear inside a transaction.
     pub fn is_data(&self) -> bool {
-        matches!(
-            self,
-            Op::Put { .. }
-                | Op::PutWith { .. }
-                | Op::Get { .. }
-                | Op::GetWith { .. }
-                | Op::Delete { .. }
-                | Op::Txn { .. }
-        )
+        self.is_put() || self.is_get() || matches!(self, Op::Delete { .. } | Op::Txn { .. })
     }
 
     /// Returns whether a member answers this call from its local state, which may be stale, without a ReadIndex
     /// request. Serializable reads are answered in this way. So are watches, and transactions that have comparisons but
     /// no operations.
     pub fn is_local(&self) -> bool {
-        let is_local_get = |op: &Op| {
-            matches!(
-                op,
-                Op::Get {
-                    serializable: true,
-                    ..
-                } | Op::GetWith {
-                    serializable: true,
-                    ..
-                }
-            )
-        };
+        let is_local_get = |op: &Op| op.as_get().is_some_and(|get| get.serializable);
         match self {
             Op::Txn {
                 success, failure, ..
             } => success.iter().chain(failure).all(is_local_get),
-            Op::Watch { .. }
-            | Op::WatchWith { .. }
-            | Op::Status {}
-            | Op::Snapshot {}
-            | Op::Health { .. } => true,
+            Op::Status {} | Op::Snapshot {} | Op::Health { .. } => true,
             Op::MemberList { serializable } => *serializable,
-            op => is_local_get(op),
+            op => op.is_watch() || is_local_get(op),
         }
     }
 }

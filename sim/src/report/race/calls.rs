@@ -340,15 +340,8 @@ impl<'h> CallScan<'_, 'h> {
 /// Describes `op`, with the options that a verdict leaves out.
 fn describe_op(op: &Op) -> String {
     let text = shortened(&words::describe_op(op));
-    match op {
-        Op::Watch {
-            start_revision: start @ 1..,
-            ..
-        }
-        | Op::WatchWith {
-            start_revision: start @ 1..,
-            ..
-        } => format!("{text} from revision {start}"),
+    match op.as_watch().map(|watch| watch.start_revision) {
+        Some(start @ 1..) => format!("{text} from revision {start}"),
         _ if returns_previous_values(op) => format!("{text}, with prev_kv"),
         _ => text,
     }
@@ -356,9 +349,8 @@ fn describe_op(op: &Op) -> String {
 
 fn returns_previous_values(op: &Op) -> bool {
     match op {
-        Op::Put { prev_kv, .. } | Op::PutWith { prev_kv, .. } | Op::Delete { prev_kv, .. } => {
-            *prev_kv
-        }
+        _ if let Some(put) = op.as_put() => put.prev_kv,
+        Op::Delete { prev_kv, .. } => *prev_kv,
         Op::Txn {
             success, failure, ..
         } => success.iter().chain(failure).any(returns_previous_values),

@@ -309,9 +309,8 @@ fn object(op: &Op) -> Option<(&'static str, &str)> {
 
 fn writes_any(op: &Op, keys: &BTreeSet<&str>) -> bool {
     match op {
-        Op::Put { key, .. } | Op::PutWith { key, .. } | Op::Delete { key, .. } => {
-            keys.contains(key.as_str())
-        }
+        _ if let Some(put) = op.as_put() => keys.contains(put.key.as_str()),
+        Op::Delete { key, .. } => keys.contains(key.as_str()),
         Op::Txn {
             success, failure, ..
         } => success.iter().chain(failure).any(|op| writes_any(op, keys)),

@@ -264,7 +264,7 @@ fn counted_for_call(op: &Op, reply: &Reply) -> Vec<(&'static str, usize)> {
                 ("grpc_server_msg_received_total", 1),
             ];
         }
-        Op::Watch { .. } | Op::WatchWith { .. } => {
+        _ if op.is_watch() => {
             let events = reply
                 .watched
                 .as_ref()

@@ -38,7 +38,7 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
             );
         }
     }
-    if when.resume && !matches!(step.op, Op::Watch { .. } | Op::WatchWith { .. }) {
+    if when.resume && !step.op.is_watch() {
         return invalid(format!("{field}, resume"), "only a watch can be resumed");
     }
     if when.json && !step.has_json_form() {

@@ -8,7 +8,7 @@
 
 use super::value::{CheckResult, invalid};
 use gatehouse_judge::KeyRange;
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{NormalisedWatch, Op};
 
 /// Maximum number of comparisons in a transaction. The same limit applies to the number of operations in each branch.
 /// The value equals the server's default limit.
@@ -23,9 +23,7 @@ const WATCH_MS_MAX: u64 = 3_600_000;
 /// Validates the arguments of `op`. Only transactions, reads, watches and calls that need a lease ID are checked.
 /// `depth` is the nesting depth of `op`, which is 1 for an operation that is not inside a transaction.
 pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
-    if let Op::Get { revision, .. } | Op::GetWith { revision, .. } = op
-        && *revision < 0
-    {
+    if op.as_get().is_some_and(|get| get.revision < 0) {
         return invalid(field, "the revision must not be negative");
     }
     if let Op::LeaseGrant { lease: 0, .. }
@@ -37,8 +35,8 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
     {
         return invalid(format!("{field}, lease"), "must not be 0");
     }
-    if let Op::Watch { .. } | Op::WatchWith { .. } = op {
-        return check_watch(field, op);
+    if let Some(watch) = op.as_watch() {
+        return check_watch(field, watch);
     }
     let Op::Txn {
         compare,
@@ -78,36 +76,21 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
     Ok(())
 }
 
-fn check_watch(field: &str, op: &Op) -> CheckResult {
-    let (Op::Watch {
-        key,
-        range_end,
-        start_revision,
-        for_ms,
-    }
-    | Op::WatchWith {
-        key,
-        range_end,
-        start_revision,
-        for_ms,
-        ..
-    }) = op
-    else {
-        return Ok(());
-    };
+fn check_watch(field: &str, watch: NormalisedWatch<'_>) -> CheckResult {
+    let (key, range_end, for_ms) = (watch.key, watch.range_end, watch.for_ms);
     if key.is_empty() || KeyRange::new(key, range_end).is_empty() {
         return invalid(
             format!("{field}, key"),
             "a watch needs a key or a non-empty range",
         );
     }
-    if *start_revision < 0 {
+    if watch.start_revision < 0 {
         return invalid(
             format!("{field}, start_revision"),
             "the revision must not be negative",
         );
     }
-    if !(1..=WATCH_MS_MAX).contains(for_ms) {
+    if !(1..=WATCH_MS_MAX).contains(&for_ms) {
         let problem = format!("must be 1 to {WATCH_MS_MAX}, not {for_ms}");
         return invalid(format!("{field}, for_ms"), problem);
     }

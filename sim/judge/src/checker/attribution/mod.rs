@@ -180,7 +180,7 @@ fn wrongly_allowed(
     let lacking = required_access::lacking(accounts, user, op);
     let discloses = lacking.iter().any(|need| !need.to_write);
     let property = match (call.is_serializable(), was_granted && is_before) {
-        (true, _) if matches!(call.op, Op::Watch { .. } | Op::WatchWith { .. }) => "P13",
+        (true, _) if call.op.is_watch() => "P13",
         (true, _) => "P4",
         (false, true) => "P2",
         (false, false) if is_admin(call.op) && !was_granted && is_before => "P16",

@@ -75,10 +75,7 @@ impl ClientCall<'_> {
         let Some((_, Outcome::Ok(reply))) = self.returned else {
             return None;
         };
-        let is_stream = matches!(
-            self.op,
-            Op::Watch { .. } | Op::WatchWith { .. } | Op::Observe { .. }
-        );
+        let is_stream = self.op.is_watch() || matches!(self.op, Op::Observe { .. });
         let cancellation = reply
             .watched
             .as_ref()
@@ -275,9 +272,9 @@ impl<'h> ClientCallTable<'h> {
         {
             call.evaluations += 1;
             // The twin, a second identical watch on the same stream, has its own view. It does not apply to this watch.
-            if let Op::WatchWith { options, .. } = call.op
-                && options.twin_behind
-                && call.evaluations > 1 + u64::from(options.twin)
+            if let Some(watch) = call.op.as_watch()
+                && watch.options.twin_behind
+                && call.evaluations > 1 + u64::from(watch.options.twin)
             {
                 return;
             }

@@ -17,7 +17,7 @@ use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
 use crate::model::{Refusal, WatcherIdentity};
-use crate::record::{History, HistoryEventKind, Op, Outcome, ReceivedWatchEvent, WatchCallResult};
+use crate::record::{History, HistoryEventKind, Outcome, ReceivedWatchEvent, WatchCallResult};
 use crate::text::Text;
 use crate::words;
 use std::collections::BTreeMap;
@@ -423,28 +423,23 @@ fn expected_changes(
     pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
 ) -> Option<Vec<ReceivedWatchEvent>> {
-    let (Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. }) = call.op else {
-        return None;
-    };
+    let watch = call.op.as_watch()?;
     let from = first_revision(call)?;
-    let mut changes = pass.model.keys().changes(key, range_end, from);
+    let mut changes = pass.model.keys().changes(watch.key, watch.range_end, from);
     if old_compactions::precedes(pass.evidence, from, call) {
         let received = &watched(call)?.changes;
         changes.retain(|change| {
             change.revision != from || change.value.is_some() || received.contains(change)
         });
     }
-    changes.retain(|change| options::is_wanted(call.op, change));
+    changes.retain(|change| options::is_wanted(watch.options, change));
     Some(changes)
 }
 
 /// Returns the first revision that a watch should receive.
 fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
-    match (call.op, call.returned) {
-        (
-            Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. },
-            Some((_, Outcome::Ok(reply))),
-        ) => Some(match *start_revision {
+    match (call.op.as_watch(), call.returned) {
+        (Some(watch), Some((_, Outcome::Ok(reply)))) => Some(match watch.start_revision {
             0 => reply.revision + 1,
             start => start,
         }),

@@ -4,15 +4,14 @@
 
 use crate::checker::evidence::ClientCall;
 use crate::model::Keyspace;
-use crate::record::{Op, Outcome, ReceivedWatchEvent, Reply, ReturnedKeyValue};
+use crate::record::{Outcome, ReceivedWatchEvent, Reply, ReturnedKeyValue, WatchOptions};
 use crate::words;
 
 /// Whether a change passes the filters of the watch.
-pub(super) fn is_wanted(op: &Op, change: &ReceivedWatchEvent) -> bool {
-    match (op, &change.value) {
-        (Op::WatchWith { options, .. }, Some(_)) => !options.no_put,
-        (Op::WatchWith { options, .. }, None) => !options.no_delete,
-        _ => true,
+pub(super) fn is_wanted(options: WatchOptions, change: &ReceivedWatchEvent) -> bool {
+    match change.value {
+        Some(_) => !options.no_put,
+        None => !options.no_delete,
     }
 }
 
@@ -26,9 +25,7 @@ pub(super) fn check(
     call: &ClientCall<'_>,
     written: &[ReceivedWatchEvent],
 ) -> Option<String> {
-    let (Op::WatchWith { start_revision, .. }, Some((_, Outcome::Ok(reply)))) =
-        (call.op, call.returned)
-    else {
+    let (Some(watch), Some((_, Outcome::Ok(reply)))) = (call.op.as_watch(), call.returned) else {
         return None;
     };
     let mut previous = reply.watched.as_ref()?.changes.iter().zip(&reply.kvs);
@@ -44,7 +41,7 @@ pub(super) fn check(
         .responses
         .iter()
         .find_map(|progress| progress_ahead_of_events(progress, written));
-    ahead.or_else(|| progress_goes_back(*start_revision, reply))
+    ahead.or_else(|| progress_goes_back(watch.start_revision, reply))
 }
 
 /// Looks for a progress notification that goes backwards, and describes the first one. Such a notification has a lower

@@ -83,24 +83,21 @@ impl Keyspace {
         // A standalone put checks its lease first, whereas a put in a transaction checks its key first.
         self.leases.check(op)?;
         self.check_each(op, &|op| match op {
-            Op::PutWith { key, options, .. }
-                if (options.ignore_value || options.ignore_lease) && self.pair(key).is_none() =>
+            _ if let Some(put) = op.as_put()
+                && (put.options.ignore_value || put.options.ignore_lease)
+                && self.pair(put.key).is_none() =>
             {
                 Err(Refusal::KeyNotFound)
             }
             op => self.leases.check(op),
         })?;
         self.check_each(op, &|op| match op {
-            Op::Get { revision, .. } | Op::GetWith { revision, .. } | Op::Compact { revision }
-                if *revision > self.revision =>
-            {
-                Err(Refusal::FutureRevision)
-            }
-            Op::Get { revision, .. } | Op::GetWith { revision, .. }
-                if *revision > 0 && *revision < self.compacted =>
-            {
-                Err(Refusal::Compacted)
-            }
+            _ if let Some(get) = op.as_get() => match get.revision {
+                at if at > self.revision => Err(Refusal::FutureRevision),
+                at if at > 0 && at < self.compacted => Err(Refusal::Compacted),
+                _ => Ok(()),
+            },
+            Op::Compact { revision } if *revision > self.revision => Err(Refusal::FutureRevision),
             Op::Leader { name } if self.holder(name).is_none() => Err(Refusal::NobodyElected),
             Op::Compact { revision } if *revision <= self.compacted => Err(Refusal::Compacted),
             _ => Ok(()),
@@ -145,7 +142,7 @@ impl Keyspace {
     /// Returns the response to a read-only call.
     pub(crate) fn look_up(&self, op: &Op) -> Reply {
         let mut reply = match op {
-            Op::Get { .. } | Op::GetWith { .. } => self.get(op),
+            _ if op.is_get() => self.get(op),
             Op::Txn {
                 compare,
                 success,
