@@ -83,6 +83,7 @@ pub(super) async fn run(
     // The task is never aborted, and a panic would end the whole simulation.
     let checked = clients.spawn(Arc::clone(&run).check()).await;
     run.recorder.add_to_trace(&[madsim::rand::random()]);
+    run.recorder.note_time();
     handle.kill(clients.id());
     shut_down(&[&run.members], run.size).await;
     let violation = |sentence| Verdict::violation(FAIRNESS, sentence, Vec::new());

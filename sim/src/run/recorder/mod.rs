@@ -130,6 +130,11 @@ impl HistoryRecorder {
         self.record().messages = Some(RaftMessageLog::default());
     }
 
+    /// Extends the run's duration to the current time, for a run whose last calls are not recorded.
+    pub(crate) fn note_time(&self) {
+        self.record().elapsed = time_and_message_count().0;
+    }
+
     /// Returns the number of recorded events, and the virtual time of the last one.
     pub(crate) fn progress(&self) -> (usize, Duration) {
         let record = self.record();
