@@ -407,6 +407,9 @@ bugs! {
     MirrorCopiesLeaseExpiry = "mirror-copies-lease-expiry" [P31],
     /// The mirror creates a key without looking for its deletion by a client in the destination.
     MirrorMissesDeletion = "mirror-misses-deletion" [P31],
+    /// Once the mirror has granted an expired lease again, it mistakes the expiry of its other keys for deletions by a
+    /// client.
+    MirrorForgetsExpiry = "mirror-forgets-expiry" [P30],
     /// The mirror copies both changes of a key that one transaction has written and then deleted.
     MirrorCopiesReplacedChange = "mirror-copies-replaced-change" [P30],
     /// A write without credentials becomes a log entry, and is denied only there.

@@ -3,6 +3,7 @@
 //! The mirror reads the keys, decides about each change, and writes on condition that the keys are still the same.
 
 use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
+use super::copied_ranges::CopiedRanges;
 use super::error::{MirrorError, unless_compacted};
 use super::position::{MirrorPosition, PositionRecord, RestoringLeases};
 use super::session::{MirrorSession, range_request};
@@ -27,23 +28,35 @@ enum Decision {
 }
 
 impl MirrorSession<'_, '_> {
-    /// Applies `changes`, which lead from the source revision `self.copied` towards `position`, and stores `position`.
+    /// Applies the last `changes` that lead from the source revision `self.copied` to `position`, and stores `position`.
     pub(super) async fn apply_changes(
         &mut self,
         changes: Vec<KeyChange>,
         position: MirrorPosition,
     ) -> Result<(), MirrorError> {
-        self.apply(changes, position, false).await?;
-        if !position.unfinished {
-            self.copied = position.revision;
-        }
+        self.apply(changes, position, CopiedRanges::default(), false)
+            .await?;
+        self.copied = position.revision;
         Ok(())
+    }
+
+    /// Applies `changes`, with which all keys before `next_key` reach the source's state at `position`.
+    pub(super) async fn apply_part(
+        &mut self,
+        changes: Vec<KeyChange>,
+        position: MirrorPosition,
+        next_key: &[u8],
+    ) -> Result<(), MirrorError> {
+        let mut ranges = self.target.record.copied_ranges.clone();
+        if position.unfinished {
+            ranges.add(next_key, position.revision);
+        }
+        self.apply(changes, position, ranges, false).await
     }
 
     /// Renews the leases that are due, and copies missing keys again whose owner still uses the source.
     pub(super) async fn maintain_leases(&mut self) -> Result<(), MirrorError> {
         let missing = self.state.leases.renew([self.from, self.to]).await?;
-        let position = self.target.record.position;
         // Once a lease exists again, only the stored list tells the next process that no client deleted its keys.
         self.store_restoring_leases().await?;
         let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
@@ -52,12 +65,12 @@ impl MirrorSession<'_, '_> {
             let found = self.from.get(&key, self.copied).await?;
             let change = vec![found.map_or(KeyChange::Delete(key), KeyChange::Put)];
             if !batch.has_room(&change) {
-                self.apply(batch.take(), position, true).await?;
+                self.restore(batch.take()).await?;
             }
             batch.add(change);
         }
         if !batch.is_empty() {
-            self.apply(batch.take(), position, true).await?;
+            self.restore(batch.take()).await?;
         }
         self.store_restoring_leases().await?;
         for key in self.state.leases.poll_ended(self.to).await? {
@@ -67,13 +80,18 @@ impl MirrorSession<'_, '_> {
         Ok(())
     }
 
+    async fn restore(&mut self, changes: Vec<KeyChange>) -> Result<(), MirrorError> {
+        let position = self.target.record.position;
+        self.apply(changes, position, CopiedRanges::default(), true)
+            .await
+    }
+
     async fn store_restoring_leases(&mut self) -> Result<(), MirrorError> {
         let restoring = RestoringLeases::default().with(self.state.leases.with_missing_keys());
         if restoring == self.target.record.restoring {
             return Ok(());
         }
-        self.apply(Vec::new(), self.target.record.position, false)
-            .await
+        self.restore(Vec::new()).await
     }
 
     /// `is_restore` says that the changes concern keys whose lease a client has renewed in the source.
@@ -81,9 +99,11 @@ impl MirrorSession<'_, '_> {
         &mut self,
         changes: Vec<KeyChange>,
         position: MirrorPosition,
+        copied_ranges: CopiedRanges,
         is_restore: bool,
     ) -> Result<(), MirrorError> {
-        // Each repetition follows a write of another client, whose key is then left out of the transaction.
+        // Each repetition follows a write of another client, whose key is then left out of the transaction, or the
+        // listing of further leases.
         loop {
             let found = self.target.read(&changes).await?;
             self.read_deletions(&changes, &found).await?;
@@ -93,6 +113,7 @@ impl MirrorSession<'_, '_> {
             let decisions = try_join_all(decisions).await?;
             let mut record = PositionRecord {
                 position,
+                copied_ranges: copied_ranges.clone(),
                 ..self.target.record.clone()
             };
             let (mut writes, mut leases, mut awaited) = (Vec::new(), BTreeSet::new(), Vec::new());
@@ -107,8 +128,15 @@ impl MirrorSession<'_, '_> {
                     writes.push((change.clone(), revision));
                 }
             }
+            if self.list_ended_leases(&leases).await? {
+                continue;
+            }
             for id in leases {
-                self.state.leases.grant([self.from, self.to], id).await?;
+                if let Some(revision) = self.state.leases.grant([self.from, self.to], id).await? {
+                    self.deletions.record_grant(id, revision);
+                    // The lease may have ended only just now.
+                    awaited.extend((!self.state.leases.complete).then_some(id));
+                }
             }
             // Leases stay in the list until a comparison has found all missing keys.
             let was_complete = std::mem::take(&mut self.state.leases.complete);
@@ -126,6 +154,27 @@ impl MirrorSession<'_, '_> {
                 return Ok(());
             }
         }
+    }
+
+    /// Adds those of the leases `ids` to the stored list that may have ended in the destination with copied keys. Returns
+    /// whether there were any, so that a transaction was sent.
+    async fn list_ended_leases(&mut self, ids: &BTreeSet<i64>) -> Result<bool, MirrorError> {
+        let mut ended = Vec::new();
+        for &id in ids {
+            if self.state.leases.may_have_lost_keys(id)
+                && !self.target.record.restoring.contains(id)
+                && self.to.lease(id).await?.is_none()
+            {
+                ended.push(id);
+            }
+        }
+        if ended.is_empty() {
+            return Ok(false);
+        }
+        let mut record = self.target.record.clone();
+        record.restoring = record.restoring.with(ended);
+        self.target.write(Vec::new(), record).await?;
+        Ok(true)
     }
 
     fn record_decision(&mut self, change: &KeyChange, decision: Decision) {
@@ -209,7 +258,7 @@ impl MirrorSession<'_, '_> {
             return Ok(writer);
         }
         // An unfinished first comparison has copied no revision completely.
-        let revision = match self.copied {
+        let revision = match self.copied_revision(&found.key) {
             0 => self.target.record.position.revision,
             copied => copied,
         };
@@ -236,14 +285,18 @@ impl MirrorSession<'_, '_> {
             let may_have_expired = deletion.lease != 0
                 && self.target.writer_of(deletion.written).await? != Writer::OtherClient
                 && (self.state.leases.is_missing(&kv.key)
+                    || (self.deletions.may_precede_grant(deletion)
+                        && !planted(Bug::MirrorForgetsExpiry))
                     || self.to.lease(deletion.lease).await?.is_none());
             if !may_have_expired {
                 return Ok(Decision::Conflict);
             }
             ended_lease = Some(deletion.lease);
         }
-        let is_new = kv.create_revision > self.copied;
-        let has_expired = ended_lease.is_some() || self.state.leases.is_missing(&kv.key);
+        let is_new = kv.create_revision > self.copied_revision(&kv.key);
+        let has_expired = ended_lease.is_some()
+            || self.state.leases.is_missing(&kv.key)
+            || self.may_be_granted_again(kv.lease);
         Ok(match ended_lease {
             _ if is_restore => Decision::Copy,
             // A client may have revoked the lease.
@@ -260,7 +313,8 @@ impl MirrorSession<'_, '_> {
     /// Whether the lease of `kv` exists in the destination and was the key's lease at the last copied revision. The key
     /// cannot have expired then.
     async fn had_lease_that_exists(&self, kv: &KeyValue) -> Result<bool, MirrorError> {
-        let before = unless_compacted(self.from.get(&kv.key, self.copied).await)?;
+        let copied = self.copied_revision(&kv.key);
+        let before = unless_compacted(self.from.get(&kv.key, copied).await)?;
         Ok(before
             .flatten()
             .is_some_and(|before| before.lease == kv.lease)

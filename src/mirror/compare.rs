@@ -3,7 +3,7 @@
 use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
 use super::error::MirrorError;
 use super::pages::RangePager;
-use super::position::{MirrorPosition, RestoringLeases, revision_fingerprint};
+use super::position::{MirrorPosition, revision_fingerprint};
 use super::report::MirrorPhase;
 use super::session::{MirrorSession, keys_written_at, range_request, source_header};
 use super::writers::{RevisionWriters, Writer};
@@ -11,19 +11,18 @@ use crate::pb::mvccpb::KeyValue;
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Number of compared keys after which the mirror reports its progress and renews leases.
 const KEYS_PER_REPORT: u64 = 1000;
 
 /// Leases that a comparison has met.
+#[derive(Default)]
 struct ComparedLeases {
     /// The source's keys that have a lease.
     keys: BTreeSet<Bytes>,
-    /// Whether the destination had each lease when the comparison first needed to know.
-    existed: BTreeMap<i64, bool>,
-    /// The leases that an earlier process may have granted again without copying all their keys.
-    restoring: RestoringLeases,
+    /// The leases that the destination was found to lack.
+    ended: BTreeSet<i64>,
 }
 
 impl MirrorSession<'_, '_> {
@@ -63,15 +62,7 @@ impl MirrorSession<'_, '_> {
     /// Compares the destination with the source at `position.revision`.
     async fn compare(&mut self, position: MirrorPosition) -> Result<(), MirrorError> {
         self.state.leases.complete = false;
-        let (settings, record) = (self.settings, &self.target.record);
-        let mut leases = ComparedLeases {
-            keys: BTreeSet::new(),
-            existed: BTreeMap::new(),
-            restoring: match record.position.unfinished {
-                true => RestoringLeases::Any,
-                false => record.restoring.clone(),
-            },
-        };
+        let (settings, mut leases) = (self.settings, ComparedLeases::default());
         let pager = |cluster, revision| {
             RangePager::new(
                 cluster,
@@ -95,7 +86,8 @@ impl MirrorSession<'_, '_> {
             if let Some(change) = self.difference(kv, found, &mut leases).await? {
                 let change = vec![change];
                 if !batch.has_room(&change) {
-                    self.apply_changes(batch.take(), position).await?;
+                    self.apply_part(batch.take(), position, change[0].key())
+                        .await?;
                 }
                 batch.add(change);
             }
@@ -134,11 +126,7 @@ impl MirrorSession<'_, '_> {
         if kv.lease != 0 {
             leases.keys.insert(Bytes::copy_from_slice(&kv.key));
         }
-        if found.is_none() && kv.lease != 0 && !leases.existed.contains_key(&kv.lease) {
-            let exists = self.to.lease(kv.lease).await?.is_some();
-            leases.existed.insert(kv.lease, exists);
-        }
-        let is_changed = kv.mod_revision > self.copied;
+        let is_changed = kv.mod_revision > self.copied_revision(&kv.key);
         match found {
             Some(found) if has_same_contents(&kv, &found) => {
                 self.state.leases.attach(&kv.key, kv.lease);
@@ -148,14 +136,25 @@ impl MirrorSession<'_, '_> {
             Some(found) if self.target.writer_of(found.mod_revision).await? == Writer::Mirror => {
                 return Ok(Some(KeyChange::Put(kv)));
             }
-            None if kv.lease != 0
-                && (leases.restoring.contains(kv.lease) || !leases.existed[&kv.lease]) =>
-            {
+            None if kv.lease != 0 && self.may_have_ended(kv.lease, leases).await? => {
                 self.state.leases.attach_missing(&kv.key, kv.lease);
             }
             // Another client has written or deleted the key.
             _ => {}
         }
         Ok(None)
+    }
+
+    /// Whether lease `id` may have ended in the destination since its keys were copied.
+    async fn may_have_ended(
+        &self,
+        id: i64,
+        leases: &mut ComparedLeases,
+    ) -> Result<bool, MirrorError> {
+        let has_ended = self.may_be_granted_again(id)
+            || leases.ended.contains(&id)
+            || self.to.lease(id).await?.is_none();
+        leases.ended.extend(has_ended.then_some(id));
+        Ok(has_ended)
     }
 }

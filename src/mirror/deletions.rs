@@ -2,6 +2,7 @@
 //! another client has deleted a key which the mirror is about to create.
 
 use super::error::MirrorError;
+use super::position::RestoringLeases;
 use super::remote::{CALL_TIMEOUT, ClusterClient};
 use crate::pb::etcdserverpb as pb;
 use bytes::Bytes;
@@ -17,7 +18,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Clone, Copy)]
 pub(super) struct Deletion {
     pub(super) revision: i64,
-    /// Mod revision of the deleted key, or 0 if it is unknown.
+    /// Mod revision of the deleted key, or 0 if a compaction has removed that version.
     pub(super) written: i64,
     /// Lease of the deleted key, or 0 if it had none or the lease is unknown.
     pub(super) lease: i64,
@@ -28,22 +29,44 @@ pub(super) struct RecentDeletions {
     by_key: BTreeMap<Bytes, Deletion>,
     /// Destination revision up to which the history has been read.
     pub(super) read_until: i64,
+    /// Destination revision at which this attempt has granted each lease.
+    grants: BTreeMap<i64, i64>,
+    /// The leases that an earlier attempt may have granted again, and a destination revision after these grants.
+    earlier_grants: (RestoringLeases, i64),
 }
 
 impl RecentDeletions {
-    pub(super) fn after(revision: i64) -> RecentDeletions {
+    pub(super) fn after(revision: i64, earlier_grants: (RestoringLeases, i64)) -> RecentDeletions {
         RecentDeletions {
             by_key: BTreeMap::new(),
             read_until: revision,
+            grants: BTreeMap::new(),
+            earlier_grants,
         }
     }
 
+    /// Returns the latest deletion of `key`. One at the compacted revision counts as compacted too, because nothing tells
+    /// whether it was an expiry.
     pub(super) fn of(&self, key: &Bytes) -> Option<Deletion> {
-        self.by_key.get(key).copied()
+        self.by_key.get(key).copied().filter(|it| it.written != 0)
+    }
+
+    pub(super) fn record_grant(&mut self, lease: i64, revision: i64) {
+        self.grants.insert(lease, revision);
+    }
+
+    /// Whether the mirror may have granted the lease of the deleted key after `deletion`. The lease may then have
+    /// expired although it exists.
+    pub(super) fn may_precede_grant(&self, deletion: Deletion) -> bool {
+        let (leases, until) = &self.earlier_grants;
+        let earlier = leases.contains(deletion.lease).then_some(until);
+        let granted = self.grants.get(&deletion.lease).or(earlier);
+        granted.is_some_and(|granted| deletion.revision <= *granted)
     }
 
     pub(super) fn forget_until(&mut self, revision: i64) {
         self.by_key.retain(|_, deleted| deleted.revision > revision);
+        self.grants.retain(|_, granted| *granted > revision);
         self.read_until = self.read_until.max(revision);
     }
 

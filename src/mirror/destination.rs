@@ -2,6 +2,7 @@
 //! far the source has been copied.
 
 use super::change::KeyChange;
+use super::copied_ranges::CopiedRanges;
 use super::error::{MirrorError, unless_compacted};
 use super::position::{MirrorPosition, PositionRecord, RestoringLeases};
 use super::remote::ClusterClient;
@@ -206,6 +207,7 @@ fn first_record(source: &pb::ResponseHeader, newest: i64) -> PositionRecord {
             base: 0,
             fingerprint: 0,
         },
+        copied_ranges: CopiedRanges::default(),
         writers: RevisionWriters::starting_at(newest),
         settled: newest,
         restoring: RestoringLeases::default(),

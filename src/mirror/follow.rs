@@ -189,11 +189,11 @@ impl MirrorSession<'_, '_> {
     /// Copies an oversized transaction of the source cluster by splitting it into several smaller transactions for the
     /// destination cluster.
     ///
-    /// Every part except the last sets an "unfinished" flag in the mirror's stored progress. If the mirror is
-    /// interrupted between two parts, its next run sees that flag.
+    /// The parts are in key order, and all but the last store an unfinished position. After an interruption, a
+    /// comparison copies the rest.
     async fn apply_in_parts(
         &mut self,
-        changes: Vec<KeyChange>,
+        mut changes: Vec<KeyChange>,
         after: MirrorPosition,
     ) -> Result<(), MirrorError> {
         let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
@@ -202,10 +202,12 @@ impl MirrorSession<'_, '_> {
             base: self.copied,
             ..after
         };
+        changes.sort_by(|one, other| one.key().cmp(other.key()));
         for change in changes {
             let change = vec![change];
             if !batch.has_room(&change) {
-                self.apply_changes(batch.take(), between).await?;
+                self.apply_part(batch.take(), between, change[0].key())
+                    .await?;
                 self.state.leases.renew([self.from, self.to]).await?;
             }
             batch.add(change);

@@ -172,32 +172,40 @@ impl MirroredLeases {
         }
     }
 
-    /// Grants lease `id` in the destination with the TTL that it has in the source, unless it exists there.
+    /// Whether lease `id` may have ended in the destination together with keys that the mirror had copied.
+    pub(super) fn may_have_lost_keys(&self, id: i64) -> bool {
+        let lease = self.by_id.get(&id);
+        let may_have_keys = !self.complete || lease.is_some_and(|lease| !lease.keys.is_empty());
+        may_have_keys && !lease.is_some_and(MirroredLease::is_valid_in_destination)
+    }
+
+    /// Grants lease `id` in the destination with the TTL that it has in the source, and returns the destination's
+    /// revision at the grant. Returns `None` if the lease exists there.
     pub(super) async fn grant(
         &mut self,
         [from, to]: [&ClusterClient; 2],
         id: i64,
-    ) -> Result<(), MirrorError> {
+    ) -> Result<Option<i64>, MirrorError> {
         self.note_own_renewal(id);
         let lease = self.by_id.entry(id).or_default();
         let now = Instant::now();
-        if matches!(lease.in_destination, DestinationLease::ValidUntil(time) if now < time) {
-            return Ok(());
+        if lease.is_valid_in_destination() {
+            return Ok(None);
         }
         let seen = from.lease(id).await?;
         let ttl = seen.map_or(FALLBACK_TTL, |seen| seen.granted);
-        if !to.grant(id, ttl).await? {
+        let Some(revision) = to.grant(id, ttl).await? else {
             // The remaining TTL of an existing lease is unknown, so it is renewed at the next opportunity.
             lease.due = None;
-            return Ok(());
-        }
+            return Ok(None);
+        };
         lease.missing = lease.keys.clone();
         lease.in_destination = DestinationLease::ValidUntil(now + seconds(ttl));
         (lease.reference, lease.due, lease.is_placeholder) = (None, None, seen.is_none());
         // No client can have moved with this lease yet, so its owner has renewed it recently. The margin allows for a
         // follower that overestimates the remaining TTL.
         lease.valid_until = seen.map(|seen| seen.sent + seen.remaining / 2);
-        Ok(())
+        Ok(Some(revision))
     }
 
     /// Keeps the mirror's next grant or renewal of lease `id` from being mistaken for a client's.
@@ -326,6 +334,10 @@ impl MirroredLease {
         self.valid_until.is_some_and(|time| Instant::now() < time)
     }
 
+    fn is_valid_in_destination(&self) -> bool {
+        matches!(self.in_destination, DestinationLease::ValidUntil(time) if Instant::now() < time)
+    }
+
     fn is_lost(&self) -> bool {
         matches!(
             self.in_destination,
@@ -338,11 +350,9 @@ impl MirroredLease {
         if ttl > 0 {
             self.in_destination = DestinationLease::ValidUntil(sent + seconds(ttl));
         } else if !self.is_lost() {
-            self.in_destination = match self.in_destination {
-                DestinationLease::ValidUntil(time) if Instant::now() < time => {
-                    DestinationLease::Revoked
-                }
-                _ => DestinationLease::Lost,
+            self.in_destination = match self.is_valid_in_destination() {
+                true => DestinationLease::Revoked,
+                false => DestinationLease::Lost,
             };
             (self.missing, self.reference) = (self.keys.clone(), None);
         }

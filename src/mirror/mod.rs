@@ -9,6 +9,7 @@
 mod apply;
 mod change;
 mod compare;
+mod copied_ranges;
 mod deletions;
 mod destination;
 mod error;

@@ -4,6 +4,7 @@
 //! no other writer has updated it since. Each change is therefore applied exactly once, despite broken connections and
 //! killed processes.
 
+use super::copied_ranges::CopiedRanges;
 use super::settings::POSITION_KEY_PREFIX;
 use super::writers::RevisionWriters;
 use crate::pb::mvccpb;
@@ -59,7 +60,8 @@ impl MirrorPosition {
     }
 }
 
-/// The leases whose keys the destination may lack, because the lease ended there. Such keys wait to be copied again.
+/// The leases whose keys the destination may lack, because the lease ended there. Such keys wait to be copied again. A
+/// lease is listed before it is granted again, so an absent key of an existing, unlisted lease was deleted by a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RestoringLeases {
     Listed(BTreeSet<i64>),
@@ -111,6 +113,8 @@ impl RestoringLeases {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PositionRecord {
     pub(super) position: MirrorPosition,
+    /// Empty unless the position is unfinished.
+    pub(super) copied_ranges: CopiedRanges,
     pub(super) writers: RevisionWriters,
     /// A destination revision that is older than every source change after the position.
     pub(super) settled: i64,
@@ -128,6 +132,7 @@ impl PositionRecord {
             "revision": self.position.revision,
             "unfinished": self.position.unfinished,
             "base": self.position.base,
+            "copied": self.copied_ranges.to_json(),
             "marks": format!("{:x}", self.position.fingerprint),
             "writers": self.writers.to_numbers(),
             "settled": self.settled,
@@ -165,11 +170,16 @@ impl PositionRecord {
         };
         Some(PositionRecord {
             position,
+            copied_ranges: CopiedRanges::from_json(&value["copied"])?,
             writers,
             settled: revision("settled")
                 .unwrap_or(i64::MAX)
                 .min(stored.mod_revision),
-            restoring: RestoringLeases::from_json(&value["restoring"]),
+            // An unfinished update of an earlier release did not list the leases that it granted.
+            restoring: match position.unfinished && value["copied"].is_null() {
+                true => RestoringLeases::Any,
+                false => RestoringLeases::from_json(&value["restoring"]),
+            },
             conflicts: value["conflicts"].as_u64().unwrap_or(0),
         })
     }
@@ -222,11 +232,13 @@ mod tests {
                 base: 3,
                 fingerprint: u64::MAX,
             },
+            copied_ranges: CopiedRanges::default(),
             writers: RevisionWriters::starting_at(10),
             settled: 9,
             restoring: RestoringLeases::default().with([i64::MIN, 7]),
             conflicts: 2,
         };
+        record.copied_ranges.add(b"/a\"/\xff", 7);
         let written = record.to_json("/a\"/");
         record.writers.add_own(21);
         assert_eq!(read(&written, "/a\"/"), Some(record));
@@ -248,6 +260,9 @@ mod tests {
         assert_eq!(record.position.finished_revision(), 9);
         assert_eq!(record.position.fingerprint, 0);
         assert_eq!(record.writers, RevisionWriters::unrecorded(5, 21));
+        assert!(!record.restoring.contains(7));
+        let unfinished = read(&earlier.replace("false", "true"), "").unwrap();
+        assert!(unfinished.restoring.contains(7));
     }
 
     #[test]

@@ -177,15 +177,15 @@ impl ClusterClient {
         Ok(LeaseObservation::new(sent, &response))
     }
 
-    /// Grants a lease with the given id. Returns `false` if the lease already exists.
-    pub(super) async fn grant(&self, id: i64, ttl: i64) -> Result<bool, MirrorError> {
+    /// Grants a lease with the given id, and returns the cluster's revision. Returns `None` if the lease already exists.
+    pub(super) async fn grant(&self, id: i64, ttl: i64) -> Result<Option<i64>, MirrorError> {
         let request = pb::LeaseGrantRequest { id, ttl };
         let response = self.call_member(request, |channel, request| async move {
             LeaseClient::new(channel).lease_grant(request).await
         });
         match response.await {
-            Ok(_) => Ok(true),
-            Err(status) if status.message().contains("lease already exists") => Ok(false),
+            Ok(response) => Ok(Some(response.header.unwrap_or_default().revision)),
+            Err(status) if status.message().contains("lease already exists") => Ok(None),
             Err(status) => Err(self.classify_error(&status)),
         }
     }

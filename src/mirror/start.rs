@@ -36,12 +36,13 @@ impl<'a, 'r> MirrorSession<'a, 'r> {
             target.start_anew(&source, from).await?;
         }
         state.may_overwrite = false;
+        let earlier_grants = (target.record.restoring.clone(), target.newest);
         Ok(MirrorSession {
             from,
             to,
             settings,
             copied: target.record.position.finished_revision(),
-            deletions: RecentDeletions::after(target.record.settled),
+            deletions: RecentDeletions::after(target.record.settled, earlier_grants),
             target,
             state,
         })

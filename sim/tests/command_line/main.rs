@@ -287,6 +287,19 @@ fn run_command_accepts_a_scenario_name_instead_of_a_path() {
     let run = simulate(report.path(), &arguments);
     assert_eq!(run.status.code(), Some(0), "{}", stderr(&run));
     assert_eq!(json_lines(&run)[0]["scenario"], "single-member");
+    let found = "mirror-deletion-during-comparison";
+    let run = simulate(report.path(), &["run", found, "--format", "json"]);
+    assert_eq!(json_lines(&run)[0]["scenario"], found);
+}
+
+#[test]
+fn virtual_time_of_a_greedy_run_includes_its_unrecorded_calls() {
+    let report = tempfile::tempdir().unwrap();
+    let arguments = ["run", "greedy-anonymous", "--seed", "1", "--format", "json"];
+    let run = simulate(report.path(), &arguments);
+    let virtual_ms = json_lines(&run)[0]["virtual_ms"].as_u64().unwrap();
+    // The scenario sets `duration_ms = 1500`.
+    assert!(virtual_ms > 1500, "{virtual_ms}");
 }
 
 #[test]

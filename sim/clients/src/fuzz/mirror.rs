@@ -63,6 +63,7 @@ fn clients(duration_ms: u64, faults: &[MirrorFault], rng: &mut Rng) -> Vec<Movin
             hasty,
             lease_s: Some(rng.between(2, 6)).filter(|_| rng.chance(0.6)),
             only_renews: rng.chance(0.2),
+            renews_in_source: false,
         }
     };
     (0..count).map(client).collect()

@@ -55,6 +55,9 @@ pub struct MovingClient {
     /// Whether the client only renews its lease after it has moved, and writes nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub only_renews: bool,
+    /// Whether the client's lease is still renewed in the source after the move, as by a client that shares it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub renews_in_source: bool,
 }
 
 /// A fault or a compaction in a run of the mirror.

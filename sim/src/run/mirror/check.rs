@@ -31,6 +31,10 @@ pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), Verdict> {
         let violation = |sentence| Verdict::violation(LAG, sentence, Vec::new());
         checker.check_zero_lag(report).map_err(violation)?;
     }
+    for key in &evidence.conflicts {
+        let violation = |sentence| Verdict::violation(LAG, sentence, Vec::new());
+        checker.check_conflict(key).map_err(violation)?;
+    }
     Ok(())
 }
 
@@ -126,6 +130,14 @@ impl Checker<'_> {
             .max();
         let created = in_source().find(|event| event.revision > absent.unwrap_or(0));
         let is_new = created.is_some_and(|created| created.revision > awaited.unwrap_or(0));
+        // `docs/moving.md`: "deletes a key whose creation has not been copied yet".
+        let versions = in_source().filter(|event| event.revision > absent.unwrap_or(0));
+        let versions: Vec<&KeyEvent> = versions.take_while(|event| event.state.is_some()).collect();
+        let was_copied = events_of(&self.evidence.destination, &write.key).any(|event| {
+            event.revision < deletion.revision
+                && self.of_mirror.contains(&event.revision)
+                && versions.iter().any(|version| version.state == event.state)
+        });
         // A transaction cannot require that an absent key has not been created and deleted since it was read.
         let is_race = self
             .prepared_after(write)
@@ -151,7 +163,7 @@ impl Checker<'_> {
                 .any(|call| call.acknowledged.is_none() && writes(call, &write.key, &write.state));
         deletion.state.is_none()
             && is_new
-            && (is_race || is_compacted || resembles_expiry || is_late)
+            && ((!was_copied && (is_race || is_compacted)) || resembles_expiry || is_late)
     }
 
     /// Returns a revision that the destination had reached before the mirror began to prepare `write`.
@@ -224,6 +236,22 @@ impl Checker<'_> {
             ));
         }
         Ok(())
+    }
+
+    /// Checks that a client has done something in the destination that the reported conflict at `key` protects.
+    fn check_conflict(&self, key: &str) -> Result<(), String> {
+        let is_cause = |call: &ClientCall| match &call.request {
+            ClientRequest::Write(changes) => changes.iter().any(|change| change.0 == key),
+            ClientRequest::Grant(id) | ClientRequest::Renew(id) | ClientRequest::Revoke(id) => {
+                events_of(&self.evidence.source, key).any(|event| lease_of(&event.state) == *id)
+            }
+        };
+        match self.calls(true).any(is_cause) {
+            true => Ok(()),
+            false => Err(format!(
+                "the mirror reported a conflict at {key}, but no client has used that key or its leases in the destination"
+            )),
+        }
     }
 
     /// Whether a client has taken over `key` in the destination by revision `until`: it has written the key, or has

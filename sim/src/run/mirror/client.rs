@@ -83,7 +83,12 @@ impl Client {
         while now() < until {
             if let Some((id, _)) = self.lease.filter(|(_, due)| *due <= now()) {
                 self.lease = Some((id, now() + self.ttl / 3));
+                let side = self.side;
+                if spec.renews_in_source {
+                    self.side = MirrorSide::Source;
+                }
                 self.call(ClientRequest::Renew(id)).await;
+                self.side = side;
             } else if next_call <= now() {
                 if writes {
                     self.random_call().await;

@@ -1,7 +1,7 @@
 //! Input of the mirror's checks: the history of both clusters, the clients' calls, and the mirror's
 //! output. Times count from the start of the simulation.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Key in which the mirror stores its position.
@@ -80,6 +80,8 @@ pub(super) struct MirrorEvidence {
     /// Time and revision of the simulator's own reads in the source.
     pub(super) source_reads: Vec<(Duration, i64)>,
     pub(super) zeros: Vec<ZeroLagReport>,
+    /// The keys that the mirror has reported as conflicts.
+    pub(super) conflicts: BTreeSet<String>,
     pub(super) last_report: QuietMoment,
     /// For each position and key that the mirror has sent in one transaction, a revision that the destination had
     /// reached before the mirror began to prepare it.

@@ -80,7 +80,11 @@ fn note_write(context: &MirrorContext, position: &[u8], keys: &[Bytes]) {
 fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
     let text = match &report {
         MirrorReport::Progress(progress) => progress.to_string(),
-        MirrorReport::Conflict(key) => format!("conflict at {}", key.escape_ascii()),
+        MirrorReport::Conflict(key) => {
+            let key = key.escape_ascii().to_string();
+            context.evidence().conflicts.insert(key.clone());
+            format!("conflict at {key}")
+        }
         MirrorReport::Retry(error) => format!("{error}; trying again"),
         MirrorReport::Write { position, keys } => return note_write(context, position, keys),
         _ => return,
