@@ -410,6 +410,10 @@ bugs! {
     /// Once the mirror has granted an expired lease again, it mistakes the expiry of its other keys for deletions by a
     /// client.
     MirrorForgetsExpiry = "mirror-forgets-expiry" [P30],
+    /// After an interrupted update, the mirror treats the keys that this update has created as new.
+    MirrorForgetsProgressA = "mirror-forgets-progress/a" [P31],
+    /// After an interrupted update, the mirror treats every absent key with a lease as expired.
+    MirrorForgetsProgressB = "mirror-forgets-progress/b" [P31],
     /// The mirror copies both changes of a key that one transaction has written and then deleted.
     MirrorCopiesReplacedChange = "mirror-copies-replaced-change" [P30],
     /// A write without credentials becomes a log entry, and is denied only there.

@@ -86,9 +86,19 @@ impl MirrorSession<'_, '_> {
             .await
     }
 
+    /// Returns the leases that the position has to list. A lease stays in the list until a comparison has found all its
+    /// missing keys, and until its expiry is too old to be read as a deletion.
+    fn restoring_leases(&self) -> RestoringLeases {
+        let (record, leases) = (&self.target.record, &self.state.leases);
+        let kept = match leases.complete && record.settled >= self.target.listed_at {
+            true => RestoringLeases::default(),
+            false => record.restoring.clone(),
+        };
+        kept.with(leases.with_missing_keys())
+    }
+
     async fn store_restoring_leases(&mut self) -> Result<(), MirrorError> {
-        let restoring = RestoringLeases::default().with(self.state.leases.with_missing_keys());
-        if restoring == self.target.record.restoring {
+        if self.restoring_leases() == self.target.record.restoring {
             return Ok(());
         }
         self.restore(Vec::new()).await
@@ -114,6 +124,7 @@ impl MirrorSession<'_, '_> {
             let mut record = PositionRecord {
                 position,
                 copied_ranges: copied_ranges.clone(),
+                restoring: self.restoring_leases(),
                 ..self.target.record.clone()
             };
             let (mut writes, mut leases, mut awaited) = (Vec::new(), BTreeSet::new(), Vec::new());
@@ -131,17 +142,13 @@ impl MirrorSession<'_, '_> {
             if self.list_ended_leases(&leases).await? {
                 continue;
             }
+            // The others existed a moment ago. If one has ended since, the transaction fails.
+            leases.retain(|id| !self.needs_listing(*id));
+            let was_complete = std::mem::take(&mut self.state.leases.complete);
             for id in leases {
                 if let Some(revision) = self.state.leases.grant([self.from, self.to], id).await? {
                     self.deletions.record_grant(id, revision);
-                    // The lease may have ended only just now.
-                    awaited.extend((!self.state.leases.complete).then_some(id));
                 }
-            }
-            // Leases stay in the list until a comparison has found all missing keys.
-            let was_complete = std::mem::take(&mut self.state.leases.complete);
-            if was_complete {
-                record.restoring = RestoringLeases::default();
             }
             awaited.extend(self.state.leases.with_missing_keys());
             record.restoring = record.restoring.with(awaited);
@@ -156,15 +163,17 @@ impl MirrorSession<'_, '_> {
         }
     }
 
-    /// Adds those of the leases `ids` to the stored list that may have ended in the destination with copied keys. Returns
-    /// whether there were any, so that a transaction was sent.
+    /// Whether lease `id` has to be stored in the position before it may be granted.
+    fn needs_listing(&self, id: i64) -> bool {
+        self.state.leases.may_have_lost_keys(id) && !self.target.record.restoring.contains(id)
+    }
+
+    /// Stores those of the leases `ids` that need listing and have ended in the destination. Returns whether there were
+    /// any, so that a transaction was sent.
     async fn list_ended_leases(&mut self, ids: &BTreeSet<i64>) -> Result<bool, MirrorError> {
         let mut ended = Vec::new();
         for &id in ids {
-            if self.state.leases.may_have_lost_keys(id)
-                && !self.target.record.restoring.contains(id)
-                && self.to.lease(id).await?.is_none()
-            {
+            if self.needs_listing(id) && self.to.lease(id).await?.is_none() {
                 ended.push(id);
             }
         }

@@ -11,7 +11,8 @@ use crate::pb::mvccpb::KeyValue;
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::Instant;
 
 /// Number of compared keys after which the mirror reports its progress and renews leases.
 const KEYS_PER_REPORT: u64 = 1000;
@@ -21,8 +22,8 @@ const KEYS_PER_REPORT: u64 = 1000;
 struct ComparedLeases {
     /// The source's keys that have a lease.
     keys: BTreeSet<Bytes>,
-    /// The leases that the destination was found to lack.
-    ended: BTreeSet<i64>,
+    /// Time before which each lease cannot expire in the destination, or `None` if the destination lacked it.
+    valid_until: BTreeMap<i64, Option<Instant>>,
 }
 
 impl MirrorSession<'_, '_> {
@@ -129,7 +130,14 @@ impl MirrorSession<'_, '_> {
         let is_changed = kv.mod_revision > self.copied_revision(&kv.key);
         match found {
             Some(found) if has_same_contents(&kv, &found) => {
-                self.state.leases.attach(&kv.key, kv.lease);
+                // The lease may have ended since the destination's page was read.
+                let leases = &mut self.state.leases;
+                match leases.is_lost(kv.lease)
+                    || self.deletions.has_grant_since(kv.lease, found.mod_revision)
+                {
+                    true => leases.attach_missing(&kv.key, kv.lease),
+                    false => leases.attach(&kv.key, kv.lease),
+                }
             }
             _ if is_changed => return Ok(Some(KeyChange::Put(kv))),
             // The mirror's own key differs if its new lease was lost before the key could be written.
@@ -151,10 +159,20 @@ impl MirrorSession<'_, '_> {
         id: i64,
         leases: &mut ComparedLeases,
     ) -> Result<bool, MirrorError> {
-        let has_ended = self.may_be_granted_again(id)
-            || leases.ended.contains(&id)
-            || self.to.lease(id).await?.is_none();
-        leases.ended.extend(has_ended.then_some(id));
-        Ok(has_ended)
+        if self.may_be_granted_again(id) {
+            return Ok(true);
+        }
+        let known = leases.valid_until.get(&id);
+        if let Some(until) = known.filter(|until| until.is_none_or(|time| Instant::now() < time)) {
+            return Ok(until.is_none());
+        }
+        // The margin allows for a follower that overestimates the remaining TTL.
+        let until = self
+            .to
+            .lease(id)
+            .await?
+            .map(|seen| seen.sent + seen.remaining / 2);
+        leases.valid_until.insert(id, until);
+        Ok(until.is_none())
     }
 }

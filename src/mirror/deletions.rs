@@ -55,6 +55,11 @@ impl RecentDeletions {
         self.grants.insert(lease, revision);
     }
 
+    /// Whether this attempt has granted `lease` since `revision`, so that its keys of that revision no longer exist.
+    pub(super) fn has_grant_since(&self, lease: i64, revision: i64) -> bool {
+        self.grants.get(&lease).is_some_and(|at| *at >= revision)
+    }
+
     /// Whether the mirror may have granted the lease of the deleted key after `deletion`. The lease may then have
     /// expired although it exists.
     pub(super) fn may_precede_grant(&self, deletion: Deletion) -> bool {

@@ -26,6 +26,8 @@ pub(super) struct MirrorDestination<'a> {
     pub(super) record: PositionRecord,
     /// Latest revision of the destination that the mirror has seen.
     pub(super) newest: i64,
+    /// A revision after the latest addition to `record.restoring`, and so after the expiry of the listed leases.
+    pub(super) listed_at: i64,
 }
 
 impl<'a> MirrorDestination<'a> {
@@ -60,6 +62,7 @@ impl<'a> MirrorDestination<'a> {
             position_revision: stored.map_or(0, |kv| kv.mod_revision),
             record,
             newest,
+            listed_at: newest,
         })
     }
 
@@ -167,6 +170,9 @@ impl<'a> MirrorDestination<'a> {
         if response.succeeded {
             self.newest = response.header.unwrap_or_default().revision;
             self.position_revision = self.newest;
+            if !self.record.restoring.includes(&record.restoring) {
+                self.listed_at = self.newest;
+            }
             self.record = record;
             self.record.writers.add_own(self.newest);
         }

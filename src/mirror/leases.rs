@@ -47,7 +47,7 @@ pub(super) struct MirroredLeases {
     by_id: BTreeMap<i64, MirroredLease>,
     ended: BTreeMap<i64, EndedLease>,
     /// Whether `keys` matches the source at the stored position. It does not before the first comparison of a process,
-    /// and after a write with an unknown outcome.
+    /// and after a write or a grant with an unknown outcome.
     pub(super) complete: bool,
 }
 
@@ -175,8 +175,7 @@ impl MirroredLeases {
     /// Whether lease `id` may have ended in the destination together with keys that the mirror had copied.
     pub(super) fn may_have_lost_keys(&self, id: i64) -> bool {
         let lease = self.by_id.get(&id);
-        let may_have_keys = !self.complete || lease.is_some_and(|lease| !lease.keys.is_empty());
-        may_have_keys && !lease.is_some_and(MirroredLease::is_valid_in_destination)
+        lease.map_or(!self.complete, |lease| !lease.is_valid_in_destination())
     }
 
     /// Grants lease `id` in the destination with the TTL that it has in the source, and returns the destination's

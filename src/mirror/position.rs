@@ -8,6 +8,7 @@ use super::copied_ranges::CopiedRanges;
 use super::settings::POSITION_KEY_PREFIX;
 use super::writers::RevisionWriters;
 use crate::pb::mvccpb;
+use crate::planted::{Bug, planted};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -80,6 +81,13 @@ impl RestoringLeases {
         match self {
             RestoringLeases::Listed(ids) => ids.contains(&id),
             RestoringLeases::Any => true,
+        }
+    }
+
+    pub(super) fn includes(&self, other: &RestoringLeases) -> bool {
+        match other {
+            RestoringLeases::Listed(ids) => ids.iter().all(|id| self.contains(*id)),
+            RestoringLeases::Any => self == other,
         }
     }
 
@@ -176,7 +184,9 @@ impl PositionRecord {
                 .unwrap_or(i64::MAX)
                 .min(stored.mod_revision),
             // An unfinished update of an earlier release did not list the leases that it granted.
-            restoring: match position.unfinished && value["copied"].is_null() {
+            restoring: match position.unfinished
+                && (value["copied"].is_null() || planted(Bug::MirrorForgetsProgressB))
+            {
                 true => RestoringLeases::Any,
                 false => RestoringLeases::from_json(&value["restoring"]),
             },

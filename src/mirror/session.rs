@@ -61,8 +61,10 @@ pub(super) struct MirrorSession<'a, 'r> {
 impl MirrorSession<'_, '_> {
     /// Returns the source revision up to which the changes of `key` are applied.
     pub(super) fn copied_revision(&self, key: &[u8]) -> i64 {
-        let ranges = &self.target.record.copied_ranges;
-        ranges.revision_of(key).unwrap_or(self.copied)
+        let recorded = self.target.record.copied_ranges.revision_of(key);
+        recorded
+            .filter(|_| !planted(Bug::MirrorForgetsProgressA))
+            .unwrap_or(self.copied)
     }
 
     /// Whether the destination may have lease `id` again, but lacks keys of it that a comparison has yet to find.
