@@ -7,6 +7,7 @@ use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions, ClientTls, with_deadline};
 use pb::auth_client::AuthClient;
 use pb::maintenance_client::MaintenanceClient;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -149,12 +150,13 @@ impl AdminClient {
         locked(&self.leader_info).ids[self.index_of(member)]
     }
 
-    /// Returns the version that all members report, or `None` if they differ or one of them does not respond.
-    pub(crate) async fn common_version(&self) -> Option<String> {
+    /// Returns the distinct versions that the members report, separated by commas. That of a member that does not
+    /// respond is `unknown`.
+    pub(crate) async fn versions(&self) -> String {
         let versions = join_all((1..=self.count()).map(|member| self.status(member))).await;
-        let mut versions: Vec<_> = versions.into_iter().map(Result::ok).collect();
-        versions.dedup();
-        versions.pop()?.filter(|_| versions.is_empty())
+        let versions = versions.into_iter();
+        let versions = versions.map(|version| version.unwrap_or_else(|_| "unknown".to_owned()));
+        Vec::from_iter(versions.collect::<BTreeSet<String>>()).join(", ")
     }
 
     /// Polls all members for the current leader, forever.

@@ -10,7 +10,9 @@ use crate::namespace::{PlanNamespace, ROOT, RUN_PREFIX};
 use crate::reproduction::{self, FailedPlan};
 use crate::results::AccumulatedPlanResults;
 use crate::runner::{PlanRunner, operations};
-use gatehouse_clients::fuzz::{SharedOrDisposableCluster, adapt_to_cluster, generate_live_plan};
+use gatehouse_clients::fuzz::{
+    SharedOrDisposableCluster, adapt_to_cluster, generate_live_plan, omitted_on_cluster,
+};
 use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_clients::plan::{Plan, PlanStep};
 use gatehouse_judge::live::RuleSet;
@@ -65,8 +67,7 @@ async fn etcd_version(runner: &PlanRunner, args: &Args) -> Option<String> {
     if !is_etcd {
         return None;
     }
-    let version = runner.members.common_version().await;
-    Some(version.unwrap_or_else(|| "unknown".to_owned()))
+    Some(runner.members.versions().await)
 }
 
 /// Runs `scenarios` in turn, or generated plans if there are none, until a limit is reached.
@@ -156,9 +157,13 @@ fn load_scenarios(
     let mut loaded = Vec::new();
     for mut scenario in scenarios::from_files(files)? {
         let is_checkable = has_checkable_client_step(&scenario.plan, cluster_use);
+        let omitted = omitted_on_cluster(&scenario.plan, cluster_use);
         let steps = adapt(Arc::make_mut(&mut scenario.plan), cluster_use)?;
+        let name = &scenario.plan.name;
+        if !omitted.is_empty() {
+            eprintln!("{name}: running without {}", omitted.join("; "));
+        }
         if steps > 0 {
-            let name = &scenario.plan.name;
             eprintln!(
                 "{name}: skipping {steps} steps that cannot be checked from client responses alone"
             );

@@ -51,7 +51,7 @@ fn etcds_rules_detect_that_a_server_accepts_expired_jwts() {
     };
     let is_detected = |seed: &u64| {
         signatures(&check(*seed, Some(Bug::ClaimExpiryIgnored.slug())))
-            == ["token/invalid-accepted"]
+            .contains(&"token/invalid-accepted/kv/jwt/expired")
     };
     let report = check((1..=50).find(is_detected).unwrap(), None);
     assert_eq!(report.verdict.kind, VerdictKind::Ok, "{report:#?}");

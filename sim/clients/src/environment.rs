@@ -47,6 +47,11 @@ pub trait ClientEnvironment: Send + Sync + 'static {
         None
     }
 
+    /// Returns whether the history gets the remaining time of a lease, which only the checks of a simulated etcd read.
+    fn records_remaining_ttl(&self) -> bool {
+        false
+    }
+
     /// Returns whether the cluster is known to have a leader.
     fn has_leader(&self) -> bool;
 

@@ -589,6 +589,7 @@ fn freeze_header(header: &record::Header) -> serde_json::Result<Header> {
     convert(&record::Header {
         leader_restarts_leases: false,
         versions: Vec::new(),
+        omitted: Vec::new(),
         rules: header
             .rules
             .filter(|rules| *rules != record::RuleSet::Gatehouse),

@@ -117,6 +117,23 @@ pub(crate) fn is_auth_change(op: &Op) -> bool {
     )
 }
 
+/// Whether `op` adds, promotes or removes a member.
+pub(crate) fn is_membership_change(op: &Op) -> bool {
+    matches!(
+        op,
+        Op::MemberAdd { .. } | Op::MemberPromote { .. } | Op::MemberRemove { .. }
+    )
+}
+
+/// Whether `op` can change the replicated state of etcd, which holds neither tokens nor the renewals of leases.
+pub(crate) fn may_write(op: &Op) -> bool {
+    match op {
+        _ if op.is_data() => !leaf_ops(op).all(Op::is_get),
+        Op::Login { .. } | Op::LeaseKeepAlive { .. } | Op::V2 { .. } | Op::V2Extended(_) => false,
+        _ => !is_read(op),
+    }
+}
+
 /// Whether a member can serve `op` without writing a log entry. A nested transaction always needs one.
 pub(crate) fn is_read(op: &Op) -> bool {
     match op {

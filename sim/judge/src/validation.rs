@@ -7,7 +7,8 @@
 use crate::dense_map::DenseMap;
 use crate::operations::leaf_ops;
 use crate::record::{
-    EntryAppliedEvent, Event, Header, HistoryEventKind, IssuedJwt, Op, RaftMessageGroup,
+    CommittedEntry, EntryAppliedEvent, Event, Header, HistoryEventKind, IssuedJwt, Op,
+    RaftMessageGroup,
 };
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,6 +62,8 @@ pub(crate) struct EventValidator {
     applied: u64,
     /// Log indices of the login entries that at least one member has applied.
     logins: BTreeSet<u64>,
+    /// Index of the last entry of etcd's log.
+    committed: u64,
 }
 
 impl EventValidator {
@@ -74,6 +77,7 @@ impl EventValidator {
             unproposed: BTreeSet::new(),
             applied: 0,
             logins: BTreeSet::new(),
+            committed: 0,
         }
     }
 
@@ -101,6 +105,11 @@ impl EventValidator {
                 .check_handled_by(*call, *member),
             HistoryEventKind::Applied(applied) => self.on_applied(applied),
             HistoryEventKind::Signed(signed) => self.on_signed(signed),
+            HistoryEventKind::Committed { entry } => self.on_committed(entry),
+            HistoryEventKind::Reached { index, .. } if *index > self.committed => invalid(
+                "index",
+                format!("log entry {index} is applied before it is committed"),
+            ),
             _ => Ok(()),
         }
     }
@@ -119,6 +128,7 @@ impl EventValidator {
             | HistoryEventKind::AuditLog { member, .. }
             | HistoryEventKind::AuditLagged { member, .. }
             | HistoryEventKind::Received { member, .. }
+            | HistoryEventKind::Reached { member, .. }
             | HistoryEventKind::Role { member, .. }
             | HistoryEventKind::Probe { member, .. } => *member,
             HistoryEventKind::Applied(applied) => applied.member,
@@ -130,6 +140,7 @@ impl EventValidator {
             | HistoryEventKind::Signed(_)
             | HistoryEventKind::SignedWith { .. }
             | HistoryEventKind::Healed
+            | HistoryEventKind::Committed { .. }
             | HistoryEventKind::Annotations { .. }
             | HistoryEventKind::Over { .. } => return Ok(()),
         };
@@ -278,6 +289,22 @@ impl EventValidator {
         }
         if is_first && matches!(&*applied.kind, "login" | "authenticate") {
             self.logins.insert(applied.index);
+        }
+        Ok(())
+    }
+
+    fn on_committed(&mut self, entry: &CommittedEntry) -> Result<(), InvalidEvent> {
+        self.committed += 1;
+        let (index, expected) = (entry.index, self.committed);
+        if index != expected {
+            let what = format!("log entry {index} is committed, but the next one is {expected}");
+            return invalid("entry", what);
+        }
+        if entry.op.as_ref().is_some_and(has_non_kv_op) {
+            let what = format!(
+                "the transaction of log entry {index} contains an operation other than put, get, delete or txn"
+            );
+            return invalid("entry", what);
         }
         Ok(())
     }

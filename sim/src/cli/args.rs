@@ -1,8 +1,8 @@
 //! Clap definition of the command line. [`crate::cli::checked_args`] holds the validated settings.
 
 use crate::cli::options::{
-    CommonOptions, DeterminismCheckOptions, EtcdOptions, JepsenOptions, OutputOptions,
-    ParallelismOptions, ReportOptions, SimulationOptions,
+    BaselineOptions, CommonOptions, DeterminismCheckOptions, EtcdOptions, JepsenOptions,
+    OutputOptions, ParallelismOptions, ReportOptions, SimulationOptions,
 };
 use crate::cli::run_name::SimulationRunId;
 use clap::{Parser, Subcommand};
@@ -43,6 +43,8 @@ pub(crate) enum SimulatorCommand {
         seeds: SeedArgs,
         #[command(flatten)]
         options: CommonOptions,
+        #[command(flatten)]
+        baseline: BaselineOptions,
     },
     /// Searches for failures with random test plans, one per seed; Ctrl-C stops it and keeps the results
     Fuzz(FuzzArgs),
@@ -157,7 +159,7 @@ pub(crate) struct FuzzArgs {
     #[arg(long, value_name = "M", value_parser = parse_minutes)]
     pub(crate) minutes: Option<Duration>,
     /// Resumes the interrupted fuzz command whose results are in the report directory
-    #[arg(long)]
+    #[arg(long, conflicts_with = "baseline")]
     pub(crate) resume: bool,
     /// Turns off the minimising of failing plans. Without this flag, the first few failing plans for each violated
     /// property are minimised and saved in scenarios/found, or with --etcd in the report directory
@@ -170,6 +172,8 @@ pub(crate) struct FuzzArgs {
     pub(crate) shard: Option<SeedShard>,
     #[command(flatten)]
     options: CommonOptions,
+    #[command(flatten)]
+    baseline: BaselineOptions,
 }
 
 /// Arguments of the `explore` command.
@@ -238,6 +242,15 @@ pub(crate) struct PlanSelectionArgs {
 }
 
 impl SimulatorArgs {
+    /// Returns the value of `--baseline`.
+    pub(crate) fn baseline(&self) -> Option<&str> {
+        match self.command.as_ref()? {
+            SimulatorCommand::Run { baseline, .. }
+            | SimulatorCommand::Fuzz(FuzzArgs { baseline, .. }) => baseline.baseline.as_deref(),
+            _ => None,
+        }
+    }
+
     /// Returns the values of the options that several commands share. If the command on the command line does not
     /// accept one of these options, that option has its default value.
     pub(crate) fn options(&self) -> CommonOptions {

@@ -27,6 +27,8 @@ pub(crate) struct ValidatedArgs {
     pub(crate) bug_name: Option<String>,
     /// The etcd that the members run instead of Gatehouse.
     pub(crate) etcd: Option<Arc<Etcd>>,
+    /// The etcd whose findings do not count as failures.
+    pub(crate) baseline: Option<Arc<Etcd>>,
     /// Whether to check only the general correctness properties, which apply to every run. If true, the expected
     /// outcomes that a scenario states for its own steps are not checked.
     pub(crate) general: bool,
@@ -78,6 +80,7 @@ impl ValidatedArgs {
             bugs,
             bug_name: server.bug.clone(),
             etcd: etcd.etcd.as_ref().map(prepare).transpose()?,
+            baseline: None,
             general: server.general,
             jobs: jobs.jobs.map_or_else(cores, usize::from),
             format: output.format,
@@ -91,6 +94,12 @@ impl ValidatedArgs {
             backwards: compared.backwards,
             details: false,
         })
+    }
+
+    /// Builds the baseline `source`, with the flags and the ignored findings of the tested etcd.
+    pub(crate) fn add_baseline(&mut self, source: &str, given: &Typed) -> Result<(), CommandError> {
+        self.baseline = Some(etcd::prepare_baseline(source, &given.etcd, &etcd_cache()?)?);
+        Ok(())
     }
 
     /// Returns the list of planted bugs to test. All runs are repeated once for each element of the list, with only
@@ -151,9 +160,12 @@ impl ValidatedArgs {
         &self,
         profile: FuzzProfile,
     ) -> Result<impl Fn(u64) -> Plan + Copy + use<>, CommandError> {
-        let generate = match self.etcd {
+        let generate = match &self.etcd {
             None => fuzz::plan,
-            Some(_) if ETCD_PROFILES.contains(&profile) => fuzz::etcd_plan,
+            Some(etcd) if ETCD_PROFILES.contains(&profile) => match etcd.has_range_stream() {
+                true => fuzz::etcd_plan_with_range_stream,
+                false => fuzz::etcd_plan,
+            },
             Some(_) => {
                 let (name, names) = (
                     profile.name(),
@@ -174,7 +186,7 @@ impl ValidatedArgs {
     pub(crate) fn adapted(&self, plan: &Arc<Plan>) -> Result<Arc<Plan>, String> {
         match self.etcd {
             None => Ok(Arc::clone(plan)),
-            Some(_) => etcd::adapted(plan).map(Arc::new),
+            Some(_) => etcd::adapted(plan, self.etcd.iter().chain(&self.baseline)).map(Arc::new),
         }
     }
 }

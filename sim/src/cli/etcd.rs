@@ -4,11 +4,12 @@ use crate::cli::error::CommandError;
 use crate::cli::options::EtcdOptions;
 use crate::cli::progress::print_stderr;
 use crate::cli::quoting::quoted;
-use gatehouse_clients::plural::counted;
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_sim::etcd::{Etcd, EtcdBuildError, EtcdSettings};
-use gatehouse_sim::fuzz::adapt_to_etcd;
-use gatehouse_sim::plan::Plan;
+use gatehouse_sim::fuzz::{
+    adapt_scenario_to_etcd, gatehouse_only_parts, range_stream_step, unsupported_on_etcd,
+};
+use gatehouse_sim::plan::{Plan, scenarios};
 use gatehouse_sim::run::{RunOptions, run};
 use std::path::Path;
 use std::sync::Arc;
@@ -47,40 +48,54 @@ pub(crate) fn prepare(
     })
 }
 
-/// Returns `plan` as it runs on etcd, and tells the user what it lacks.
+/// Builds the etcd that `--baseline` names. Its errors are no fault of the tested commit, which a bisection would skip.
+pub(crate) fn prepare_baseline(
+    source: &str,
+    options: &EtcdOptions,
+    cache: &Path,
+) -> Result<Arc<Etcd>, CommandError> {
+    prepare(source, options, cache).map_err(|error| {
+        let problem = error.to_string();
+        CommandError::Usage(match problem.strip_prefix("--etcd ") {
+            Some(rest) => format!("--baseline {rest}"),
+            None => format!("--baseline {source}: {problem}"),
+        })
+    })
+}
+
+/// Returns `plan` as it runs on each of `builds`. Only a built-in scenario loses anything: its parts and expectations for
+/// Gatehouse.
 ///
 /// # Errors
-/// Returns a message that names the features which the plan needs and which are not supported.
-pub(crate) fn adapted(plan: &Plan) -> Result<Plan, String> {
+/// Returns a message that names the parts which cannot run.
+pub(crate) fn adapted<'e>(
+    plan: &Plan,
+    mut builds: impl Iterator<Item = &'e Arc<Etcd>>,
+) -> Result<Plan, String> {
     let (name, mut plan) = (&plan.name, plan.clone());
-    let removed = adapt_to_etcd(&mut plan);
-    let unsupported = |reason: String| format!("{name} cannot run on etcd: {reason}");
-    if !removed.features.is_empty() {
-        return Err(unsupported(format!(
-            "it needs {}",
-            removed.features.join("; ")
-        )));
+    let unsupported = |reason: String| Err(format!("{name} cannot run on etcd: {reason}"));
+    let features = unsupported_on_etcd(&plan);
+    if !features.is_empty() {
+        return unsupported(format!("it needs {}", features.join("; ")));
     }
-    if let Err(error) = plan.check() {
-        return Err(unsupported(format!(
-            "without the steps that cannot be checked there, {error}"
-        )));
-    }
-    let parts = [
-        (removed.steps, "uncheckable step"),
-        (removed.windows, "delay window"),
-    ];
-    let parts = parts.iter().filter(|(count, _)| *count > 0);
-    let parts: Vec<_> = parts
-        .map(|(count, noun)| counted(*count as u64, noun))
-        .collect();
-    if !parts.is_empty() {
-        print_stderr(&format!(
-            "{name} runs on etcd without {}",
-            parts.join(" and ")
+    if let Some(step) = range_stream_step(&plan)
+        && let Some(etcd) = builds.find(|etcd| !etcd.has_range_stream())
+    {
+        let version = etcd.description().version;
+        return unsupported(format!(
+            "{step} calls RangeStream, which etcd {version} lacks"
         ));
     }
-    Ok(plan)
+    if scenarios::built_in(name).is_some_and(|scenario| *scenario == plan) {
+        adapt_scenario_to_etcd(&mut plan);
+    }
+    match &gatehouse_only_parts(&plan)[..] {
+        [] => Ok(plan),
+        parts => unsupported(format!(
+            "remove what only Gatehouse has: {}",
+            parts.join("; ")
+        )),
+    }
 }
 
 /// Returns the arguments that select `etcd`, quoted for a shell and each preceded by a space.

@@ -108,6 +108,9 @@ fn execute(args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, Comm
         set_parent_process_death_signal(Some(Signal::KILL)).map_err(io::Error::from)?;
     }
     let mut checked = ValidatedArgs::new(&options)?;
+    if let Some(source) = args.baseline() {
+        checked.add_baseline(source, &options)?;
+    }
     // The other commands store nothing there, or must find their results again.
     let stores_histories = matches!(
         args.command,

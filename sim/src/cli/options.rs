@@ -49,9 +49,18 @@ pub(crate) struct EtcdOptions {
         allow_hyphen_values = true
     )]
     pub(crate) etcd_flag: Vec<String>,
-    /// Does not count a known finding on etcd, such as token/valid-rejected, as a failure; can be repeated
+    /// Does not count the findings on etcd that begin with this signature, such as token/valid-rejected, as failures; can
+    /// be repeated
     #[arg(long, value_name = "FINDING", requires = "etcd")]
     pub(crate) ignore: Vec<String>,
+}
+
+/// Command-line option that compares two builds of etcd.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(crate) struct BaselineOptions {
+    /// Runs the same plans on this etcd too, and fails only for findings that it lacks
+    #[arg(long, value_name = "VERSION|PATH", requires = "etcd")]
+    pub(crate) baseline: Option<String>,
 }
 
 /// Command-line option that sets the number of simulation runs to execute in parallel.

@@ -46,6 +46,9 @@ struct RunJsonLine<'r> {
     findings: Vec<&'r str>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     triage: BTreeMap<&'r str, Triage>,
+    /// The parts of the plan that the run lacks.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    omitted: &'r [String],
 }
 
 /// Formats the hash of a run's event trace as 16 hex digits.
@@ -65,7 +68,6 @@ pub(crate) fn json_run(
     run: &FinishedRun,
     history: Option<&Path>,
 ) -> io::Result<()> {
-    let etcd = run.history.header.etcd.as_ref();
     json_line(
         out,
         &RunJsonLine {
@@ -89,16 +91,23 @@ pub(crate) fn json_run(
             commit: COMMIT,
             variation: &run.history.header.variation,
             members: member_states::summaries(run),
-            etcd,
+            etcd: run.history.header.etcd.as_ref(),
+            omitted: &run.history.header.omitted,
             findings: run
                 .notes
                 .failures
                 .iter()
                 .map(|failure| failure.signature.as_str())
                 .collect(),
-            triage: triage_all(&run.notes.failures, etcd.map(|etcd| etcd.version.as_str())),
+            triage: triage_of(run),
         },
     )
+}
+
+/// Returns the triage of each finding of a run on etcd.
+pub(crate) fn triage_of(run: &FinishedRun) -> BTreeMap<&str, Triage> {
+    let etcd = run.history.header.etcd.as_ref();
+    triage_all(&run.notes.failures, etcd.map(|etcd| etcd.version.as_str()))
 }
 
 /// Prints the explanation of a verdict as indented lines.

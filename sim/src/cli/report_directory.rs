@@ -114,7 +114,9 @@ impl ReportDirectory {
 
 /// Returns the part of a file name that names a planted bug or a finding, such as `-audit-log-a`.
 pub(crate) fn bug_suffix(slug: Option<&str>) -> String {
-    slug.map_or_else(String::new, |slug| format!("-{}", slug.replace('/', "-")))
+    // The signature of a crash has the name of a Go function, and the name of a plan has no capitals or dots.
+    let name = |slug: &str| slug.to_lowercase().replace(['/', '.'], "-");
+    slug.map_or_else(String::new, |slug| format!("-{}", name(slug)))
 }
 
 /// Returns `directory` if it can be written, and otherwise a new temporary directory, which is kept.

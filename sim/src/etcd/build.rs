@@ -10,6 +10,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 const SERVER_MODULE: &str = "go.etcd.io/etcd/server/v3";
 
+const RANGE_STREAM_METHOD: &[u8] = b"/etcdserverpb.KV/RangeStream";
+
 /// The oldest minor release of etcd 3 that has [`SERVER_MODULE`].
 const OLDEST_MINOR: u64 = 5;
 
@@ -40,6 +42,7 @@ pub(super) struct EtcdBinary {
     /// The release of Go, such as `go1.26.8`.
     pub(super) go: String,
     pub(super) is_checkout: bool,
+    pub(super) has_range_stream: bool,
 }
 
 /// Builds `source`, a version or the path of a checkout, unless `cache` has the build already.
@@ -98,8 +101,8 @@ pub(super) fn build(
         })?;
         File::create(&finished).map_err(EtcdBuildError::at(&finished))?;
     }
+    let binary = fs::read(&program).map_err(EtcdBuildError::at(&program))?;
     if version.ends_with(MODIFIED) {
-        let binary = fs::read(&program).map_err(EtcdBuildError::at(&program))?;
         version = format!("{version}-{:08x}", xxh3_64(&binary) >> 32);
     }
     Ok(EtcdBinary {
@@ -107,6 +110,8 @@ pub(super) fn build(
         version,
         go,
         is_checkout: checkout.is_some(),
+        // A checkout has no release that would tell.
+        has_range_stream: memchr::memmem::find(&binary, RANGE_STREAM_METHOD).is_some(),
     })
 }
 

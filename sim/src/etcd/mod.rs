@@ -1,8 +1,8 @@
 //! Unmodified etcd as the server of a simulation (`docs/etcd-simulation.md`).
 //!
 //! `build` compiles etcd with an `overlay` of Go's library, so that it has one thread, a virtual clock, seeded
-//! randomness and no sockets. Each member is a `process` of that program, which runs only when it is given a step. This
-//! module knows nothing of the simulated network; `run::cluster` connects the processes to it.
+//! randomness and no sockets. Each member is a `process` of that program, which runs only when it is given a step. `wal`
+//! reads its log meanwhile. This module knows nothing of the simulated network; `run::cluster` connects the processes to it.
 
 mod build;
 mod error;
@@ -10,6 +10,7 @@ mod log;
 mod overlay;
 pub(crate) mod process;
 mod program;
+pub(crate) mod wal;
 
 pub use error::EtcdBuildError;
 pub use program::{Etcd, EtcdSettings};

@@ -65,6 +65,8 @@ pub(crate) enum Output {
     Close(u64),
     /// `S`
     Status(RaftStatus),
+    /// `P`: the commit index and the applied index have changed to these.
+    Progress(u64, u64),
 }
 
 /// A member's role and its view of the membership, in raft IDs.
@@ -192,6 +194,9 @@ impl EtcdProcess {
                 b'W' => Output::Write(number, data),
                 b'C' => Output::Close(number),
                 b'S' => Output::Status(serde_json::from_slice(&data)?),
+                b'P' if let Some(applied) = data.first_chunk() => {
+                    Output::Progress(number, u64::from_le_bytes(*applied))
+                }
                 b'I' => {
                     return Ok(Step {
                         outputs,

@@ -3,6 +3,7 @@
 use super::build::{EtcdBinary, build};
 use super::error::EtcdBuildError;
 use gatehouse_clients::findings::{CRASH, STUCK};
+use gatehouse_judge::live::{covers, is_known_signature};
 use gatehouse_judge::record::SimulatedEtcd;
 use std::fs::DirBuilder;
 use std::io;
@@ -43,7 +44,7 @@ pub struct EtcdSettings {
     pub source: String,
     /// Additional flags of every member.
     pub flags: Vec<String>,
-    /// Signatures of the findings that do not count as failures.
+    /// Signatures of the findings that do not count as failures, or their prefixes.
     pub ignored: Vec<String>,
 }
 
@@ -72,16 +73,7 @@ impl Etcd {
             .flags
             .iter()
             .try_for_each(|flag| check_flag(flag))?;
-        // After these, the checks at the end of a run are missing.
-        if let Some(name) = settings
-            .ignored
-            .iter()
-            .find(|name| [CRASH, STUCK].contains(&name.as_str()))
-        {
-            return Err(EtcdBuildError::Input(format!(
-                "--ignore {name}: this finding cannot be ignored, because it hides others"
-            )));
-        }
+        (settings.ignored.iter()).try_for_each(|name| check_ignored(name))?;
         let binary = build(&settings.source, cache, progress)?;
         let unique = gatehouse::platform::random_u64();
         let directory = std::env::temp_dir().join(format!("gatehouse-etcd-{unique:016x}"));
@@ -115,6 +107,18 @@ impl Etcd {
     /// Whether this etcd was built from a checkout instead of a release.
     pub fn is_checkout(&self) -> bool {
         self.binary.is_checkout
+    }
+
+    /// Whether this etcd has the call RangeStream.
+    pub fn has_range_stream(&self) -> bool {
+        self.binary.has_range_stream
+    }
+
+    /// Returns the election timeout in milliseconds, if one of the user's flags sets it.
+    pub(crate) fn election_ms(&self) -> Option<u64> {
+        let mut flags = self.settings.flags.iter();
+        let flag = flags.rfind(|flag| flag_name(flag) == "election-timeout")?;
+        flag.split_once('=')?.1.parse().ok()
     }
 
     /// Returns a temporary directory that is removed when this process ends, in whatever way.
@@ -176,6 +180,19 @@ fn command(binary: &EtcdBinary) -> Command {
 pub(crate) fn flag_name(flag: &str) -> &str {
     let flag = flag.trim_start_matches('-');
     flag.split_once('=').map_or(flag, |(name, _)| name)
+}
+
+fn check_ignored(name: &str) -> Result<(), EtcdBuildError> {
+    // After these, the checks at the end of a run are missing.
+    let ends_run = |signature: &&str| covers(name, signature) || covers(signature, name);
+    let problem = if [CRASH, STUCK].iter().any(ends_run) {
+        "this finding cannot be ignored, because it hides others"
+    } else if !is_known_signature(name) {
+        "no finding has this signature; docs/live-checks.md lists them"
+    } else {
+        return Ok(());
+    };
+    Err(EtcdBuildError::Input(format!("--ignore {name}: {problem}")))
 }
 
 fn check_flag(flag: &str) -> Result<(), EtcdBuildError> {

@@ -1,5 +1,6 @@
 //! Extracts the data for the HTML report from the events of a run.
 
+use gatehouse_clients::findings::{PlanFailure, Triage};
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{
     AnnotationKind, EntryAppliedEvent, History, HistoryEventKind, Outcome, RaftMessageGroup,
@@ -111,7 +112,25 @@ impl HtmlReportData {
             messages,
             ..
         } = builder;
-        let summary = VerdictSummary::new(verdict, history);
+        let mut summary = VerdictSummary::new(verdict, history);
+        let mut explanation = verdict.explanation.clone();
+        if let Some(etcd) = header
+            .etcd
+            .as_ref()
+            .filter(|_| verdict.kind != VerdictKind::Ok)
+        {
+            for failure in PlanFailure::of_simulated_etcd(history).0 {
+                let advice = Triage::of(&failure.signature, &etcd.version).advice;
+                let text = format!("{}: {advice}", failure.signature);
+                summary.details.push(("triage".to_owned(), text));
+                // The ending of a history has no stack trace.
+                if failure.verdict.sentence == verdict.sentence {
+                    explanation = failure.verdict.explanation;
+                }
+            }
+        }
+        let omitted = header.omitted.iter();
+        (summary.details).extend(omitted.map(|part| ("without".to_owned(), part.clone())));
         HtmlReportData {
             headline: summary.headline,
             details: summary.details,
@@ -123,7 +142,7 @@ impl HtmlReportData {
             verdict: verdict.kind,
             property: verdict.property.clone(),
             sentence: verdict.sentence.clone(),
-            explanation: verdict.explanation.clone(),
+            explanation,
             named: verdict.calls.clone(),
             again: again.to_vec(),
             calls,
@@ -185,17 +204,7 @@ impl HtmlReportDataBuilder {
             HistoryEventKind::Invoke { .. } => {
                 self.calls.extend(HtmlReportCall::from_invoke(at, event))
             }
-            HistoryEventKind::Return { call, outcome } => {
-                if let Some(call) = self.call(*call) {
-                    call.to = Some(at);
-                    call.outcome = words::outcome(outcome);
-                    call.end = match outcome {
-                        Outcome::Ok(_) => "ok",
-                        Outcome::Refused { .. } => "refused",
-                        Outcome::Unknown { .. } => "unknown",
-                    };
-                }
-            }
+            HistoryEventKind::Return { call, outcome } => self.add_return(at, *call, outcome),
             HistoryEventKind::Proposed {
                 call, request_id, ..
             } => {
@@ -221,6 +230,14 @@ impl HtmlReportDataBuilder {
                         state.member, state.index
                     ),
                 ));
+            }
+            HistoryEventKind::Reached {
+                member,
+                index,
+                snapshot: true,
+            } => {
+                let text = format!("n{member} installs a snapshot, and reaches index {index}");
+                self.faults.push((at, text));
             }
             HistoryEventKind::Started { member, index } => {
                 self.faults
@@ -256,6 +273,18 @@ impl HtmlReportDataBuilder {
                 all.extend(messages.iter().cloned());
             }
             _ => {}
+        }
+    }
+
+    fn add_return(&mut self, at: u64, call: u64, outcome: &Outcome) {
+        if let Some(call) = self.call(call) {
+            call.to = Some(at);
+            call.outcome = words::outcome(outcome);
+            call.end = match outcome {
+                Outcome::Ok(_) => "ok",
+                Outcome::Refused { .. } => "refused",
+                Outcome::Unknown { .. } => "unknown",
+            };
         }
     }
 

@@ -133,7 +133,12 @@ impl ClientEnvironment for RunContext {
             &self.plan,
             member,
             uses_tls.then(|| tls::for_client(certificate)),
+            self.cluster.etcd().is_none(),
         )
+    }
+
+    fn records_remaining_ttl(&self) -> bool {
+        self.cluster.etcd().is_some()
     }
 
     fn has_leader(&self) -> bool {

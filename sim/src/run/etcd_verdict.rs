@@ -1,10 +1,49 @@
 //! Checks a run on etcd by etcd's rules, and returns one failure for each cause.
 
 use super::cluster::MemberFailure;
+use crate::etcd::Etcd;
 use gatehouse_clients::findings::PlanFailure;
-use gatehouse_judge::live::{RuleSet, check};
-use gatehouse_judge::record::History;
+use gatehouse_clients::fuzz::adapt_scenario_to_etcd;
+use gatehouse_clients::plan::{Plan, scenarios};
+use gatehouse_judge::live::covers;
+use gatehouse_judge::record::{ClusterTiming, History};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
+
+/// Time that etcd may wait for its own timers before it responds, in milliseconds. The slowest looks for expired leases
+/// twice a second.
+const TIMERS_MS: u64 = 1_000;
+
+/// Number of round trips that a call may take: the connection, the way to the leader, and the steps of a lock.
+const ROUND_TRIPS: u64 = 10;
+
+/// Time that retransmissions may add on a network that loses messages, in milliseconds.
+const RETRANSMISSIONS_MS: u64 = 20_000;
+
+pub(super) fn timing(plan: &Plan, etcd: &Etcd) -> ClusterTiming {
+    let retransmissions_ms = RETRANSMISSIONS_MS * u64::from(plan.network.loss > 0.0);
+    ClusterTiming::new(
+        etcd.election_ms().unwrap_or(plan.cluster.election_ms),
+        TIMERS_MS + ROUND_TRIPS * plan.round_trip_ms() + retransmissions_ms,
+    )
+}
+
+/// Names the parts that `plan` lacks, if it is a built-in scenario that has been adapted to etcd.
+pub fn omitted_parts(plan: &Plan) -> Vec<String> {
+    let Some(scenario) = scenarios::built_in(&plan.name) else {
+        return Vec::new();
+    };
+    let mut adapted = Plan {
+        variation: plan.variation.clone(),
+        seeds: plan.seeds.clone(),
+        ..Plan::clone(&scenario)
+    };
+    let omitted = adapt_scenario_to_etcd(&mut adapted);
+    if adapted == *plan {
+        omitted
+    } else {
+        Vec::new()
+    }
+}
 
 /// Returns the verdict for a failure of an etcd process.
 pub(super) fn of_member(failure: MemberFailure) -> Verdict {
@@ -24,6 +63,10 @@ pub(super) fn of_member(failure: MemberFailure) -> Verdict {
             let sentence = format!("this machine cannot run etcd: {error}");
             (VerdictKind::Undecided, "host", sentence, Vec::new())
         }
+        MemberFailure::Log(member, error) => {
+            let sentence = format!("cannot read the write-ahead log of n{member}: {error}");
+            (VerdictKind::Undecided, "history", sentence, Vec::new())
+        }
     };
     Verdict {
         kind,
@@ -34,24 +77,13 @@ pub(super) fn of_member(failure: MemberFailure) -> Verdict {
     }
 }
 
-/// Returns the run's verdict, and its failures with the most severe first. `crash` is the verdict of a crashed member.
-/// Failures whose signature is in `ignored` do not count.
+/// Returns the run's failures that `ignored` does not cover, with the most severe first, and any failure that is no
+/// finding.
 pub(super) fn of_history(
     history: &History,
-    crash: Option<&Verdict>,
     ignored: &[String],
-) -> (Verdict, Vec<PlanFailure>) {
-    let report = check(history, RuleSet::Etcd);
-    let ending = history
-        .end()
-        .and_then(Result::err)
-        .map_or_else(Verdict::ok, Verdict::from);
-    let mut failures = PlanFailure::all_of(&report.findings, &ending, crash);
-    failures.retain(|failure| !ignored.contains(&failure.signature));
-    let worst = failures.first().map(|failure| failure.verdict.clone());
-    // An ignored finding must not hide a failure of the simulator, or a check that could not decide.
-    let other =
-        Some(ending).filter(|ending| !matches!(ending.kind, VerdictKind::Ok | VerdictKind::Stuck));
-    let verdict = worst.or(other).or(report.undecided);
-    (verdict.unwrap_or_else(Verdict::ok), failures)
+) -> (Vec<PlanFailure>, Option<Verdict>) {
+    let (mut failures, other) = PlanFailure::of_simulated_etcd(history);
+    failures.retain(|failure| !ignored.iter().any(|name| covers(name, &failure.signature)));
+    (failures, other)
 }

@@ -33,6 +33,7 @@ mod watchdog;
 
 pub use batch::{RunSpec, run_all, run_each};
 pub use credentials::password::PASSWORD_MARKER;
+pub use etcd_verdict::omitted_parts;
 pub use exercised::PROPERTY_SITUATIONS;
 pub use recorder::{InjectedDelay, MemberState, RunDiagnostics};
 pub use sequences::SEQUENCES;
@@ -97,7 +98,8 @@ pub struct RunOptions {
     pub inspect_at: Option<Duration>,
     /// CPU time after which a run that records no event is reported as an endless loop. The default is one minute.
     pub loop_limit: Option<Duration>,
-    /// The etcd that the members run instead of Gatehouse. The plan must have passed through `fuzz::adapt_to_etcd`.
+    /// The etcd that the members run instead of Gatehouse. The plan must need nothing that `fuzz::unsupported_on_etcd`
+    /// names.
     pub etcd: Option<Arc<Etcd>>,
 }
 
@@ -202,33 +204,34 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     let header = header(plan, seed, &notes, (bug, options.etcd.as_deref()));
     let (trace_hash, ops, virtual_time) = (record.trace.digest(), record.calls, record.elapsed);
     let run_failure = member_failure
-        .clone()
         .or_else(|| simulator_failure(plan, options.etcd.is_some(), &phase_results, &record))
         .or_else(|| extra_check_failure(plan, phase_results.ok()?, &record, &log))
         .or(sequence_failure.flatten());
     let step_failure = unmet_step_expectation(options.general, &record);
     let mut history = record.into_history(header);
     history.events.push(history.ending(run_failure.as_ref()));
+    let unmet = |history: &History, marks: &CoverageCounts| {
+        step_failure.or_else(|| unmet_run_expectation(plan, options.general, history, marks))
+    };
     let Judgement { verdict, staleness } = if let Some(etcd) = &options.etcd {
         // The coverage points and delay windows are places in Gatehouse.
         marks.clear();
-        let crash = member_failure.filter(|verdict| verdict.kind == VerdictKind::Stuck);
-        let check = || etcd_verdict::of_history(&history, crash.as_ref(), &etcd.settings.ignored);
-        let (verdict, failures) = run_checker(check).unwrap_or_else(|failed| (failed, Vec::new()));
-        notes.failures = failures;
-        judgement(verdict)
+        if run_failure.is_none() {
+            end_with(&mut history, |history| unmet(history, &marks));
+        }
+        let check = || etcd_verdict::of_history(&history, &etcd.settings.ignored);
+        (notes.failures, notes.other_failure) =
+            run_checker(check).unwrap_or_else(|failed| (Vec::new(), Some(failed)));
+        let worst = notes.failures.first().map(|failure| &failure.verdict);
+        let verdict = worst.or(notes.other_failure.as_ref());
+        judgement(verdict.cloned().unwrap_or_else(Verdict::ok))
     } else {
         marks.extend(marks::count(&history));
         notes.exercised = exercised::exercised(plan, &history, &marks);
         let mut checked = check_history(&history, options.brief);
         if checked.verdict.kind != VerdictKind::Violation {
-            let failure = run_failure
-                .or(step_failure)
-                .or_else(|| unmet_run_expectation(plan, options.general, &history, &marks));
-            // The history keeps a failed expectation too, so that `check` and `report` repeat the verdict.
-            history.events.pop();
-            history.events.push(history.ending(failure.as_ref()));
-            checked.verdict = failure.unwrap_or(checked.verdict);
+            let failure = |history: &History| run_failure.or_else(|| unmet(history, &marks));
+            checked.verdict = end_with(&mut history, failure).unwrap_or(checked.verdict);
         }
         checked
     };
@@ -247,6 +250,18 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         history,
         notes,
     }
+}
+
+/// Replaces the ending of `history` by the result of `failure`, and returns that result. The history keeps a failed
+/// expectation too, so that `check` and `report` repeat the verdict.
+fn end_with(
+    history: &mut History,
+    failure: impl FnOnce(&History) -> Option<Verdict>,
+) -> Option<Verdict> {
+    let failure = failure(history);
+    history.events.pop();
+    history.events.push(history.ending(failure.as_ref()));
+    failure
 }
 
 fn new_recorder(plan: &Plan, options: &RunOptions) -> HistoryRecorder {
@@ -287,6 +302,9 @@ fn header(
     header.retention = plan.cluster.retention;
     header.etcd = etcd.map(Etcd::description);
     header.rules = etcd.map(|_| RuleSet::Etcd);
+    header.timing = etcd.map(|etcd| etcd_verdict::timing(plan, etcd));
+    header.omitted = etcd.map_or_else(Vec::new, |_| etcd_verdict::omitted_parts(plan));
+    (header.omitted).extend(faults::never_happened(plan, &notes.injected_faults));
     header
 }
 
@@ -461,7 +479,7 @@ async fn run_phases(
 }
 
 /// Runs the first phase of a run, in which clients make calls while faults are injected. Returns when every client has
-/// finished.
+/// finished, and on etcd when every fault has begun too.
 async fn run_safety_phase(context: &Arc<RunContext>) {
     delay_points::start(delay_points::DelayInjectionContext {
         plan: Arc::clone(&context.plan),
@@ -469,7 +487,9 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
         recorder: context.recorder.clone(),
         crash: faults::scheduled_crash::trigger(context),
     });
-    let mut faults = faults::start(context);
+    let (pending, mut all_begun) = tokio::sync::mpsc::channel(1);
+    let mut faults = faults::start(context, &pending);
+    drop(pending);
     faults.extend(faults::key_rotation::start(context));
     let machine = context.cluster.clients();
     let planned = context.plan.clients.iter().enumerate();
@@ -491,6 +511,10 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
     for client in clients {
         // The result can be ignored: clients are never aborted, and a client's panic ends the whole simulation.
         let _ = client.await;
+    }
+    // Plans for Gatehouse spread their faults beyond the clients' end, and have always been cut off there.
+    if context.cluster.etcd().is_some() {
+        all_begun.recv().await;
     }
     for fault in faults {
         fault.abort();

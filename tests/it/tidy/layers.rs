@@ -105,6 +105,7 @@ const JUDGE: &ModuleLayerTable = &[
             "inconclusive_errors",
             "model",
             "record",
+            "reply_comparison",
             "search",
             "text",
             "verdict",
@@ -219,7 +220,7 @@ const CLIENTS: &ModuleLayerTable = &[
     ("environment", &["rng", "labels", "plan"]),
     ("calls", &["plan", "environment", "token"]),
     ("client", &["calls", "rng", "plan", "environment", "token"]),
-    ("fuzz", &["rng", "plan"]),
+    ("fuzz", &["rng", "plan", "plural"]),
     ("reduce", &["plan"]),
 ];
 

@@ -40,7 +40,10 @@ impl CallContext<'_> {
                 let response = self
                     .await_response(leases.lease_time_to_live(self.request(message)))
                     .await?;
-                Ok(reply::time_to_live(&response))
+                Ok(reply::time_to_live(
+                    &response,
+                    self.environment.records_remaining_ttl(),
+                ))
             }
             Op::Leases {} => {
                 let message = pb::LeaseLeasesRequest {};

@@ -20,7 +20,7 @@ pub(super) fn header(header: Option<&pb::ResponseHeader>) -> Reply {
 
 /// Converts bytes to text, replacing invalid UTF-8. Plans write only valid UTF-8, so a replacement character in the
 /// result indicates a bug.
-pub(super) fn text(bytes: &[u8]) -> Text {
+pub fn text(bytes: &[u8]) -> Text {
     String::from_utf8_lossy(bytes).as_ref().into()
 }
 
@@ -90,8 +90,8 @@ pub(super) fn txn(op: Option<&Op>, txn_response: pb::TxnResponse) -> Reply {
 }
 
 /// Converts a LeaseTimeToLive response to the form that histories store. The result holds the TTL with which the lease
-/// was granted. It omits the remaining TTL, because that depends on the member's clock.
-pub(super) fn time_to_live(response: &pb::LeaseTimeToLiveResponse) -> Reply {
+/// was granted. It has the remaining TTL only if `with_remaining` is set.
+pub(super) fn time_to_live(response: &pb::LeaseTimeToLiveResponse, with_remaining: bool) -> Reply {
     let is_known = response.ttl >= 0;
     let ttl = if is_known {
         response.granted_ttl
@@ -100,6 +100,11 @@ pub(super) fn time_to_live(response: &pb::LeaseTimeToLiveResponse) -> Reply {
     };
     Reply {
         ttl: Some(ttl),
+        count: if with_remaining {
+            response.ttl.max(0)
+        } else {
+            0
+        },
         names: response.keys.iter().map(|key| text(key)).collect(),
         ..header(response.header.as_ref())
     }
@@ -116,7 +121,8 @@ pub(super) fn change(event: &Event) -> ReceivedWatchEvent {
     }
 }
 
-pub(super) fn grant(granted: &Permission) -> Grant {
+/// Converts a permission to the form that histories store.
+pub fn grant(granted: &Permission) -> Grant {
     let kind = match granted.perm_type() {
         permission::Type::Read => GrantKind::Read,
         permission::Type::Write => GrantKind::Write,

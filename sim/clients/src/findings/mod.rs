@@ -1,11 +1,13 @@
 //! Groups the failures of all plans by cause, ranks the groups, and formats them as a table.
 
+mod crash;
 mod triage;
 
 pub use triage::Triage;
 
 use crate::plural::counted;
-use gatehouse_judge::live::{Finding, ViolationImpact};
+use gatehouse_judge::live::{self, Finding, ViolationImpact};
+use gatehouse_judge::record::{AnnotationKind, History, HistoryEventKind, RuleSet};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -13,7 +15,7 @@ use std::fmt;
 use std::mem;
 use std::path::PathBuf;
 
-/// Signature of a member that has ended by itself.
+/// Signature of a member that has ended by itself. The place of the crash follows it, if it is known.
 pub const CRASH: &str = "member/crash";
 
 /// Signature of a cluster that has stopped serving.
@@ -84,11 +86,37 @@ impl PlanFailure {
             verdict: verdict.clone(),
         };
         let stuck = match crash {
-            Some(crash) => Some(no_progress(CRASH, "a member crashed", crash)),
+            Some(crash) => {
+                let place = crash::place(&crash.explanation).map(|place| format!("/{place}"));
+                let signature = CRASH.to_owned() + &place.unwrap_or_default();
+                Some(no_progress(&signature, "a member crashed", crash))
+            }
             None => (verdict.kind == VerdictKind::Stuck)
                 .then(|| no_progress(STUCK, "the cluster stopped serving", verdict)),
         };
         violations.chain(stuck).collect()
+    }
+
+    /// Checks the history of a simulated etcd. Returns its failures, the most severe first, and the verdict of a failure
+    /// that is no finding: one of the simulator, or a check that could not decide.
+    pub fn of_simulated_etcd(history: &History) -> (Vec<PlanFailure>, Option<Verdict>) {
+        let report = live::check(history, RuleSet::Etcd);
+        let ending = history.end().and_then(Result::err);
+        let ending = ending.map_or_else(Verdict::ok, Verdict::from);
+        let mut annotations = history.events.iter().flat_map(|event| match &event.what {
+            HistoryEventKind::Annotations { annotations } => &annotations[..],
+            _ => &[],
+        });
+        let crash = annotations.find(|it| it.kind == AnnotationKind::Crash);
+        let crash = crash.map(|crash| Verdict {
+            explanation: crash.description.lines().map(str::to_owned).collect(),
+            ..ending.clone()
+        });
+        let failures = PlanFailure::all_of(&report.findings, &ending, crash.as_ref());
+        let mut verdicts = failures.iter().map(|failure| &failure.verdict);
+        let is_finding = verdicts.any(|verdict| verdict.sentence.ends_with(&ending.sentence));
+        let other = Some(ending).filter(|it| it.kind != VerdictKind::Ok && !is_finding);
+        (failures, other.or(report.undecided))
     }
 }
 

@@ -6,14 +6,18 @@ use std::sync::LazyLock;
 /// etcd's instructions for reporting a vulnerability in private.
 const SECURITY_POLICY: &str = "https://github.com/etcd-io/etcd/blob/main/security/README.md";
 
-static ADVISORIES: LazyLock<Vec<Advisory>> = LazyLock::new(|| {
-    #[derive(Deserialize)]
-    struct AdvisoryFile {
-        advisory: Vec<Advisory>,
-    }
-    let file = toml::from_str::<AdvisoryFile>(include_str!("etcd-advisories.toml"));
-    file.expect("a test has parsed the file").advisory
+/// The detail that ends a signature if the member had installed a snapshot. A bug need not depend on that.
+const AFTER_SNAPSHOT: &str = "/after-snapshot";
+
+static PUBLISHED: LazyLock<AdvisoryFile> = LazyLock::new(|| {
+    toml::from_str(include_str!("etcd-advisories.toml")).expect("a test has parsed the file")
 });
+
+#[derive(Deserialize)]
+struct AdvisoryFile {
+    newest: Vec<String>,
+    advisory: Vec<Advisory>,
+}
 
 /// A public advisory or issue of etcd. The data file describes the fields.
 #[derive(Debug, Deserialize, Serialize)]
@@ -28,8 +32,8 @@ struct Advisory {
     fixed_in: Vec<String>,
 }
 
-/// Relation of a finding to the published bugs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+/// Relation of a finding to the published bugs, from the best explanation to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum TriageStatus {
     /// The release has a published bug with this signature.
@@ -56,51 +60,88 @@ pub struct Triage {
 
 impl Triage {
     /// Triages the finding `signature` on etcd `version`. A version other than `X.Y.Z`, such as a commit or a
-    /// pre-release, counts as unknown.
+    /// pre-release, counts as unknown. The versions of a mixed cluster are separated by `, `.
     pub fn of(signature: &str, version: &str) -> Triage {
-        let release = parse_release(version);
-        let advisory = ADVISORIES.iter().find(|advisory| {
-            let since = advisory.since.as_deref().and_then(parse_release);
-            advisory.signatures.iter().any(|each| each == signature)
-                && (release.is_none() || release >= since)
+        let each = version.split(", ");
+        let each = each.map(|version| Triage::on_release(signature, version));
+        each.min_by_key(|triage| triage.status)
+            .expect("a split yields at least one part")
+    }
+
+    fn on_release(signature: &str, version: &str) -> Triage {
+        let (release, next_step) = (parse_release(version), NextStep::on(version));
+        let names = [Some(signature), signature.strip_suffix(AFTER_SNAPSHOT)];
+        let advisories = names.into_iter().flatten().flat_map(|name| {
+            PUBLISHED.advisory.iter().filter(move |advisory| {
+                let since = advisory.since.as_deref().and_then(parse_release);
+                advisory.signatures.iter().any(|each| each == name)
+                    && (release.is_none() || release >= since)
+            })
         });
-        let report = format!("report it in private: {SECURITY_POLICY}");
-        let (status, label, advice) = match (advisory, release) {
-            (None, _) => (
-                TriageStatus::NotKnown,
-                "not known: report in private".to_owned(),
-                match release {
-                    Some(_) => format!("not a known finding on etcd {version}; {report}"),
+        let matches = advisories.map(|advisory| advisory.triage(version, &next_step));
+        let mut matches: Vec<Triage> = matches.collect();
+        matches.sort_by_key(|triage| triage.status);
+        let Some((best, others)) = matches.split_first() else {
+            let NextStep { label, advice } = next_step;
+            return Triage {
+                status: TriageStatus::NotKnown,
+                advisory: None,
+                label: format!("not known: {label}"),
+                advice: match release {
+                    Some(_) => format!("not a known finding on etcd {version}; {advice}"),
                     None => {
-                        format!("not a known finding; unless your own changes cause it, {report}")
+                        format!("not a known finding; unless your own changes cause it, {advice}")
                     }
                 },
-            ),
-            (Some(advisory), release) => advisory.triage(release, version, &report),
+            };
         };
-        Triage {
-            status,
-            advisory,
-            label,
-            advice,
+        let mut best = best.clone();
+        let others = others.iter().filter(|it| it.status == TriageStatus::Known);
+        for other in others.filter_map(|other| other.advisory) {
+            best.advice += &format!(" ; or {}: {}", other.id, other.url);
+        }
+        best
+    }
+}
+
+/// What to do about a finding that no published bug explains.
+struct NextStep {
+    label: String,
+    advice: String,
+}
+
+impl NextStep {
+    fn on(version: &str) -> NextStep {
+        let (release, report) = (
+            parse_release(version),
+            format!("report it in private: {SECURITY_POLICY}"),
+        );
+        let mut newest = PUBLISHED.newest.iter();
+        let newest = newest.find(|newest| minor(parse_release(newest)) >= minor(release));
+        match newest.filter(|newest| release.is_some() && release < parse_release(newest)) {
+            Some(newest) => NextStep {
+                label: format!("try {newest} first"),
+                advice: format!(
+                    "first try the newest patch release, {newest} or later, and if it has the finding too, {report}"
+                ),
+            },
+            None => NextStep {
+                label: "report in private".to_owned(),
+                advice: report,
+            },
         }
     }
 }
 
 impl Advisory {
-    /// Returns the status, label and advice of a finding that has one of this advisory's signatures.
-    fn triage(
-        &self,
-        release: Option<[u64; 3]>,
-        version: &str,
-        report: &str,
-    ) -> (TriageStatus, String, String) {
+    /// Triages a finding that has one of this advisory's signatures.
+    fn triage(&'static self, version: &str, next_step: &NextStep) -> Triage {
+        let (release, report) = (parse_release(version), &next_step.advice);
         let Advisory { id, url, .. } = self;
         // The fix for this minor version, or else for the next that has one, or else the newest fix.
         let mut fixes = self.fixed_in.iter();
-        let minor = |release: Option<[u64; 3]>| release.map(|[major, minor, _]| [major, minor]);
         let fix = fixes.find(|fix| minor(parse_release(fix)) >= minor(release));
-        match (fix.or(self.fixed_in.last()), release) {
+        let (status, label, advice) = match (fix.or(self.fixed_in.last()), release) {
             (None, Some(_)) => (
                 TriageStatus::Known,
                 format!("{id}, no known fix"),
@@ -126,13 +167,23 @@ impl Advisory {
             ),
             (Some(fix), Some(_)) => (
                 TriageStatus::PossibleRegression,
-                "possible regression: report in private".to_owned(),
+                format!("possible regression: {}", next_step.label),
                 format!(
                     "not a known finding on etcd {version}, because {fix} fixed {id}; it may be a regression, so {report}"
                 ),
             ),
+        };
+        Triage {
+            status,
+            advisory: Some(self),
+            label,
+            advice,
         }
     }
+}
+
+fn minor(release: Option<[u64; 3]>) -> Option<[u64; 2]> {
+    release.map(|[major, minor, _]| [major, minor])
 }
 
 fn parse_release(version: &str) -> Option<[u64; 3]> {
@@ -144,11 +195,13 @@ fn parse_release(version: &str) -> Option<[u64; 3]> {
 mod tests {
     use super::TriageStatus::{Known, NotKnown, PossibleRegression, Unconfirmed};
     use super::*;
-    use std::collections::BTreeSet;
+    use crate::findings::CRASH;
+    use gatehouse_judge::live::{covers, is_known_signature};
 
     #[test]
     fn finding_is_known_only_on_releases_that_have_the_published_bug() {
         let (nested, watch, token) = ("txn/nested", "watch/open-ended", "token/valid-rejected");
+        let (denied, lost) = ("permission/wrongly-denied", "order/none/lost-write");
         let rows = [
             (nested, "3.6.8", Known, "CVE-2026-33343, fixed in 3.6.9"),
             (nested, "3.5.9", Known, "fixed in 3.5.28"),
@@ -169,6 +222,20 @@ mod tests {
             (token, "", Unconfirmed, "may be #18437"),
             ("kv/permission", "3.6.8", NotKnown, "not a known finding"),
             ("kv/permission", "", NotKnown, "unless your own changes"),
+            ("kv/permission", "3.5.17", NotKnown, "first try the newest"),
+            ("kv/permission", "3.9.0", NotKnown, "3.9.0; report it"),
+            (nested, "3.6.17, 3.5.9", Known, "fixed in 3.5.28"),
+            ("txn/nested/after-snapshot", "3.6.8", Known, "CVE"),
+            (denied, "3.5.5", NotKnown, "not a known finding"),
+            (
+                &format!("{denied}/after-snapshot"),
+                "3.5.5",
+                Known,
+                "#14571",
+            ),
+            (&format!("{token}/login-applied"), "3.7.4", NotKnown, "not"),
+            (lost, "3.5.2", Known, "issues/13766 ; or #14370"),
+            (lost, "3.5.13", Known, "matches #17780"),
         ];
         for (signature, version, status, advice) in rows {
             let triage = Triage::of(signature, version);
@@ -186,20 +253,18 @@ mod tests {
             let path = format!("{}/../../docs/{page}", env!("CARGO_MANIFEST_DIR"));
             std::fs::read_to_string(path).unwrap()
         };
-        let (live, checks) = (read("live.md"), read("live-checks.md"));
-        let (differences, mut seen) = (read("differences.md"), BTreeSet::new());
-        for advisory in ADVISORIES.iter() {
+        let tables = read("live.md") + &read("etcd-simulation.md");
+        let differences = read("differences.md");
+        for advisory in &PUBLISHED.advisory {
             let releases = advisory.since.iter().chain(&advisory.fixed_in);
             let releases: Vec<_> = releases.map(|each| parse_release(each).unwrap()).collect();
             assert!(releases.is_sorted(), "{advisory:?}");
-            let row = live.lines().find(|line| line.contains(&advisory.id));
-            assert!(row.unwrap().contains(&advisory.signatures[0]));
+            let mut rows = tables.lines().filter(|line| line.contains(&advisory.id));
+            let is_listed = rows.any(|row| row.contains(&advisory.signatures[0]));
+            assert!(is_listed, "{advisory:?}");
             for signature in &advisory.signatures {
-                assert!(seen.insert(signature), "{signature} has two advisories");
-                assert!(
-                    checks.contains(&format!("| `{signature}` |")),
-                    "{signature}"
-                );
+                let is_known = is_known_signature(signature) || covers(CRASH, signature);
+                assert!(is_known, "{signature}");
             }
             let rows = differences.lines();
             for row in rows.filter(|row| row.contains(&advisory.id)) {

@@ -9,7 +9,7 @@ use super::initial_state::InitialKeysAndPermissions;
 use super::profile::FuzzProfile;
 use super::topics::{
     auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers, running_backups,
-    stale_reads, token_lifetime, tokens, watches,
+    stale_reads, sweeps, token_lifetime, tokens, watches,
 };
 use crate::plan::{Plan, RandomRange};
 use crate::rng::Rng;
@@ -17,7 +17,7 @@ use crate::rng::Rng;
 /// The feature that the clients of a focused plan exercise, such as leases or watches. A focused plan is a short
 /// generated test plan with one workload.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum FeatureUnderTest {
+pub(super) enum FeatureUnderTest {
     Keys,
     Auth,
     Leases,
@@ -31,6 +31,9 @@ enum FeatureUnderTest {
     RunningBackups,
     Administration,
     TokenLifetime,
+    AccessSweep,
+    WatchSweep,
+    LeaseSweep,
 }
 
 const TOPIC_WEIGHTS: [(u64, FeatureUnderTest); 9] = [
@@ -76,7 +79,7 @@ pub(super) fn token_lifetime_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rn
 
 /// Fills an empty plan with one workload and one random fault scenario. `topic` selects the workload. If `topic` is
 /// `None`, the workload is chosen at random.
-fn plan_about(
+pub(super) fn plan_about(
     topic: Option<FeatureUnderTest>,
     profile: FuzzProfile,
     mut plan: Plan,
@@ -85,11 +88,58 @@ fn plan_about(
     let uses_jwt =
         profile == FuzzProfile::Jwt || profile == FuzzProfile::Default && rng.chance(JWT_SHARE);
     let topic = topic.unwrap_or_else(|| WeightedChoices::all_of(&TOPIC_WEIGHTS).choose(rng));
-    let nemesis = match topic {
+    let nemesis = nemesis_for(topic, profile, rng);
+    let mut initial_state = InitialKeysAndPermissions::generate(rng);
+    initial_state.auth_on = true;
+    plan.setup = initial_state.setup();
+    plan.network.latency_ms = RandomRange { low: 1, high: 5 };
+    let mut builder = SingleFeaturePlanBuilder::new(plan);
+    nemesis.apply(&mut builder, rng);
+    match topic {
+        FeatureUnderTest::Keys => keys::add_focused(&mut builder, rng),
+        FeatureUnderTest::Auth => auth::add_focused(&mut builder, rng),
+        FeatureUnderTest::Leases => leases::add_focused(&mut builder, rng),
+        FeatureUnderTest::Watches => watches::add_focused(&mut builder, rng),
+        FeatureUnderTest::StaleReads => stale_reads::add_focused(&mut builder, rng),
+        FeatureUnderTest::LocksAndElections => locks::add_focused(&mut builder, rng),
+        FeatureUnderTest::Tokens => tokens::add_focused(&mut builder, rng),
+        FeatureUnderTest::Maintenance => maintenance::add_focused(&mut builder, rng),
+        FeatureUnderTest::KeepAlives => leases::add_focused_keep_alives(&mut builder, rng),
+        FeatureUnderTest::MaintenanceRoles => maintenance_roles::add_focused(&mut builder, rng),
+        FeatureUnderTest::RunningBackups => running_backups::add_focused(&mut builder, rng),
+        FeatureUnderTest::Administration => auth::administration::add_focused(&mut builder, rng),
+        FeatureUnderTest::TokenLifetime => token_lifetime::add_focused(&mut builder, rng),
+        FeatureUnderTest::AccessSweep => sweeps::add_access(&mut builder, rng),
+        FeatureUnderTest::WatchSweep => sweeps::add_watches(&mut builder, rng),
+        FeatureUnderTest::LeaseSweep => sweeps::add_leases(&mut builder, rng),
+    }
+    pollers::add_focused(&mut builder, rng);
+    if builder.plan.cluster.members > 1
+        && matches!(
+            topic,
+            FeatureUnderTest::Auth | FeatureUnderTest::StaleReads | FeatureUnderTest::Tokens
+        )
+    {
+        stale_reads::add_dependent_calls(&mut builder, rng);
+    }
+    let mut plan = builder.plan;
+    if uses_jwt && topic != FeatureUnderTest::TokenLifetime {
+        jwt::add_focused(&mut plan, rng);
+    }
+    plan
+}
+
+fn nemesis_for(topic: FeatureUnderTest, profile: FuzzProfile, rng: &mut Rng) -> Nemesis {
+    match topic {
         // Use no faults: if the call that disarms an alarm were lost, the alarm would stay active forever.
         FeatureUnderTest::Maintenance => Nemesis::None,
         // This workload schedules its own faults, relative to the lifetime of its tokens.
         FeatureUnderTest::TokenLifetime => Nemesis::None,
+        // This workload adds one early fault, so that the deadlines apply afterwards.
+        FeatureUnderTest::LeaseSweep => Nemesis::None,
+        FeatureUnderTest::AccessSweep | FeatureUnderTest::WatchSweep if rng.chance(0.6) => {
+            Nemesis::None
+        }
         // A backup must end on time only while the cluster is stable.
         FeatureUnderTest::RunningBackups if rng.chance(0.7) => Nemesis::None,
         FeatureUnderTest::KeepAlives => {
@@ -112,40 +162,5 @@ fn plan_about(
             Nemesis::Upgrade
         }
         _ => Nemesis::choose(profile, rng),
-    };
-    let mut initial_state = InitialKeysAndPermissions::generate(rng);
-    initial_state.auth_on = true;
-    plan.setup = initial_state.setup();
-    plan.network.latency_ms = RandomRange { low: 1, high: 5 };
-    let mut builder = SingleFeaturePlanBuilder::new(plan);
-    nemesis.apply(&mut builder, rng);
-    match topic {
-        FeatureUnderTest::Keys => keys::add_focused(&mut builder, rng),
-        FeatureUnderTest::Auth => auth::add_focused(&mut builder, rng),
-        FeatureUnderTest::Leases => leases::add_focused(&mut builder, rng),
-        FeatureUnderTest::Watches => watches::add_focused(&mut builder, rng),
-        FeatureUnderTest::StaleReads => stale_reads::add_focused(&mut builder, rng),
-        FeatureUnderTest::LocksAndElections => locks::add_focused(&mut builder, rng),
-        FeatureUnderTest::Tokens => tokens::add_focused(&mut builder, rng),
-        FeatureUnderTest::Maintenance => maintenance::add_focused(&mut builder, rng),
-        FeatureUnderTest::KeepAlives => leases::add_focused_keep_alives(&mut builder, rng),
-        FeatureUnderTest::MaintenanceRoles => maintenance_roles::add_focused(&mut builder, rng),
-        FeatureUnderTest::RunningBackups => running_backups::add_focused(&mut builder, rng),
-        FeatureUnderTest::Administration => auth::administration::add_focused(&mut builder, rng),
-        FeatureUnderTest::TokenLifetime => token_lifetime::add_focused(&mut builder, rng),
     }
-    pollers::add_focused(&mut builder, rng);
-    if builder.plan.cluster.members > 1
-        && matches!(
-            topic,
-            FeatureUnderTest::Auth | FeatureUnderTest::StaleReads | FeatureUnderTest::Tokens
-        )
-    {
-        stale_reads::add_dependent_calls(&mut builder, rng);
-    }
-    let mut plan = builder.plan;
-    if uses_jwt && topic != FeatureUnderTest::TokenLifetime {
-        jwt::add_focused(&mut plan, rng);
-    }
-    plan
 }

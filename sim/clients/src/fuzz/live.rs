@@ -3,7 +3,6 @@
 
 use super::broad::broad_plan;
 use super::calls::whole_api::LEASE_TTL_S;
-use super::ops::plain_get;
 use super::profile::FuzzProfile;
 use super::whole_api;
 use crate::plan::{ClusterSpec, Plan, PlanStep, RandomRange, RunExpectations, SimpleTokenConfig};
@@ -92,25 +91,66 @@ fn as_live_plan(plan: Plan, seed: u64) -> Plan {
 ///
 /// The stricter function [`for_real_members`] always removes these calls.
 pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> usize {
-    adapt_to_cluster_keeping(plan, cluster_use, |_| false)
+    let (is_supported, spares) = (supported_steps(plan, cluster_use), plan.cluster.spares);
+    let omitted = adapt(plan, is_supported);
+    plan.cluster.spares = spares;
+    omitted
 }
 
-/// Like [`adapt_to_cluster`], but also keeps the steps whose operation `is_kept`.
-pub(super) fn adapt_to_cluster_keeping(
-    plan: &mut Plan,
+/// Names all that [`adapt_to_cluster`] removes from `plan`, or changes in it.
+pub fn omitted_on_cluster(plan: &Plan, cluster_use: SharedOrDisposableCluster) -> Vec<String> {
+    let is_supported = supported_steps(plan, cluster_use);
+    let steps = plan.located_steps().flat_map(|(location, step)| {
+        let mut adapted = step.clone();
+        let parts = match adapt_step(&mut adapted, &is_supported) {
+            false => vec![(true, "")],
+            true => vec![
+                (
+                    step.op.is_about_leases() && adapted.op != step.op,
+                    "the lease of ",
+                ),
+                (
+                    !step.op.is_about_leases() && adapted.op != step.op,
+                    "RangeStream in ",
+                ),
+                (step.when.expect.is_some(), "`expect` of "),
+                (step.when.in_flight.is_some(), "`in_flight` of "),
+                (step.when.json, "`json` of "),
+            ],
+        };
+        let parts = parts.into_iter().filter(|(is_omitted, _)| *is_omitted);
+        parts.map(move |(_, part)| format!("{part}{location}"))
+    });
+    let mut adapted = plan.clone();
+    adapt_to_cluster(&mut adapted, cluster_use);
+    let sections = [
+        (plan.cluster != adapted.cluster, "the settings in [cluster]"),
+        (plan.tokens != adapted.tokens, "the section [tokens]"),
+        (plan.expect != adapted.expect, "the section [expect]"),
+        (!plan.windows.is_empty(), "the delay windows"),
+        (!plan.tuning.is_empty(), "the tuning values"),
+        (!plan.checks.is_empty(), "the extra checks"),
+    ];
+    let sections = sections.into_iter().filter(|(is_omitted, _)| *is_omitted);
+    steps
+        .chain(sections.map(|(_, name)| name.to_owned()))
+        .collect()
+}
+
+/// Returns a test for the steps of `plan` that run unchanged on a real cluster, beyond those of [`for_real_members`].
+fn supported_steps(
+    plan: &Plan,
     cluster_use: SharedOrDisposableCluster,
-    is_kept: fn(&Op) -> bool,
-) -> usize {
+) -> impl Fn(&PlanStep) -> bool + use<> {
     let client_steps = plan.clients.iter().flat_map(|client| &client.steps);
     let has_checkable_leases = plan
         .setup
         .iter()
         .chain(client_steps)
         .all(|step| has_checkable_leases(&step.op));
-    let (members, spares) = (plan.cluster.members, plan.cluster.spares);
+    let members = plan.cluster.members;
     let is_disposable = cluster_use == SharedOrDisposableCluster::Disposable;
-    let omitted = adapt(plan, |step| match &step.op {
-        op if is_kept(op) => true,
+    move |step| match &step.op {
         // A plan's revision 1 maps to the cluster's last revision before the plan started, which other clients wrote.
         Op::Watch { start_revision, .. } => *start_revision != 1 && !step.when.resume,
         Op::WatchWith {
@@ -133,9 +173,7 @@ pub(super) fn adapt_to_cluster_keeping(
         // Whether a user may list the leases depends on all leases in the cluster, including those of other clients.
         Op::Leases {} => is_disposable && has_checkable_leases,
         op => op.is_about_leases() && !op.has_options() && has_checkable_leases,
-    });
-    plan.cluster.spares = spares;
-    omitted
+    }
 }
 
 /// Returns whether the checker can verify the leases in `op` on a real cluster. Every lease ID in `op` must be in
@@ -184,25 +222,18 @@ fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
     plan.windows.clear();
     plan.tuning.clear();
     plan.checks.clear();
-    let mut omitted = 0;
-    let mut adapt_step = |step: &mut PlanStep| {
-        step.when.expect = None;
-        (step.when.in_flight, step.when.json) = (None, false);
-        if is_supported(step) || make_checkable(&mut step.op) && step.when.issue.is_none() {
-            return true;
-        }
-        omitted += 1;
-        // Other steps may wait for a step with a label, so such a step stays in the plan, as a plain read.
-        (step.when.issue, step.when.resume) = (None, false);
-        step.op = plain_get("a");
-        step.when.label.is_some()
-    };
-    plan.setup.retain_mut(&mut adapt_step);
-    for client in &mut plan.clients {
-        client.steps.retain_mut(&mut adapt_step);
-    }
+    let kept = plan.steps_mut().map(|step| adapt_step(step, &is_supported));
+    let mut kept = kept.collect::<Vec<bool>>().into_iter();
+    let omitted = plan.replace_steps(|_| kept.next() == Some(false));
     plan.clients.retain(|client| !client.steps.is_empty());
     omitted
+}
+
+/// Adapts `step` to a real cluster. Returns `false` if it cannot run there.
+fn adapt_step(step: &mut PlanStep, is_supported: &impl Fn(&PlanStep) -> bool) -> bool {
+    step.when.expect = None;
+    (step.when.in_flight, step.when.json) = (None, false);
+    is_supported(step) || make_checkable(&mut step.op) && step.when.issue.is_none()
 }
 
 /// Tries to make `op` checkable on a real cluster, where the checker sees only requests and responses. It removes the

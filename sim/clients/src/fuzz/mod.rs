@@ -17,6 +17,7 @@ mod clients;
 mod config;
 mod costs;
 mod etcd;
+mod etcd_support;
 mod extra_checks;
 mod faults;
 mod focused;
@@ -37,10 +38,14 @@ mod whole_api;
 #[cfg(test)]
 mod tests;
 
-pub use etcd::{ETCD_PROFILES, RemovedPlanParts, adapt_to_etcd, etcd_plan};
+pub use etcd::{ETCD_PROFILES, etcd_plan, etcd_plan_with_range_stream};
+pub use etcd_support::{
+    RemovedPlanParts, adapt_scenario_to_etcd, adapt_to_etcd, gatehouse_only_parts,
+    range_stream_step, remove_range_stream, unsupported_on_etcd,
+};
 pub use live::{
     LIVE_LEASE_IDS, SharedOrDisposableCluster, adapt_to_cluster, for_real_members,
-    generate_live_plan, live_plan,
+    generate_live_plan, live_plan, omitted_on_cluster,
 };
 pub use profile::FuzzProfile;
 

@@ -5,6 +5,7 @@
 //! Parsing rejects unknown fields and reports their line. [`Plan::check`] rejects values that cannot be run. This
 //! module does not run plans.
 
+mod all_steps;
 mod audit;
 mod check;
 mod cost;

@@ -146,6 +146,11 @@ pub fn text_of(name: &str) -> Option<String> {
     texts.flatten().next()
 }
 
+/// Returns the plan of the built-in scenario called `name`, which may also be one of those in `scenarios/found`.
+pub fn built_in(name: &str) -> Option<Arc<Plan>> {
+    Some(parse_built_in(&(name, &text_of(name)?)).ok()?.plan)
+}
+
 /// Returns the scenario files in the directory `path`, sorted by name.
 fn scenario_files(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
     let failed = |cause| ScenarioError::Directory {

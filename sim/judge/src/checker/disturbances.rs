@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 ///
 /// The limit is far longer than a network round trip plus a raft tick. A cluster that exceeds it is therefore stuck,
 /// and not just slow.
-pub(super) const SLACK_US: u64 = 2_000_000;
+pub(crate) const SLACK_US: u64 = 2_000_000;
 
 /// For each kind of fault, the two prefixes that identify its events in a history. An event whose description begins
 /// with the first prefix starts the fault, as in `kill n2`. The second prefix ends the fault, as in `restart n2`. The
@@ -59,7 +59,7 @@ const HEAL: &str = "heal";
 /// The time intervals of a run in which the cluster was unstable because of a fault, a restart, a leader change or a
 /// missing leader.
 #[derive(Debug, Default)]
-pub(super) struct ClusterInstabilityPeriods {
+pub(crate) struct ClusterInstabilityPeriods {
     /// The intervals in which the cluster was unstable, as `(start, end)` in microseconds, sorted by start. Each `end`
     /// is raised to the highest `end` among the preceding intervals, so the list is sorted by end too.
     intervals: Vec<(u64, u64)>,
@@ -72,7 +72,7 @@ pub(super) struct ClusterInstabilityPeriods {
 
 impl ClusterInstabilityPeriods {
     /// Finds the intervals of `history` in which the cluster was unstable.
-    pub(super) fn of(history: &History) -> ClusterInstabilityPeriods {
+    pub(crate) fn of(history: &History) -> ClusterInstabilityPeriods {
         let mut disturbances = ClusterInstabilityPeriods::default();
         let mut state = ClusterStabilityTracker::default();
         // A new cluster has no leader, so it starts out unstable.
@@ -101,23 +101,52 @@ impl ClusterInstabilityPeriods {
         disturbances
     }
 
+    /// Adds `intervals` as further unstable periods, and merges the periods that touch.
+    pub(crate) fn with(mut self, mut intervals: Vec<(u64, u64)>) -> ClusterInstabilityPeriods {
+        intervals.append(&mut self.intervals);
+        intervals.sort_unstable();
+        for (from, to) in intervals {
+            match self.intervals.last_mut() {
+                Some((_, last)) if from <= *last => *last = to.max(*last),
+                _ => self.add(from, to.max(from)),
+            }
+        }
+        self
+    }
+
+    /// Returns these periods, each longer by the time that `extra_us` returns for its start and end.
+    pub(crate) fn prolonged(
+        &self,
+        extra_us: impl Fn(u64, u64) -> u64,
+    ) -> ClusterInstabilityPeriods {
+        let mut prolonged = ClusterInstabilityPeriods {
+            intervals: Vec::new(),
+            deletions: self.deletions.clone(),
+            end_us: self.end_us,
+        };
+        for &(from, to) in &self.intervals {
+            prolonged.add(from, to.saturating_add(extra_us(from, to)));
+        }
+        prolonged
+    }
+
     /// Returns the latest time, up to and including `at_us`, at which the cluster was unstable. Returns 0 if there is
     /// none. Times are in microseconds.
-    pub(super) fn last_disturbed_at(&self, at_us: u64) -> u64 {
+    pub(crate) fn last_disturbed_at(&self, at_us: u64) -> u64 {
         let begun = self.intervals.partition_point(|(from, _)| *from <= at_us);
         let last = self.intervals[..begun].last();
         last.map_or(0, |(_, to)| (*to).min(at_us))
     }
 
     /// Whether the cluster was stable from `from_us` to `to_us`. Returns `false` if the history ends before `to_us`.
-    pub(super) fn is_stable_between(&self, from_us: u64, to_us: u64) -> bool {
+    pub(crate) fn is_stable_between(&self, from_us: u64, to_us: u64) -> bool {
         to_us <= self.end_us && self.last_disturbed_at(to_us) < from_us
     }
 
     /// Finds the first period of `length_us` microseconds in which the cluster was stable without interruption, and
     /// returns the time at which the period ends. The period starts at `from_us` or later. Returns `None` if the
     /// history ends before there is such a period.
-    pub(super) fn first_stable_for(&self, from_us: u64, length_us: u64) -> Option<u64> {
+    pub(crate) fn first_stable_for(&self, from_us: u64, length_us: u64) -> Option<u64> {
         let over = self.intervals.partition_point(|(_, to)| *to <= from_us);
         let mut since_us = from_us;
         for (from, to) in &self.intervals[over..] {

@@ -54,14 +54,16 @@ mod statistics;
 mod token_lifetimes;
 mod token_traffic;
 mod view_reads;
-mod watches;
+pub(crate) mod watches;
 
 #[cfg(test)]
 mod tests;
 
+pub(crate) use disturbances::{ClusterInstabilityPeriods, SLACK_US};
 pub use staleness::RevokedAccessStats;
 #[cfg(test)]
 pub(crate) use statistics::{CallCounts, count};
+pub(crate) use token_lifetimes::drift_bounds;
 
 use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};

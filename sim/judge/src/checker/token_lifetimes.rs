@@ -51,7 +51,7 @@ impl TokenTimeLimits {
 /// Converts a duration on a member's drifting clock to the simulator's virtual time. `own_us` is the duration on the
 /// member's clock. Returns the shortest and the longest virtual time that this duration can take. All values are in
 /// microseconds.
-pub(super) fn drift_bounds(own_us: u128, rules: SimpleTokenSettings) -> (u64, u64) {
+pub(crate) fn drift_bounds(own_us: u128, rules: SimpleTokenSettings) -> (u64, u64) {
     let drift = rules.drift_ppm.min(MILLION - 1);
     let by = |clock: u64| {
         let us = own_us * u128::from(MILLION) / u128::from(clock);

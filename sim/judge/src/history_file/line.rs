@@ -4,8 +4,9 @@
 //! would buffer each line again and lose the column numbers.
 
 use crate::record::{
-    Annotation, EntryAppliedEvent, Event, Failure, HistoryEventKind, IssuedJwt, LeaseExpiryDetails,
-    Op, Outcome, RaftMessageGroup, RefreshedOrExpiredToken, SnapshotInstalledEvent,
+    Annotation, CommittedEntry, EntryAppliedEvent, Event, Failure, HistoryEventKind, IssuedJwt,
+    LeaseExpiryDetails, Op, Outcome, RaftMessageGroup, RefreshedOrExpiredToken,
+    SnapshotInstalledEvent,
 };
 use crate::text::Text;
 use serde::Deserialize;
@@ -38,6 +39,8 @@ enum EventKind {
     AuditLog,
     AuditLagged,
     Received,
+    Committed,
+    Reached,
     Over,
 }
 
@@ -87,6 +90,8 @@ pub(super) struct EventLine {
     annotations: Option<Box<[Annotation]>>,
     lines: Option<Box<[String]>>,
     failure: Option<Box<Failure>>,
+    entry: Option<Box<CommittedEntry>>,
+    snapshot: Option<bool>,
 }
 
 /// Moves the value out of `field` and returns it. If `field` is `None`, returns an error message which says that the
@@ -182,6 +187,10 @@ impl EventLine {
             EventKind::AuditLog => self.take_audit_log()?,
             EventKind::AuditLagged => self.take_audit_lagged()?,
             EventKind::Received => self.take_received()?,
+            EventKind::Committed => HistoryEventKind::Committed {
+                entry: take_required("entry", &mut self.entry)?,
+            },
+            EventKind::Reached => self.take_reached()?,
             EventKind::Over => HistoryEventKind::Over {
                 failure: self.failure.take(),
             },
@@ -211,6 +220,14 @@ impl EventLine {
         Ok(HistoryEventKind::Received {
             member: self.take_member()?,
             call: take_required("call", &mut self.call)?,
+        })
+    }
+
+    fn take_reached(&mut self) -> Result<HistoryEventKind, String> {
+        Ok(HistoryEventKind::Reached {
+            member: self.take_member()?,
+            index: take_required("index", &mut self.index)?,
+            snapshot: self.snapshot.take().unwrap_or_default(),
         })
     }
 
@@ -297,6 +314,8 @@ impl EventLine {
     fn unused_field(&self) -> Option<&'static str> {
         let fields = [
             ("call", self.call.is_some()),
+            ("entry", self.entry.is_some()),
+            ("snapshot", self.snapshot.is_some()),
             ("client", self.client.is_some()),
             ("member", self.member.is_some()),
             ("token", self.token.is_some()),

@@ -252,6 +252,35 @@ fn message_events() -> Vec<HistoryEventKind> {
     ]
 }
 
+fn etcd_events() -> Vec<HistoryEventKind> {
+    let entry = Box::new(crate::record::CommittedEntry {
+        index: 1,
+        member: Some(2),
+        user: "u".into(),
+        auth_revision: 3,
+        op: Some(Op::AuthEnable {}),
+    });
+    let reached = HistoryEventKind::Reached {
+        member: 1,
+        index: 1,
+        snapshot: true,
+    };
+    vec![HistoryEventKind::Committed { entry }, reached]
+}
+
+#[test]
+fn history_file_with_a_gap_in_etcds_log_is_rejected() {
+    let committed = r#"{"at_us":5,"event":"committed","entry":{"index":2}}"#;
+    let reached = r#"{"at_us":5,"event":"reached","member":1,"index":1}"#;
+    for (event, message) in [
+        (committed, "the next one is 1"),
+        (reached, "before it is committed"),
+    ] {
+        let error = error(format!("{HEADER}\n{event}\n").as_bytes());
+        assert!(error.ends_with(message), "{error}");
+    }
+}
+
 #[test]
 fn saved_history_loads_unchanged() {
     let header = Header {
@@ -277,12 +306,15 @@ fn saved_history_loads_unchanged() {
             "go1.26.8",
             vec!["--etcd".into()],
         )),
+        timing: Some(crate::record::ClusterTiming::new(500, 2_000)),
+        omitted: vec!["fault 1".to_owned()],
     };
     let kinds = [
         client_events(),
         member_events(),
         snapshot_events(),
         message_events(),
+        etcd_events(),
     ]
     .concat();
     let event = |what| Event { at_us: 17, what };

@@ -5,6 +5,7 @@
 //! response that fits none of them is therefore certainly wrong.
 
 use super::calls::HistoryEventInterval;
+use super::log::ReplayedLog;
 use crate::calls::{Call, NEVER};
 use crate::model::AuthAccounts;
 use crate::operations::is_auth_change;
@@ -78,6 +79,21 @@ impl AuthStateTimeline {
         }
         AuthStateTimeline {
             periods,
+            known_until: NEVER,
+        }
+    }
+
+    /// Returns the auth states that a committed log has produced.
+    pub(super) fn of_log(log: &ReplayedLog<'_>) -> AuthStateTimeline {
+        let changes = log.entries();
+        let changes = changes.filter(|(_, it)| it.is_executed && it.op.is_some_and(is_auth_change));
+        let changes = changes.map(|(index, entry)| (entry.event, index));
+        let periods = [(0, 0)].into_iter().chain(changes);
+        let accounts = |index: usize| vec![log.states[index].model.accounts().clone()];
+        AuthStateTimeline {
+            periods: periods
+                .map(|(event, index)| (event, accounts(index)))
+                .collect(),
             known_until: NEVER,
         }
     }

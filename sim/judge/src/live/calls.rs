@@ -68,6 +68,9 @@ impl<'h> Call<'h> {
         match (self.reply(), self.error()) {
             (Some(_), _) => format!("{self} succeeded"),
             (_, Some(error)) => format!("{self} returned `{}`", error.text()),
+            _ if let Some(Outcome::Refused { message, .. }) = self.outcome => {
+                format!("{self} returned `{}`", message.escape_debug())
+            }
             _ => format!("{self} has an unknown outcome"),
         }
     }

@@ -26,6 +26,63 @@ impl ViolationCause {
         };
         ViolationCause { impact, ..self }
     }
+
+    pub(super) fn with(self, detail: &'static str) -> DetailedCause {
+        DetailedCause::from(self).with(detail)
+    }
+}
+
+/// A cause whose signature is followed by details, so that a new bug does not hide behind a known one of the same kind.
+#[derive(Clone, Debug)]
+pub(super) struct DetailedCause {
+    pub(super) cause: ViolationCause,
+    pub(super) signature: String,
+}
+
+impl From<ViolationCause> for DetailedCause {
+    fn from(cause: ViolationCause) -> DetailedCause {
+        let signature = cause.signature.to_owned();
+        DetailedCause { cause, signature }
+    }
+}
+
+impl DetailedCause {
+    /// Appends `detail`, which must be one of [`DETAILS`].
+    pub(super) fn with(mut self, detail: &'static str) -> DetailedCause {
+        assert!(DETAILS.contains(&detail), "{detail} is not a listed detail");
+        self.signature.extend(["/", detail]);
+        self
+    }
+
+    pub(super) fn with_if(self, applies: bool, detail: &'static str) -> DetailedCause {
+        if applies { self.with(detail) } else { self }
+    }
+}
+
+/// The words that can follow the signature of a cause. `docs/live-checks.md` explains them.
+#[rustfmt::skip]
+pub(super) const DETAILS: &[&str] = &[
+    "kv", "watch", "lease", "lock", "cluster-info", "membership", "maintenance", "auth",
+    "simple", "jwt", "password-changed", "user-deleted", "auth-disabled", "expired", "forged",
+    "login-not-applied", "far-behind", "login-in-snapshot", "login-applied",
+    "missing-put", "missing-deletion", "before-start", "out-of-order", "unexpected", "previous-value", "before-events",
+    "compacted", "overdue", "missing-key", "unreadable-revision", "after-snapshot", "after-fault",
+];
+
+/// Returns whether `prefix` is `signature`, or its beginning up to a slash.
+pub fn covers(prefix: &str, signature: &str) -> bool {
+    let rest = signature.strip_prefix(prefix);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Returns whether `name` is spelt like a signature of [`check`](super::check), or like a prefix that [`covers`] one.
+pub fn is_known_signature(name: &str) -> bool {
+    ALL.iter().any(|cause| {
+        let details = name.strip_prefix(cause.signature);
+        let details = details.and_then(|details| details.strip_prefix('/'));
+        covers(name, cause.signature)
+            || details.is_some_and(|it| it.split('/').all(|detail| DETAILS.contains(&detail)))
+    })
 }
 
 pub(super) const KEY_PERMISSION: ViolationCause = ViolationCause {
@@ -158,7 +215,7 @@ pub(super) const LEASE_WRONG_KEYS: ViolationCause = ViolationCause {
     signature: "lease/wrong-keys",
     property: "LIN",
     impact: ViolationImpact::StaleRead,
-    headline: "a lease listed a key that it never had, or a key outlived its lease",
+    headline: "a lease listed the wrong keys, or a key outlived its lease",
 };
 
 pub(super) const QUEUE_PERMISSION: ViolationCause = ViolationCause {
@@ -272,3 +329,209 @@ pub(super) const NO_ORDER: ViolationCause = ViolationCause {
     impact: ViolationImpact::StaleRead,
     headline: "no order of the calls explains the responses",
 };
+
+pub(super) const STALE_READ: ViolationCause = ViolationCause {
+    signature: "order/none/stale-read",
+    property: "LIN",
+    impact: ViolationImpact::StaleRead,
+    headline: "a read returned an older state than its member may serve",
+};
+
+pub(super) const LOST_WRITE: ViolationCause = ViolationCause {
+    signature: "order/none/lost-write",
+    property: "P11",
+    impact: ViolationImpact::StaleRead,
+    headline: "a member has lost a committed write",
+};
+
+pub(super) const UNCOMMITTED_WRITE: ViolationCause = ViolationCause {
+    signature: "order/none/uncommitted-write",
+    property: "P11",
+    impact: ViolationImpact::StaleRead,
+    headline: "a write was acknowledged before it was committed",
+};
+
+pub(super) const UNREQUESTED_WRITE: ViolationCause = ViolationCause {
+    signature: "order/none/unrequested-write",
+    property: "P11",
+    impact: ViolationImpact::StaleRead,
+    headline: "the log has a write that no call requested",
+};
+
+pub(super) const REJECTED_WRITE_APPLIED: ViolationCause = ViolationCause {
+    signature: "order/none/rejected-write-applied",
+    property: "P1",
+    impact: ViolationImpact::StaleRead,
+    headline: "a member has applied a write that must be rejected",
+};
+
+pub(super) const WRONG_RESPONSE: ViolationCause = ViolationCause {
+    signature: "order/none/wrong-response",
+    property: "LIN",
+    impact: ViolationImpact::StaleRead,
+    headline: "a response contradicts the committed log",
+};
+
+pub(super) const MISSING_LEASE: ViolationCause = ViolationCause {
+    signature: "kv/missing-lease",
+    property: "LIN",
+    impact: ViolationImpact::StaleRead,
+    headline: "a read with keys_only lacked the leases of its keys",
+};
+
+pub(super) const WRONG_HEADER: ViolationCause = ViolationCause {
+    signature: "call/wrong-header",
+    property: "P4",
+    impact: ViolationImpact::StaleRead,
+    headline: "a response has a revision or an index that its member did not have",
+};
+
+pub(super) const WRONG_ERROR: ViolationCause = ViolationCause {
+    signature: "call/wrong-error",
+    property: "P1",
+    impact: ViolationImpact::WrongRefusal,
+    headline: "a call was refused with the wrong error",
+};
+
+pub(super) const UNANSWERED: ViolationCause = ViolationCause {
+    signature: "call/unanswered",
+    property: "P22",
+    impact: ViolationImpact::WrongRefusal,
+    headline: "a cluster without faults did not answer a call",
+};
+
+pub(super) const LOGIN_ACCEPTED: ViolationCause = ViolationCause {
+    signature: "login/wrong-result/accepted",
+    property: "P5",
+    impact: ViolationImpact::UnauthorisedWrite,
+    headline: "a login was wrongly accepted",
+};
+
+pub(super) const LOGIN_REJECTED: ViolationCause = ViolationCause {
+    signature: "login/wrong-result/rejected",
+    property: "P5",
+    impact: ViolationImpact::WrongRefusal,
+    headline: "a login was wrongly rejected",
+};
+
+pub(super) const WATCH_END: ViolationCause = ViolationCause {
+    signature: "watch/wrong-end",
+    property: "P13",
+    impact: ViolationImpact::StaleRead,
+    headline: "a watch ended without a compaction, or outlasted one",
+};
+
+pub(super) const WATCH_PROGRESS: ViolationCause = ViolationCause {
+    signature: "watch/wrong-progress",
+    property: "P11",
+    impact: ViolationImpact::StaleRead,
+    headline: "a progress notification was wrong or missing",
+};
+
+pub(super) const LEASE_REPORTED_GONE: ViolationCause = ViolationCause {
+    signature: "lease/reported-gone",
+    property: "P21",
+    impact: ViolationImpact::StaleRead,
+    headline: "a live lease was reported as gone",
+};
+
+pub(super) const LEASE_REPORTED_LIVE: ViolationCause = ViolationCause {
+    signature: "lease/reported-live",
+    property: "LIN",
+    impact: ViolationImpact::StaleRead,
+    headline: "a lease that did not exist was reported as live",
+};
+
+pub(super) const LEASE_WRONG_LIST: ViolationCause = ViolationCause {
+    signature: "lease/wrong-list",
+    property: "LIN",
+    impact: ViolationImpact::StaleRead,
+    headline: "LeaseLeases did not list the live leases",
+};
+
+pub(super) const LEASE_WRONG_TTL: ViolationCause = ViolationCause {
+    signature: "lease/wrong-ttl",
+    property: "P17",
+    impact: ViolationImpact::StaleRead,
+    headline: "the granted or remaining TTL of a lease was wrong",
+};
+
+pub(super) const LEASE_EXPIRED_EARLY: ViolationCause = ViolationCause {
+    signature: "lease/expired-early",
+    property: "P21",
+    impact: ViolationImpact::StaleRead,
+    headline: "a lease expired within its TTL",
+};
+
+pub(super) const LEASE_OVERDUE: ViolationCause = ViolationCause {
+    signature: "lease/overdue",
+    property: "P17",
+    impact: ViolationImpact::StaleRead,
+    headline: "a lease outlived its TTL",
+};
+
+pub(super) const UNMET_EXPECTATION: ViolationCause = ViolationCause {
+    signature: "plan/unmet-expectation",
+    property: "scenario",
+    impact: ViolationImpact::UnmetExpectation,
+    headline: "a call had another outcome than the plan expects",
+};
+
+/// Every cause.
+pub(super) const ALL: &[ViolationCause] = &[
+    KEY_PERMISSION,
+    PREV_KV,
+    PUT_LEASE,
+    TXN_NESTED,
+    TXN_PREV_KV,
+    TXN_LEASE,
+    WATCH_PERMISSION,
+    WATCH_OPEN_ENDED,
+    WATCH_OUTLIVES_PERMISSION,
+    WATCH_EVENT_OUTSIDE,
+    WATCH_EVENTS,
+    LEASE_ANONYMOUS,
+    LEASE_REVOKE,
+    LEASE_KEEP_ALIVE,
+    LEASE_TIME_TO_LIVE,
+    LEASE_UNREADABLE_KEY,
+    LEASE_LIST,
+    LEASE_WRONG_KEYS,
+    QUEUE_PERMISSION,
+    QUEUE_WRONG_HOLDER,
+    CLUSTER_INFO_ANONYMOUS,
+    COMPACT,
+    ALARM,
+    MEMBERSHIP,
+    SNAPSHOT,
+    MAINTENANCE,
+    AUTH_PERMISSION,
+    INVALID_TOKEN_ACCEPTED,
+    VALID_TOKEN_REJECTED,
+    OLD_AUTH_REVISION,
+    WRONG_DENIAL,
+    WRONG_LOGIN,
+    MEMBERS_DISAGREE,
+    NO_ORDER,
+    STALE_READ,
+    LOST_WRITE,
+    UNCOMMITTED_WRITE,
+    UNREQUESTED_WRITE,
+    REJECTED_WRITE_APPLIED,
+    WRONG_RESPONSE,
+    MISSING_LEASE,
+    WRONG_HEADER,
+    WRONG_ERROR,
+    UNANSWERED,
+    LOGIN_ACCEPTED,
+    LOGIN_REJECTED,
+    WATCH_END,
+    WATCH_PROGRESS,
+    LEASE_REPORTED_GONE,
+    LEASE_REPORTED_LIVE,
+    LEASE_WRONG_LIST,
+    LEASE_WRONG_TTL,
+    LEASE_EXPIRED_EARLY,
+    LEASE_OVERDUE,
+    UNMET_EXPECTATION,
+];

@@ -3,16 +3,19 @@
 //! deny the call if one of them denies it.
 //!
 //! Because the calls are checked independently, one wrong decision does not hide another.
+//!
+//! The file is long because the rules for allowing and for denying a call share its intervals and its token.
 
 use super::calls::HistoryEventInterval;
-use super::causes::{self, ViolationCause};
+use super::causes::{self, DetailedCause, ViolationCause};
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::requirements::{self, CallAuthorisationCategory, RequiredPermission};
 use super::rules::ToleratedServerBehaviour;
 use crate::calls::Call;
 use crate::inconclusive_errors::is_inconclusive;
-use crate::model::{AuthAccounts, Refusal, why_unexplained};
+use crate::model::{AuthAccounts, KeyRange, Refusal, why_unexplained};
+use crate::operations::key_accesses;
 use crate::record::{Op, Outcome};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +50,11 @@ pub(super) fn check(
         if indexed.additive_grants.contains(&call.number) {
             findings.tolerate(ToleratedServerBehaviour::RepeatedGrantAdds);
         }
+        // With the log, no search follows.
+        if indexed.log.is_some() {
+            check.run(findings);
+            continue;
+        }
         if check.is_denied_outright() {
             decisions.denied_outright.insert(call.number);
         }
@@ -80,18 +88,18 @@ struct CallAuthorisationChecker<'e, 'h> {
     /// The interval of the history against which the call is authorised. Under both etcd's and Gatehouse's rules, the
     /// server may use any auth state that the cluster had during this interval.
     ///
-    /// Normally the interval is the duration of the call. If a member answers the call from its local, possibly stale
-    /// state, the interval starts earlier and equals the field `lagging`.
+    /// Normally the interval is the duration of the call, or the moment before its log entry. If a member answers the
+    /// call from its local, possibly stale state, the interval starts earlier and equals the field `lagging`.
     interval: HistoryEventInterval,
 }
 
 impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
     fn new(indexed: &'e IndexedHistory<'h>, call: &'e Call<'h>) -> Self {
         let lagging = indexed.lagging_interval(call);
-        let interval = if call.op.is_local() {
-            lagging
-        } else {
-            call.interval()
+        let interval = match &indexed.log {
+            _ if call.op.is_local() => lagging,
+            Some(log) => log.deciding_interval(call),
+            None => call.interval(),
         };
         CallAuthorisationChecker {
             indexed,
@@ -123,13 +131,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             return false;
         }
         if call.error() == Some(Refusal::OldRevision) {
-            if self.indexed.has_current_jwt(call) {
-                let objection = "no user or role has changed since its JWT was issued";
-                findings.add_call(causes::WRONG_DENIAL, call, objection, &[]);
-            } else if !findings.tolerate(ToleratedServerBehaviour::OldAuthRevision) {
-                let objection = "a server may return that error only for a JWT, but the call had a simple token";
-                findings.add_call(causes::OLD_AUTH_REVISION, call, objection, &[]);
-            }
+            self.check_old_revision(findings);
             return true;
         }
         if !self.indexed.states.cover(self.interval) {
@@ -148,6 +150,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             Some(error) if self.is_denial(error) => self.check_denied(error, findings),
             // A server can return these errors before it checks the caller.
             Some(Refusal::NoSpace | Refusal::TooManyTokens | Refusal::NotEnoughStarted) => false,
+            Some(Refusal::PasswordTooLong) => false,
             // Any other error shows that the caller passed the auth checks.
             _ => {
                 let cancellation = call
@@ -159,6 +162,77 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
                 }
                 self.check_allowed(findings)
             }
+        }
+    }
+
+    fn check_old_revision(&self, findings: &mut FindingCollector) {
+        let (indexed, call) = (self.indexed, self.call);
+        let (cause, objection) = match (indexed.has_current_revision(call), indexed.jwt(call)) {
+            (true, Some(_)) => (
+                causes::WRONG_DENIAL,
+                "no user or role has changed since its JWT was issued",
+            ),
+            (true, None) => (
+                causes::OLD_AUTH_REVISION,
+                "no user or role changed while its member handled it",
+            ),
+            _ if findings.tolerate(ToleratedServerBehaviour::OldAuthRevision) => return,
+            _ => (
+                causes::OLD_AUTH_REVISION,
+                "a server may return that error only for a JWT, but the call had a simple token",
+            ),
+        };
+        findings.add_call(self.in_context(cause.into()), call, objection, &[]);
+    }
+
+    /// Adds to `cause` whether the call's member has installed a snapshot since it started. A snapshot replaces its users
+    /// and roles, by other code than the log does.
+    fn in_context(&self, cause: DetailedCause) -> DetailedCause {
+        let Call { member, ended, .. } = *self.call;
+        let has_installed = self.indexed.log.as_ref().is_some_and(|log| {
+            let mut starts = log.members.starts(member).iter().map(|(event, _)| *event);
+            let from = starts.rfind(|event| *event < ended).unwrap_or(0);
+            let interval = HistoryEventInterval { from, to: ended };
+            log.members.snapshots(member, interval).next().is_some()
+        });
+        cause.with_if(has_installed, "after-snapshot")
+    }
+
+    /// Returns an objection if the call may be denied, but not with `error`. Clients decide by the error whether to log
+    /// in again.
+    fn wrong_kind_of_denial(&self, error: Refusal) -> Option<&'static str> {
+        let (indexed, call) = (self.indexed, self.call);
+        indexed.log.as_ref()?;
+        let Some(token) = indexed.token(call) else {
+            let is_wrong = error != Refusal::UserEmpty && self.may_deny(self.lagging);
+            return is_wrong.then_some("it had no token, so `user name is empty` was expected");
+        };
+        let needed = requirements::of(call.op, &indexed.possibly_leased(call));
+        let lacks = |state: &AuthAccounts| {
+            !needed.iter().all(|needed| needed.is_met(token.user, state))
+                || self.category == CallAuthorisationCategory::ClusterInfo
+        };
+        // A JWT names its user even after a password change.
+        let is_known = |state| indexed.jwt(call).is_some() || token.may_be_valid(state);
+        let is_right = match error {
+            Refusal::UserEmpty => {
+                self.may_be_off(self.lagging)
+                    || indexed.jwt(call).is_some_and(|it| it.revision == 0)
+            }
+            Refusal::PermissionDenied => {
+                !token.is_forged
+                    && !indexed.has_expired(call)
+                    && self.states(self.lagging).any(is_known)
+                    && self.states(self.lagging).any(lacks)
+            }
+            _ => true,
+        };
+        if is_right {
+            None
+        } else if indexed.may_have_invalid_token(call) {
+            Some("only its token can have been wrong, so `invalid auth token` was expected")
+        } else {
+            (error == Refusal::UserEmpty).then_some("it had a valid token")
         }
     }
 
@@ -180,6 +254,11 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
     /// a violation, or was counted as a deviation that the rule set tolerates.
     fn check_denied(&self, error: Refusal, findings: &mut FindingCollector) -> bool {
         let (indexed, call) = (self.indexed, self.call);
+        if let Some(objection) = self.wrong_kind_of_denial(error) {
+            let cause = self.in_context(causes::WRONG_ERROR.of_call(call));
+            findings.add_call(cause, call, objection, &[]);
+            return true;
+        }
         let is_about_token = error == Refusal::InvalidToken;
         if indexed.may_have_invalid_token(call) || !is_about_token && self.may_deny(self.interval) {
             return false;
@@ -187,19 +266,27 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
         // A member that still has authentication off ignores the token, so the call reaches the log without a user.
         let is_due_to_lag = error == Refusal::UserEmpty && self.may_be_off(self.lagging)
             || !is_about_token && !self.needs_current_state() && self.may_deny(self.lagging);
-        let needs_root = error == Refusal::PermissionDenied
-            && self.category == CallAuthorisationCategory::ClusterInfo
+        let lacks_root = error == Refusal::PermissionDenied
             && self
                 .states(self.lagging)
                 .any(|state| !state.is_admin(self.user()));
+        let mut accesses = key_accesses(call.op).into_iter();
         let tolerances = [
-            (needs_root, ToleratedServerBehaviour::ClusterInfoNeedsRoot),
+            (
+                lacks_root && self.category == CallAuthorisationCategory::ClusterInfo,
+                ToleratedServerBehaviour::ClusterInfoNeedsRoot,
+            ),
+            (
+                lacks_root && accesses.any(|it| KeyRange::new(it.key, it.range_end).is_empty()),
+                ToleratedServerBehaviour::EmptyRangeDenied,
+            ),
             (
                 is_due_to_lag,
                 ToleratedServerBehaviour::CheckOnLaggingMember,
             ),
             (
-                indexed.has_restarted_since_login(call),
+                indexed.has_restarted_since_login(call)
+                    && (is_about_token || indexed.log.is_none()),
                 ToleratedServerBehaviour::TokenLostAtRestart,
             ),
         ];
@@ -211,15 +298,16 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
         }
         let (cause, objection) = match is_about_token {
             true => (
-                causes::VALID_TOKEN_REJECTED,
+                (indexed.rejection_detail(call).into_iter())
+                    .fold(causes::VALID_TOKEN_REJECTED.into(), DetailedCause::with),
                 "its token was valid during the whole call",
             ),
             false => (
-                causes::WRONG_DENIAL,
+                causes::WRONG_DENIAL.into(),
                 "the caller had the permission during the whole call",
             ),
         };
-        findings.add_call(cause, call, objection, &[]);
+        findings.add_call(self.in_context(cause), call, objection, &[]);
         true
     }
 
@@ -262,23 +350,48 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
         {
             return true;
         }
-        let (objection, related) = match denial {
+        let cause = self.cause_of(denial, &needed);
+        let (cause, objection, related) = match denial {
             DenialReason::Lacks(index) => (
+                cause.into(),
                 self.describe_lack(&needed[index], state),
                 needed[index].attached_by,
             ),
-            DenialReason::NoValidToken if self.call.token.is_some() => {
-                ("its token was no longer valid".to_owned(), None)
-            }
+            DenialReason::NoValidToken if self.call.token.is_some() => self.describe_token(cause),
             DenialReason::NoValidToken => (
+                cause.into(),
                 "it had no token, and authentication was on".to_owned(),
                 None,
             ),
         };
-        let cause = self.cause_of(denial, &needed);
         let objection = objection + &self.remarks_on_allowed_call();
         findings.add_call(cause, self.call, &objection, related.as_slice());
         true
+    }
+
+    /// Describes the invalid token of an allowed call. Returns `cause` with its details, the objection, and the number of
+    /// the call that invalidated the token.
+    fn describe_token(&self, cause: ViolationCause) -> (DetailedCause, String, Option<u64>) {
+        let (indexed, call) = (self.indexed, self.call);
+        let invalidation = indexed.invalidation(call);
+        let by = invalidation.as_ref().and_then(|it| it.by);
+        let detail = invalidation.map(|it| it.detail);
+        let objection = match (by, detail) {
+            (Some(by), _) => format!("its token was no longer valid after {by}"),
+            (None, Some(detail)) => format!("its token was {detail}"),
+            (None, None) => "its token was no longer valid".to_owned(),
+        };
+        let mut detailed = cause.into();
+        if cause.signature == causes::INVALID_TOKEN_ACCEPTED.signature {
+            let kind = indexed.jwt(call).map_or("simple", |_| "jwt");
+            let details = [kind].into_iter().chain(detail);
+            detailed = details.fold(cause.of_call(call), DetailedCause::with);
+        }
+        // No member stores a JWT, so a snapshot cannot affect one.
+        if indexed.jwt(call).is_none() {
+            detailed = self.in_context(detailed);
+        }
+        (detailed, objection, by.map(|call| call.number))
     }
 
     /// Returns the clauses that explain why a wrongly allowed call still returned an error, and why its target is not a
@@ -368,16 +481,19 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
     /// - The token may be valid in an auth state that the lagging member may still have had.
     /// - The token's user may have had the `needed` permissions at some moment during the call.
     fn is_allowed_with_lagging_token(&self, needed: &[RequiredPermission<'_>]) -> bool {
-        self.indexed.token(self.call).is_some_and(|token| {
-            let is_permitted = |state| {
-                needed
-                    .iter()
-                    .all(|requirement| requirement.is_met(token.user, state))
-            };
-            self.states(self.lagging)
-                .any(|state| token.may_be_valid(state))
-                && self.states(self.interval).any(is_permitted)
-        })
+        let token = self.indexed.token(self.call);
+        token
+            .filter(|_| !self.indexed.has_expired(self.call))
+            .is_some_and(|token| {
+                let is_permitted = |state| {
+                    needed
+                        .iter()
+                        .all(|requirement| requirement.is_met(token.user, state))
+                };
+                self.states(self.lagging)
+                    .any(|state| token.may_be_valid(state))
+                    && self.states(self.interval).any(is_permitted)
+            })
     }
 
     /// Returns why the call must be denied, or `None` if some auth state that was possible during `interval` allows it.
@@ -435,7 +551,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             return None;
         }
         let token = self.indexed.token(self.call);
-        let token = token.filter(|_| !self.indexed.has_expired_jwt(self.call));
+        let token = token.filter(|_| !self.indexed.has_expired(self.call));
         let Some(token) = token.filter(|token| token.may_be_valid(state)) else {
             return Some(DenialReason::NoValidToken);
         };
@@ -461,7 +577,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
         };
         match (denial, self.category) {
             (DenialReason::Lacks(index), _) => needed[index].cause,
-            _ if self.indexed.has_jwt(self.call) => invalid_token,
+            _ if self.indexed.jwt(self.call).is_some() => invalid_token,
             (_, CallAuthorisationCategory::Lease) => match self.call.op {
                 Op::LeaseTimeToLive { .. } | Op::Leases {} => causes::LEASE_ANONYMOUS_READ,
                 _ => causes::LEASE_ANONYMOUS,

@@ -1,6 +1,6 @@
 //! Collects the results of the checks, and decides by the rule set which deviations are tolerated.
 
-use super::causes::{self, ViolationCause};
+use super::causes::{self, DetailedCause, ViolationCause, covers};
 use super::report::{Finding, Report, ViolationImpact};
 use super::rules::ToleratedServerBehaviour;
 use crate::calls::Call;
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// behaviour that the selected rules (etcd's or Gatehouse's) tolerate.
 pub(super) struct FindingCollector {
     pub(super) rules: RuleSet,
-    by_signature: BTreeMap<&'static str, Finding>,
+    by_signature: BTreeMap<String, Finding>,
     tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
     /// The verdict of the first check that could not decide.
     undecided: Option<Verdict>,
@@ -47,16 +47,26 @@ impl FindingCollector {
     /// the first line of the verdict's summary. It must not contain a colon.
     pub(super) fn add_with_headline(
         &mut self,
-        cause: ViolationCause,
+        cause: impl Into<DetailedCause>,
         headline: &str,
         mut verdict: Verdict,
     ) {
+        let DetailedCause { cause, signature } = cause.into();
         verdict.sentence = format!("{headline}: {}", verdict.sentence);
-        let known = self.by_signature.get(cause.signature);
+        let known = self.by_signature.get(&signature);
         if known.is_none_or(|known| cause.impact < known.impact) {
-            let finding = Finding::new(cause.signature, cause.impact, cause.headline, verdict);
-            self.by_signature.insert(cause.signature, finding);
+            let finding = Finding::new(&signature, cause.impact, cause.headline, verdict);
+            self.by_signature.insert(signature, finding);
         }
+    }
+
+    /// Records a violation that concerns no call.
+    pub(super) fn add_sentence(&mut self, cause: ViolationCause, sentence: &str) {
+        let sentence = format!("{sentence} [{}]", cause.property);
+        self.add(
+            cause,
+            Verdict::violation(cause.property, sentence, Vec::new()),
+        );
     }
 
     /// Records that the response to `call` is a violation. The verdict's sentence has the form "HEADLINE: call 7 (…)
@@ -64,11 +74,13 @@ impl FindingCollector {
     /// violation.
     pub(super) fn add_call(
         &mut self,
-        cause: ViolationCause,
+        detailed: impl Into<DetailedCause>,
         call: &Call<'_>,
         objection: &str,
         related: &[u64],
     ) {
+        let detailed = detailed.into();
+        let cause = detailed.cause;
         let numbers = related
             .iter()
             .copied()
@@ -91,7 +103,7 @@ impl FindingCollector {
             ..Verdict::violation(cause.property, sentence, numbers.into_iter().collect())
         };
         let headline = format!("{} ({})", cause.headline, call.kind_and_member());
-        self.add_with_headline(cause, &headline, verdict);
+        self.add_with_headline(detailed, &headline, verdict);
     }
 
     pub(super) fn add_undecided(&mut self, verdict: Verdict) {
@@ -112,14 +124,20 @@ impl FindingCollector {
         if let Some(disagreement) = disagreement(history) {
             self.add(causes::MEMBERS_DISAGREE, disagreement.into());
         }
+        if let Some(unmet) = failure.filter(|it| it.property == causes::UNMET_EXPECTATION.property)
+        {
+            self.add(causes::UNMET_EXPECTATION, unmet.into());
+        }
         // An inconsistent store also causes wrong watch events, lease keys and lock holders. Only the root cause is
         // reported.
         let mut root_causes = [causes::MEMBERS_DISAGREE, causes::NO_ORDER].into_iter();
-        if let Some(root) =
-            root_causes.find(|cause| self.by_signature.contains_key(cause.signature))
-        {
+        let is_found = |root: &ViolationCause| {
+            let mut signatures = self.by_signature.keys();
+            signatures.any(|signature| covers(root.signature, signature))
+        };
+        if let Some(root) = root_causes.find(is_found) {
             self.by_signature.retain(|signature, finding| {
-                *signature == root.signature || finding.impact != ViolationImpact::StaleRead
+                covers(root.signature, signature) || finding.impact != ViolationImpact::StaleRead
             });
         }
         let mut findings: Vec<Finding> = self.by_signature.into_values().collect();

@@ -2,14 +2,14 @@
 
 use super::auth_states::{AuthStateTimeline, repeated_grants};
 use super::calls::HistoryEventInterval;
+use super::log::{ClusterState, ReplayedLog};
 use super::requirements::{CallAuthorisationCategory, LeasedKey};
 use super::rules::ToleratedServerBehaviour;
 use super::writes::DefiniteAndIndeterminateWrites;
 use crate::calls::{self, Call, NEVER};
 use crate::clocks::MemberClocks;
 use crate::model::{AuthAccounts, KeyRange};
-use crate::operations::is_auth_change;
-use crate::record::{History, HistoryEventKind, Op, RuleSet};
+use crate::record::{History, HistoryEventKind, IssuedJwt, Op, RuleSet};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A history together with the lookup tables that the checks derive from it: its calls, writes, possible auth states,
@@ -27,9 +27,11 @@ pub(super) struct IndexedHistory<'h> {
     /// The periods during which a member was down. Each tuple holds the member's number, and the interval from the
     /// event that killed the member to the event that restarted it.
     outages: Vec<(u64, HistoryEventInterval)>,
-    /// Expiry time of each JWT in microseconds, by the call number of its login.
-    jwt_expiries: BTreeMap<u64, i64>,
-    clocks: MemberClocks,
+    /// The claims of each JWT, by the number of the call that produced it.
+    jwts: BTreeMap<u64, &'h IssuedJwt>,
+    pub(super) clocks: MemberClocks,
+    /// The committed log, if the history records it.
+    pub(super) log: Option<ReplayedLog<'h>>,
 }
 
 /// An auth token, with the login that issued it.
@@ -39,21 +41,25 @@ pub(super) struct LoginToken<'h> {
     /// The epochs that the user may have had when the token was issued. An epoch is a number that changes whenever the
     /// user's tokens become invalid, for example at a password change.
     ///
-    /// The set is empty if the login should have failed. The linearizability check reports such a login. Later calls
-    /// with its token are not reported, whether the server accepts or rejects the token.
+    /// The set is empty if the login should have failed, which is reported for the login itself, and for a JWT that a
+    /// client has signed with the cluster's key. Calls with such a token are not reported if the server accepts it.
     epochs: BTreeSet<u64>,
+    /// Whether neither the cluster nor a holder of its key has issued the token.
+    pub(super) is_forged: bool,
 }
 
 impl LoginToken<'_> {
     pub(super) fn may_be_valid(&self, state: &AuthAccounts) -> bool {
-        self.epochs.is_empty()
-            || state
-                .epoch(self.user)
-                .is_some_and(|epoch| self.epochs.contains(&epoch))
+        let epoch = state.epoch(self.user);
+        let is_of_epoch = epoch.is_some_and(|epoch| self.epochs.contains(&epoch));
+        !self.is_forged && (self.epochs.is_empty() || is_of_epoch)
     }
 
-    fn may_be_invalid(&self, state: &AuthAccounts) -> bool {
-        self.epochs.len() != 1 || !self.may_be_valid(state)
+    pub(super) fn may_be_invalid(&self, state: &AuthAccounts) -> bool {
+        match self.login.op {
+            Op::Login { .. } => self.epochs.len() != 1 || !self.may_be_valid(state),
+            _ => self.is_forged || state.user(self.user).is_none(),
+        }
     }
 }
 
@@ -65,31 +71,42 @@ impl<'h> IndexedHistory<'h> {
         if rules.tolerates(ToleratedServerBehaviour::RepeatedGrantAdds) {
             additive_grants = repeated_grants(&calls);
         }
-        let states = AuthStateTimeline::of(&calls, &additive_grants);
-        let mut tokens = BTreeMap::new();
-        for login in calls.values() {
-            if let Op::Login { user, password } = login.op {
-                let accepting = states.during(login.interval());
-                let accepting = accepting
-                    .filter(|state| state.is_enabled() && state.is_password(user, password));
-                let epochs = accepting.filter_map(|state| state.epoch(user)).collect();
-                tokens.insert(
-                    login.number,
-                    LoginToken {
-                        login: *login,
-                        user,
-                        epochs,
-                    },
-                );
-            }
-        }
-        let jwt_expiries = history.events.iter().filter_map(|event| match &event.what {
-            HistoryEventKind::Signed(jwt) => Some((jwt.call, jwt.expires_us)),
+        let log = ReplayedLog::of(history, &calls);
+        let states = match &log {
+            Some(log) => AuthStateTimeline::of_log(log),
+            None => AuthStateTimeline::of(&calls, &additive_grants),
+        };
+        let jwts = history.events.iter().filter_map(|event| match &event.what {
+            HistoryEventKind::Signed(jwt) => Some((jwt.call, &**jwt)),
             _ => None,
         });
+        let jwts: BTreeMap<u64, &IssuedJwt> = jwts.collect();
+        let mut tokens = BTreeMap::new();
+        for login in calls.values() {
+            let (user, epochs, is_forged) = match (login.op, jwts.get(&login.number)) {
+                (Op::Login { user, password }, _) => {
+                    let accepting = states.during(login.interval());
+                    let accepting = accepting
+                        .filter(|state| state.is_enabled() && state.is_password(user, password));
+                    let epochs = accepting.filter_map(|state| state.epoch(user)).collect();
+                    // A client attributes a token that it has forged to a rejected login.
+                    (user, epochs, login.is_refused())
+                }
+                (_, Some(jwt)) => (&jwt.user, BTreeSet::new(), jwt.forged),
+                _ => continue,
+            };
+            let token = LoginToken {
+                login: *login,
+                user,
+                epochs,
+                is_forged,
+            };
+            tokens.insert(login.number, token);
+        }
         IndexedHistory {
             history,
-            jwt_expiries: jwt_expiries.collect(),
+            jwts,
+            log,
             clocks: MemberClocks::of(&history.events),
             writes: DefiniteAndIndeterminateWrites::of(&calls),
             calls,
@@ -109,73 +126,8 @@ impl<'h> IndexedHistory<'h> {
         self.tokens.get(&call.token?)
     }
 
-    /// Returns whether the token of `call` can have expired, or have been invalidated, by the end of the call.
-    pub(super) fn may_have_invalid_token(&self, call: &Call<'_>) -> bool {
-        self.token(call).is_some_and(|token| {
-            let since_login = HistoryEventInterval {
-                from: token.login.ended,
-                ..call.interval()
-            };
-            self.may_have_expired(token, call)
-                || self
-                    .states
-                    .during(since_login)
-                    .any(|state| token.may_be_invalid(state))
-        })
-    }
-
-    fn may_have_expired(&self, token: &LoginToken<'_>, call: &Call<'_>) -> bool {
-        if let Some((_, most)) = self.time_since_jwt_expiry(call) {
-            return most >= 0;
-        }
-        let settings = self.history.header.tokens;
-        let age_us = call
-            .ended_us
-            .min(self.end_us())
-            .saturating_sub(token.login.sent_us);
-        let drift_us = age_us.saturating_mul(settings.drift_ppm) / 1_000_000;
-        age_us.saturating_add(drift_us) >= settings.ttl_ms.saturating_mul(1_000)
-    }
-
-    pub(super) fn has_jwt(&self, call: &Call<'_>) -> bool {
-        call.token
-            .is_some_and(|login| self.jwt_expiries.contains_key(&login))
-    }
-
-    /// Returns whether `call` presents a JWT whose auth revision is certainly that of its member.
-    pub(super) fn has_current_jwt(&self, call: &Call<'_>) -> bool {
-        self.token(call)
-            .filter(|_| self.has_jwt(call))
-            .is_some_and(|token| {
-                let from = token.login.sent.min(self.lagging_interval(call).from);
-                let mut changes = self
-                    .calls
-                    .values()
-                    .filter(|other| is_auth_change(other.op) && !other.is_refused());
-                !changes.any(|change| change.sent < call.ended && change.interval().to > from)
-            })
-    }
-
-    /// Returns whether `call` presents a JWT that had expired, by its member's clock, during the whole call.
-    pub(super) fn has_expired_jwt(&self, call: &Call<'_>) -> bool {
-        self.time_since_jwt_expiry(call)
-            .is_some_and(|(least, _)| least > 0)
-    }
-
-    /// Returns the least and the most time by which the member's clock was past the expiry of the JWT of `call` during
-    /// that call, in microseconds. Returns `None` if the call has no JWT.
-    fn time_since_jwt_expiry(&self, call: &Call<'_>) -> Option<(i64, i64)> {
-        let expiry = *self.jwt_expiries.get(&call.token?)?;
-        // A call with an unknown outcome can reach its member later.
-        let ended_us = if call.interval().to == NEVER {
-            self.end_us()
-        } else {
-            call.ended_us
-        };
-        let (first, last) = self
-            .clocks
-            .reading_range(call.member, call.sent_us, ended_us);
-        Some((first.saturating_sub(expiry), last.saturating_sub(expiry)))
+    pub(super) fn jwt(&self, call: &Call<'_>) -> Option<&'h IssuedJwt> {
+        self.jwts.get(&call.token?).copied()
     }
 
     /// Returns whether the caller of `call` has read permission for `key` in at least one of the auth states that were
@@ -195,11 +147,11 @@ impl<'h> IndexedHistory<'h> {
         })
     }
 
-    /// Returns whether the member that handles `call` has been down at any time since the call's simple token was
-    /// issued.
+    /// Returns whether the member that handles `call` has been down, or had not joined yet, at any time since the call's
+    /// simple token was issued.
     pub(super) fn has_restarted_since_login(&self, call: &Call<'_>) -> bool {
         self.token(call)
-            .filter(|_| !self.has_jwt(call))
+            .filter(|_| self.jwt(call).is_none())
             .is_some_and(|token| {
                 let mut outages = self.outages.iter();
                 outages.any(|(member, down)| {
@@ -212,8 +164,12 @@ impl<'h> IndexedHistory<'h> {
     /// handles `call`. That member may be in any state that the cluster had during this interval.
     ///
     /// The interval starts at the send time of the last linearizable call that the member answered before `call`. The
-    /// member had to catch up with the cluster to answer that call. The interval ends when `call` ends.
+    /// member had to catch up with the cluster to answer that call. The interval ends when `call` ends. With the
+    /// committed log, the member's applied index is known instead.
     pub(super) fn lagging_interval(&self, call: &Call<'_>) -> HistoryEventInterval {
+        if let Some(log) = &self.log {
+            return log.local_interval(call, call.member);
+        }
         let is_linearizable = |op: &Op| {
             let category = CallAuthorisationCategory::of(op);
             matches!(op, Op::Login { .. })
@@ -241,6 +197,16 @@ impl<'h> IndexedHistory<'h> {
         call: &Call<'_>,
         interval: HistoryEventInterval,
     ) -> Vec<LeasedKey> {
+        if let Some(log) = &self.log {
+            let states = log.states_during(interval);
+            let mut leased = leased_in(log, &states[..1], call);
+            let is_attached = |it: &LeasedKey, state: &ClusterState| {
+                let mut attached = state.model.keys().attached_keys();
+                attached.any(|attached| attached == (&it.key, it.lease))
+            };
+            leased.retain(|it| states.iter().all(|state| is_attached(it, state)));
+            return leased;
+        }
         let mut leased = Vec::new();
         for (put, key, _, lease) in self.writes.leased_puts() {
             let since_put = HistoryEventInterval {
@@ -254,7 +220,7 @@ impl<'h> IndexedHistory<'h> {
                 leased.push(LeasedKey {
                     lease,
                     key: key.clone(),
-                    attached_by: put.call.number,
+                    attached_by: Some(put.call.number),
                 });
             }
         }
@@ -263,19 +229,41 @@ impl<'h> IndexedHistory<'h> {
 
     /// Returns the keys that can have been attached to a lease by the end of `call`.
     pub(super) fn possibly_leased(&self, call: &Call<'_>) -> Vec<LeasedKey> {
+        if let Some(log) = &self.log {
+            return leased_in(log, log.states_during(self.lagging_interval(call)), call);
+        }
         let puts = self.writes.leased_puts();
         puts.filter(|(put, ..)| put.call.sent < call.interval().to)
             .map(|(put, key, _, lease)| LeasedKey {
                 lease,
                 key: key.clone(),
-                attached_by: put.call.number,
+                attached_by: Some(put.call.number),
             })
             .collect()
     }
 }
 
+/// Returns the keys that are attached to a lease in one of `states`, or none if `call` does not involve leases.
+fn leased_in(log: &ReplayedLog<'_>, states: &[ClusterState], call: &Call<'_>) -> Vec<LeasedKey> {
+    let mut leased = BTreeMap::new();
+    for state in states.iter().filter(|_| call.op.is_about_leases()) {
+        let keys = state.model.keys();
+        for (key, lease) in keys.attached_keys() {
+            let writer = || log.writer_of(keys.pair(key)?.mod_revision);
+            leased.entry((key, lease)).or_insert_with(writer);
+        }
+    }
+    let leased = leased.into_iter();
+    let leased = leased.map(|((key, lease), attached_by)| LeasedKey {
+        lease,
+        key: key.clone(),
+        attached_by,
+    });
+    leased.collect()
+}
+
 /// Returns the periods during which a member was down, each with the member's number. They are read from fault events
-/// such as `kill n2` and `restart n2`.
+/// such as `kill n2` and `restart n2`. A member that is started without a kill is new, and was down from the beginning.
 fn outages(history: &History) -> Vec<(u64, HistoryEventInterval)> {
     let mut outages: Vec<(u64, HistoryEventInterval)> = Vec::new();
     for (index, event) in history.events.iter().enumerate() {
@@ -292,6 +280,9 @@ fn outages(history: &History) -> Vec<(u64, HistoryEventInterval)> {
                 },
             ));
         } else if let Some(member) = member_after("restart n") {
+            if outages.iter().all(|(killed, _)| *killed != member) {
+                outages.push((member, HistoryEventInterval { from: 0, to: index }));
+            }
             for (_, down) in outages.iter_mut().filter(|(killed, _)| *killed == member) {
                 down.to = down.to.min(index);
             }

@@ -49,7 +49,16 @@ pub(super) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollecto
         let Some(reply) = call.reply() else { continue };
         match call.op {
             Op::LeaseTimeToLive { lease, .. } => {
-                check_listed_keys(indexed, call, *lease, reply, findings)
+                let leased = indexed.possibly_leased(call);
+                let is_foreign = |key: &&Text| {
+                    !(leased.iter()).any(|leased| leased.lease == *lease && leased.key == **key)
+                };
+                if let Some(key) = reply.names.iter().find(is_foreign) {
+                    let key = key.escape_debug();
+                    let objection =
+                        format!("it listed the key {key}, which no call attached to the lease");
+                    findings.add_call(causes::LEASE_WRONG_KEYS, call, &objection, &[]);
+                }
             }
             Op::Get {
                 revision: 0,
@@ -85,7 +94,15 @@ fn has_lease(write: &DefiniteOrIndeterminateWrite<'_>, wanted: i64) -> bool {
     matches!(write.effect, KeyOrLeaseMutation::Put { lease, .. } if lease == wanted)
 }
 
-/// Checks that each key in the response to LeaseTimeToLive was attached to `lease`, and that the caller could read it.
+/// Checks that no response to LeaseTimeToLive lists a key that the caller could not read.
+pub(super) fn check_disclosure(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+    for call in indexed.calls.values() {
+        if let (Op::LeaseTimeToLive { lease, .. }, Some(reply)) = (call.op, call.reply()) {
+            check_listed_keys(indexed, call, *lease, reply, findings);
+        }
+    }
+}
+
 fn check_listed_keys(
     indexed: &IndexedHistory<'_>,
     call: &Call<'_>,
@@ -103,31 +120,18 @@ fn check_listed_keys(
             token.may_be_valid(state) && needed.iter().all(|need| need.is_met(token.user, state))
         })
     });
+    if !is_allowed || !indexed.states.cover(interval) {
+        return;
+    }
     for key in &reply.names {
-        let shown = key.escape_debug();
-        match leased
-            .iter()
-            .rfind(|leased| leased.lease == lease && leased.key == *key)
+        let mut attached = leased.iter();
+        if let Some(leased) = attached.rfind(|leased| leased.lease == lease && leased.key == *key)
+            && !indexed.may_read(call, key, interval)
         {
-            None => {
-                let objection =
-                    format!("it listed the key {shown}, which no call attached to the lease");
-                findings.add_call(causes::LEASE_WRONG_KEYS, call, &objection, &[]);
-            }
-            Some(leased)
-                if is_allowed
-                    && indexed.states.cover(interval)
-                    && !indexed.may_read(call, key, interval) =>
-            {
-                let objection = format!("it listed the key {shown}, which the caller may not read");
-                findings.add_call(
-                    causes::LEASE_UNREADABLE_KEY,
-                    call,
-                    &objection,
-                    &[leased.attached_by],
-                );
-            }
-            Some(_) => {}
+            let key = key.escape_debug();
+            let objection = format!("it listed the key {key}, which the caller may not read");
+            let related = leased.attached_by.as_slice();
+            findings.add_call(causes::LEASE_UNREADABLE_KEY, call, &objection, related);
         }
     }
 }

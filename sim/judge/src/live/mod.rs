@@ -1,6 +1,6 @@
-//! Checks the history of a real cluster. Such a history holds only the clients' calls. Violations are grouped by their
-//! cause, and each cause is reported once. `docs/live-checks.md` describes the checks, and the rule sets that say what
-//! etcd and Gatehouse may do.
+//! Checks the history of a real cluster, which holds only the clients' calls, or of a simulated etcd, which also holds
+//! the committed log. Violations are grouped by their cause, and each cause is reported once. `docs/live-checks.md`
+//! describes the checks, and the rule sets that say what etcd and Gatehouse may do.
 //!
 //! ```
 //! use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour, check};
@@ -27,13 +27,16 @@ mod rules;
 mod auth_states;
 mod calls;
 mod indexed_history;
+mod log;
 mod requirements;
+mod tokens;
 mod writes;
 
 // The checks.
 mod decisions;
 mod findings;
 mod leases;
+mod log_checks;
 mod order;
 mod watches;
 
@@ -41,6 +44,7 @@ mod watches;
 mod tests;
 
 pub use crate::record::RuleSet;
+pub use causes::{covers, is_known_signature};
 pub use report::{Finding, Report, ViolationImpact};
 pub use rules::ToleratedServerBehaviour;
 
@@ -51,9 +55,9 @@ use findings::FindingCollector;
 use indexed_history::IndexedHistory;
 
 /// Checks the clients' calls in `history` against the rule set `rules`, and returns a report with one violation for
-/// each cause. Events that members recorded are ignored.
+/// each cause. Events that members of Gatehouse recorded are ignored.
 ///
-/// The verdict is `Undecided` if the history is malformed, or depends on something that clients cannot see, such as the
+/// The verdict is `Undecided` if the history is malformed, or depends on something that it does not record, such as the
 /// claims of a JWT or the expiry of a lease.
 pub fn check(history: &History, rules: RuleSet) -> Report {
     let mut findings = FindingCollector::new(rules);
@@ -85,12 +89,25 @@ pub fn check(history: &History, rules: RuleSet) -> Report {
 }
 
 fn check_calls(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+    if let Some(log) = &indexed.log {
+        // The simulator gives up the log if it cannot read it. The calls after that would all look wrong.
+        if (indexed.history.end()).is_some_and(|end| end.is_err_and(|it| it.property == "history"))
+        {
+            return;
+        }
+        decisions::check(indexed, findings);
+        watches::check_permissions(indexed, findings);
+        leases::check_disclosure(indexed, findings);
+        return log_checks::check(indexed, log, findings);
+    }
     if let Some((call, reason)) = leases::find_uncheckable(indexed) {
         return findings.add_uncheckable(&call, reason);
     }
     let decisions = decisions::check(indexed, findings);
     watches::check(indexed, findings);
+    watches::check_permissions(indexed, findings);
     leases::check(indexed, findings);
+    leases::check_disclosure(indexed, findings);
     // The linearization search models a single store, so it is skipped if the members held different states.
     if findings::disagreement(indexed.history).is_none() {
         order::check(indexed, &decisions, findings);

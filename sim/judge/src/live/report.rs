@@ -38,7 +38,8 @@ impl Report {
 #[non_exhaustive]
 pub struct Finding {
     /// Identifier of the cause, such as `txn/nested`. It contains no seed, key or name, so findings from different
-    /// histories can be grouped by it.
+    /// histories can be grouped by it. Details can follow, as in `token/invalid-accepted/kv/simple/expired`; see
+    /// [`covers`](super::covers).
     pub signature: String,
     /// The kind of harm that this violation did, such as disclosing data. Violations with the same cause can differ in
     /// impact, because one missing check may let a caller read in one history and write in another.
@@ -82,6 +83,8 @@ pub enum ViolationImpact {
     StaleRead,
     /// A call was rejected although it should have succeeded.
     WrongRefusal,
+    /// A call had another outcome than its step in the plan expects.
+    UnmetExpectation,
 }
 
 impl fmt::Display for ViolationImpact {
@@ -92,6 +95,7 @@ impl fmt::Display for ViolationImpact {
             ViolationImpact::MembersDisagree => "members disagree",
             ViolationImpact::StaleRead => "stale read",
             ViolationImpact::WrongRefusal => "wrong refusal",
+            ViolationImpact::UnmetExpectation => "unmet expectation",
         })
     }
 }

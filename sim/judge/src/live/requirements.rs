@@ -1,7 +1,8 @@
 //! Lists the permissions that a call needs. Each permission comes with the cause of violation to report if a server
 //! allows the call without it. The reference model decides whether a user has a permission.
 
-use super::causes::{self, ViolationCause};
+use super::causes::{self, DetailedCause, ViolationCause};
+use crate::calls::Call;
 use crate::model::{AuthAccounts, KeyRange};
 use crate::operations::{KeyAccess, key_accesses};
 use crate::record::{GrantKind, Op, place_key};
@@ -63,6 +64,27 @@ impl CallAuthorisationCategory {
             _ => CallAuthorisationCategory::Auth,
         }
     }
+
+    /// Returns the part of a signature that names this category.
+    fn detail(self) -> &'static str {
+        match self {
+            CallAuthorisationCategory::KeyValue => "kv",
+            CallAuthorisationCategory::Watch => "watch",
+            CallAuthorisationCategory::Lease => "lease",
+            CallAuthorisationCategory::LockOrElection => "lock",
+            CallAuthorisationCategory::ClusterInfo => "cluster-info",
+            CallAuthorisationCategory::Administration(causes::MEMBERSHIP) => "membership",
+            CallAuthorisationCategory::Administration(_) => "maintenance",
+            CallAuthorisationCategory::Auth | CallAuthorisationCategory::Unauthenticated => "auth",
+        }
+    }
+}
+
+impl ViolationCause {
+    /// Returns this cause for the category of `call`.
+    pub(super) fn of_call(self, call: &Call<'_>) -> DetailedCause {
+        self.with(CallAuthorisationCategory::of(call.op).detail())
+    }
 }
 
 /// One permission that a call needs. `Display` gives a phrase such as `read permission for a..b`.
@@ -91,8 +113,8 @@ enum Permission<'h> {
 pub(super) struct LeasedKey {
     pub(super) lease: i64,
     pub(super) key: Text,
-    /// Number of the call that attached the key.
-    pub(super) attached_by: u64,
+    /// Number of the call that attached the key, if it is known.
+    pub(super) attached_by: Option<u64>,
 }
 
 impl RequiredPermission<'_> {
@@ -213,7 +235,7 @@ impl RequiredPermissionList<'_, '_> {
                 let (key, range_end) = (leased.key.clone(), Text::default());
                 self.requirements.push(RequiredPermission {
                     cause,
-                    attached_by: Some(leased.attached_by),
+                    attached_by: leased.attached_by,
                     permission: Permission::Keys {
                         is_write,
                         key,

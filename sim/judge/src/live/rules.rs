@@ -34,11 +34,13 @@ pub enum ToleratedServerBehaviour {
     /// RoleGet for the role `root` lists the permissions that were explicitly granted to that role, instead of one
     /// permission for all keys.
     RootRoleListsStoredGrants,
+    /// A call on a range that ends before it begins is denied to a user without the role `root`.
+    EmptyRangeDenied,
 }
 
 /// Defines the rule sets, etcd's and Gatehouse's, by which a history can be checked. Each row holds a server behaviour,
 /// the rule sets that tolerate it, and a description for users.
-const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 10] = [
+const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 11] = [
     (
         ToleratedServerBehaviour::OldAuthRevision,
         &[RuleSet::Etcd],
@@ -88,6 +90,11 @@ const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 10] = [
         ToleratedServerBehaviour::RootRoleListsStoredGrants,
         &[RuleSet::Etcd],
         "RoleGet of root listed its stored permissions",
+    ),
+    (
+        ToleratedServerBehaviour::EmptyRangeDenied,
+        &[RuleSet::Etcd],
+        "empty range denied",
     ),
 ];
 

@@ -23,6 +23,13 @@ pub(super) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollecto
     {
         watch.check_events(findings);
         watch.check_gaps(findings);
+    }
+}
+
+/// Checks that every watch delivered only what its user could read.
+pub(super) fn check_permissions(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+    let calls = indexed.calls.values();
+    for watch in calls.filter_map(|call| Watch::of(indexed, call)) {
         watch.check_permission(findings);
     }
 }

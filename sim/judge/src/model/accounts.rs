@@ -391,7 +391,21 @@ impl AuthAccounts {
         }
     }
 
-    fn grants(&self, role: &str) -> Vec<Grant> {
+    /// Grants a permission as etcd does: only the role's first permission with the same first key can be replaced.
+    /// `grant-again` in `docs/differences.md` shows the effect.
+    pub(super) fn grant_as_etcd(&mut self, role: &str, grant: &Grant) {
+        self.advance();
+        let mut grants = self.grants(role);
+        let first = grants.iter_mut().find(|held| held.key == grant.key);
+        match first.filter(|held| held.range_end == grant.range_end) {
+            Some(held) => held.kind = grant.kind,
+            None => grants.push(grant.clone()),
+        }
+        self.set_role(role, Some(grants));
+    }
+
+    /// Returns the permissions that have been granted to `role`, in the order of their grants.
+    pub(crate) fn grants(&self, role: &str) -> Vec<Grant> {
         self.roles
             .get(role)
             .map(|grants| grants.to_vec())

@@ -56,6 +56,11 @@ impl Keyspace {
         })
     }
 
+    /// Returns the keys that are attached to leases, each with its lease.
+    pub(crate) fn attached_keys(&self) -> impl Iterator<Item = (&Text, i64)> {
+        self.leases.by_key.iter().map(|(key, lease)| (key, *lease))
+    }
+
     fn expand_put(&self, op: &Op) -> Vec<Op> {
         match op.as_put() {
             Some(put) if put.lease != 0 => {

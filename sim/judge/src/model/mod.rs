@@ -31,7 +31,7 @@ pub(crate) use tokens::{IssuedToken, TokenInvalidationCause};
 pub(crate) use watcher::WatcherIdentity;
 
 use crate::record::{
-    AuthStatus, IssuedJwt, LeaseExpiryDetails, Op, RefreshedOrExpiredToken, Reply,
+    AuthStatus, Grant, IssuedJwt, LeaseExpiryDetails, Op, RefreshedOrExpiredToken, Reply,
     SimpleTokenSettings,
 };
 use members::Membership;
@@ -295,6 +295,11 @@ impl ReferenceModel {
                 }
             }
         }
+    }
+
+    /// Executes RoleGrantPermission as etcd does.
+    pub(crate) fn grant_as_etcd(&mut self, role: &str, grant: &Grant) {
+        self.accounts.grant_as_etcd(role, grant);
     }
 
     /// Applies the log entry that `--force-new-cluster` writes at log index `index`. The member `survivor` becomes the

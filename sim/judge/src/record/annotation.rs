@@ -1,4 +1,4 @@
-//! The simulator's annotations of a history. They explain a failure; no check reads them.
+//! The simulator's annotations of a history. They explain a failure. Only the deadlines of etcd depend on them.
 
 use serde::{Deserialize, Serialize};
 
@@ -51,4 +51,6 @@ pub enum AnnotationKind {
     FileChange,
     /// A difference between the member's memory and its store.
     Inconsistency,
+    /// The end of a process of etcd. The description has its stack trace, or the end of its log.
+    Crash,
 }

@@ -4,6 +4,8 @@
 //!
 //! A history contains no secrets. Each password is replaced by an id, and each token by the call number of the login
 //! that issued it.
+//!
+//! The file is long because it documents every event of the file format.
 
 mod annotation;
 mod compare;
@@ -32,7 +34,7 @@ pub use response::{
     WatchCallResult,
 };
 pub use rule_set::RuleSet;
-pub use simulated_etcd::SimulatedEtcd;
+pub use simulated_etcd::{ClusterTiming, CommittedEntry, SimulatedEtcd};
 pub use v2::V2Ask;
 pub use v2_extended::{V2ExtendedAsk, V2ExtendedCall};
 
@@ -119,6 +121,12 @@ pub struct Header {
     /// The etcd that ran in the simulator, or `None` for any other run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd: Option<SimulatedEtcd>,
+    /// The timing of that etcd. A history has it exactly if it also has the [`HistoryEventKind::Committed`] events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timing: Option<ClusterTiming>,
+    /// The parts of the plan that the run lacks, such as a fault that never happened.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub omitted: Vec<String>,
 }
 
 impl Header {
@@ -434,6 +442,21 @@ pub enum HistoryEventKind {
         member: u64,
         /// Number that identifies the call. It is the number in the call's `Invoke` event.
         call: u64,
+    },
+    /// The first member of etcd learned that a log entry is committed.
+    Committed {
+        /// The entry.
+        entry: Box<CommittedEntry>,
+    },
+    /// The applied index of a member of etcd changed. It can fall at a restart.
+    Reached {
+        /// Number of the member.
+        member: u64,
+        /// Its new applied index.
+        index: u64,
+        /// Whether the member skipped entries by installing a snapshot from the leader.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        snapshot: bool,
     },
     /// The run ended. This is the last event. It is missing if the history is truncated, or if the program that wrote
     /// the history does not record this event.

@@ -1,7 +1,7 @@
 //! One form for each operation that has two variants in [`Op`], one with further options and one without.
 
 use super::op::Op;
-use super::options::{PutOptions, WatchOptions};
+use super::options::{GetOptions, PutOptions, WatchOptions};
 use crate::text::Text;
 
 /// The arguments of [`Op::Put`] or [`Op::PutWith`].
@@ -136,6 +136,52 @@ impl Op {
                 _ => WatchOptions::default(),
             },
         })
+    }
+
+    /// Replaces each put and read that uses none of its further options by the variant without them. Both send the same
+    /// request.
+    #[must_use]
+    pub fn in_shortest_form(self) -> Op {
+        match self {
+            Op::PutWith {
+                key,
+                value,
+                prev_kv,
+                lease,
+                options,
+            } if options == PutOptions::default() => Op::Put {
+                key,
+                value,
+                prev_kv,
+                lease,
+            },
+            Op::GetWith {
+                key,
+                range_end,
+                serializable,
+                limit,
+                revision,
+                options,
+            } if *options == GetOptions::default() => Op::Get {
+                key,
+                range_end,
+                serializable,
+                limit,
+                revision,
+                count_only: false,
+                in_parts: false,
+            },
+            Op::Txn {
+                compare,
+                success,
+                failure,
+            } => Op::Txn {
+                compare,
+                success: success.into_iter().map(Op::in_shortest_form).collect(),
+                failure: failure.into_iter().map(Op::in_shortest_form).collect(),
+            },
+            op => op,
+        }
     }
 
     /// Whether this is a put, with or without options.

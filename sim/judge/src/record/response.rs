@@ -37,7 +37,8 @@ pub struct Reply {
     /// before the write.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kvs: Vec<ReturnedKeyValue>,
-    /// For a range read, the number of keys in the range. For a delete, the number of keys that were deleted.
+    /// For a range read, the number of keys in the range. For a delete, the number of keys that were deleted. For
+    /// LeaseTimeToLive on a simulated etcd, the remaining seconds.
     #[serde(skip_serializing_if = "is_zero")]
     pub count: i64,
     /// For a transaction, whether its comparisons succeeded.

@@ -1,5 +1,7 @@
-//! The description of a simulated etcd in the header of a history.
+//! The parts of a history that only a simulated etcd has: its build, its timing and its log.
 
+use super::op::Op;
+use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
 /// The build of etcd that was the server of a simulated run. Together with the plan and the seed, it names the run.
@@ -31,4 +33,46 @@ impl SimulatedEtcd {
             arguments,
         }
     }
+}
+
+/// The timing of a simulated etcd cluster, from which the checker derives its deadlines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ClusterTiming {
+    /// Election timeout, in milliseconds.
+    pub election_ms: u64,
+    /// Time in which a cluster without faults must answer a call or deliver an event, in milliseconds.
+    pub response_ms: u64,
+}
+
+impl ClusterTiming {
+    /// Creates a timing from its fields.
+    pub fn new(election_ms: u64, response_ms: u64) -> ClusterTiming {
+        ClusterTiming {
+            election_ms,
+            response_ms,
+        }
+    }
+}
+
+/// An entry of etcd's raft log, as the simulator reads it from a member's write-ahead log.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct CommittedEntry {
+    /// Log index. A history has every entry from index 1 on, in order.
+    pub index: u64,
+    /// Number of the member that proposed the request, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member: Option<u64>,
+    /// User for whom that member proposed it. Empty for an anonymous caller, and while authentication is off.
+    #[serde(skip_serializing_if = "Text::is_empty")]
+    pub user: Text,
+    /// Auth revision at which that member identified the user, or the one that the JWT claims. 0 without a user.
+    pub auth_revision: u64,
+    /// The request, or `None` for an entry that concerns no keys, leases, users, alarms or members. Its password is
+    /// empty if the entry does not reveal it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub op: Option<Op>,
 }

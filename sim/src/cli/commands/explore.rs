@@ -1,6 +1,6 @@
 //! The `explore` command: repeats a run with every way to delay a few of its raft messages and server steps.
 
-use super::run::describe_run;
+use super::reporter::describe_run;
 use super::selection::{SelectedPlanAndSeed, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::{ExploreArgs, SeedShard};
@@ -9,9 +9,10 @@ use crate::cli::etcd;
 use crate::cli::explore_log::ExploreProgressFile;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
-use crate::cli::output::json_line;
+use crate::cli::output::{json_line, triage_of};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::{ReportDirectory, bug_suffix, keep_plan};
+use gatehouse_clients::findings::Triage;
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
@@ -19,8 +20,9 @@ use gatehouse_sim::explore::{
     DelaySearchCallbacks, DelaySearchResult, Schedule, explore_with_crash,
 };
 use gatehouse_sim::plan;
-use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, run};
+use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, omitted_parts, run};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -42,6 +44,12 @@ struct ExploreCommandJsonOutput<'e> {
     /// Value to pass to `replay --seed` to repeat the failing run. `None` if no run failed.
     run: Option<String>,
     history: Option<PathBuf>,
+    /// The triage of each finding of the failing run, on etcd.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    triage: BTreeMap<&'e str, Triage>,
+    /// The parts of the plan that every run lacks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    omitted: Vec<String>,
 }
 
 struct ExploreCommandMonitor<'m> {
@@ -154,12 +162,10 @@ pub(crate) fn execute(
             .and_then(|run| run.verdict.property.as_deref()),
         run: failed.as_ref().map(FinishedRun::name),
         history,
+        triage: failed.as_ref().map(triage_of).unwrap_or_default(),
+        omitted: Vec::from_iter(args.etcd.iter().flat_map(|_| omitted_parts(&spec.plan))),
     };
-    match (args.format, &failed) {
-        (OutputFormat::Json, _) => json_line(out, &output)?,
-        (OutputFormat::Text, Some(run)) => print_failure(out, &output, run, &selected, args)?,
-        (OutputFormat::Text, None) => print_bound(out, &output, command.shard)?,
-    }
+    print_result(out, &output, failed.as_ref(), &selected, (command, args))?;
     Ok(match (bug, &failed) {
         (Some(_), Some(run)) if run.found_bug() => ExitStatus::Success,
         (Some(_), None) if result.is_complete => ExitStatus::Violation,
@@ -218,6 +224,22 @@ fn open_log(
     ExploreProgressFile::open(&args.report.join(name), &identity, command.resume)
 }
 
+fn print_result(
+    out: &mut impl Write,
+    output: &ExploreCommandJsonOutput<'_>,
+    failed: Option<&FinishedRun>,
+    selected: &SelectedPlanAndSeed,
+    (command, args): (&ExploreArgs, &ValidatedArgs),
+) -> io::Result<()> {
+    match (args.format, failed) {
+        (OutputFormat::Json, _) => return json_line(out, output),
+        (OutputFormat::Text, Some(run)) => print_failure(out, output, run, selected, args)?,
+        (OutputFormat::Text, None) => print_bound(out, output, command.shard)?,
+    }
+    let mut omitted = output.omitted.iter();
+    omitted.try_for_each(|part| writeln!(out, "{}: all runs without {part}", output.scenario))
+}
+
 fn print_failure(
     out: &mut impl Write,
     output: &ExploreCommandJsonOutput<'_>,
@@ -231,6 +253,7 @@ fn print_failure(
         &selected.replay_args(run),
         output.history.as_deref(),
         args,
+        true,
     )?;
     let delays = counted(run.notes.variation.delays.len() as u64, "delay");
     let crash = run.notes.variation.crash.map_or("", |_| " and a crash");

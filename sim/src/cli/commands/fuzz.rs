@@ -1,8 +1,9 @@
 //! The `fuzz` command: generates a random test plan from each seed and runs it.
 
+use super::baseline::BaselineComparison;
 use super::campaign::{Campaign, print_page_path};
+use super::reporter::RunReporter;
 use super::result_handler::FuzzResultHandler;
-use super::run::RunReporter;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::{FuzzArgs, SEEDS_MAX, SeedSequence};
 use crate::cli::checked_args::ValidatedArgs;
@@ -149,17 +150,20 @@ pub(crate) fn execute(
         }
     };
     let interrupt = InterruptFlag::install()?;
-    let start = Instant::now();
+    let mut comparison = BaselineComparison::new(args);
+    // The baseline takes the other half of the time.
+    let (start, builds) = (Instant::now(), 1 + u32::from(comparison.is_some()));
     let is_timed_out = || {
         session
             .minutes
-            .is_some_and(|time_limit| start.elapsed() >= time_limit)
+            .is_some_and(|time_limit| start.elapsed() >= time_limit / builds)
     };
     let should_stop = || is_timed_out() || interrupt.is_set();
     let mut handler = FuzzResultHandler::new(session, args, results, &should_stop);
     let mut last = None;
     let mut failure = None;
     run_each(total - done, work, args.jobs, |run| {
+        comparison.iter_mut().for_each(|it| it.add(&run));
         last = Some(run.seed);
         match handler.handle(&mut report, &run) {
             Ok(()) if !should_stop() => ControlFlow::Continue(()),
@@ -173,9 +177,15 @@ pub(crate) fn execute(
     if let Some(failure) = failure {
         return Err(failure);
     }
-    let exit = report.finish()?;
+    let is_interrupted = || interrupt.is_set();
+    let outcome =
+        comparison.map(|it| it.finish(&work, &mut report, !session.no_shrink, &is_interrupted));
+    let (outcome, exit) = (outcome.transpose()?, report.finish()?);
     if has_results {
         write_summary(args, out)?;
+    }
+    if let Some(outcome) = outcome {
+        return Ok(outcome.print(args, out)?);
     }
     if recorded.iter().any(|run| !run.findings.is_empty()) {
         print_stderr(

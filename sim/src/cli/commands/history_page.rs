@@ -8,8 +8,9 @@ use crate::cli::file_error::with_path;
 use crate::cli::quoting::quoted;
 use crate::cli::report_directory::{is_from_different_plan, is_same_plan};
 use gatehouse::planted::Bug;
+use gatehouse_judge::calls;
 use gatehouse_judge::jepsen::JepsenHistory;
-use gatehouse_judge::record::History;
+use gatehouse_judge::record::{History, Op};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::plan::{self, Plan, scenarios};
@@ -100,11 +101,14 @@ pub(super) fn replay_commands(file: &Path, history: &History, args: &ValidatedAr
 fn generated_plan(file: &Path, history: &History) -> Option<(FuzzProfile, Plan)> {
     let header = &history.header;
     let profile = FuzzProfile::named(header.scenario.strip_prefix("fuzz-")?)?;
+    let stored = plan::read(&file.with_extension("toml")).ok();
+    let streams = |op: &Op| matches!(op, Op::Get { in_parts: true, .. });
+    let has_range_stream = calls::read(history).values().any(|call| streams(call.op));
     let mut generated = match header.etcd {
         None => fuzz::plan(profile, header.seed),
+        Some(_) if has_range_stream => fuzz::etcd_plan_with_range_stream(profile, header.seed),
         Some(_) => fuzz::etcd_plan(profile, header.seed),
     };
-    let stored = plan::read(&file.with_extension("toml")).ok();
     if stored.is_none_or(|stored| is_same_plan(stored, &generated)) {
         return Some((profile, generated));
     }

@@ -1,5 +1,6 @@
 //! The commands of the simulator, one module each, and their shared exit status.
 
+mod baseline;
 mod batch_status;
 pub(crate) mod bugs;
 mod campaign;
@@ -10,6 +11,7 @@ mod history_page;
 pub(crate) mod mutant_worker;
 pub(crate) mod replay;
 pub(crate) mod report;
+mod reporter;
 mod result_handler;
 pub(crate) mod run;
 pub(crate) mod scenarios;

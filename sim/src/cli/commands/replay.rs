@@ -1,7 +1,7 @@
 //! The `replay` command: repeats one run, optionally with a log that has virtual timestamps, or with the state of each
 //! member at a chosen time.
 
-use super::run::RunReporter;
+use super::reporter::RunReporter;
 use super::selection::select_run;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;

@@ -2,7 +2,7 @@
 //! violated property.
 
 use super::campaign::minimised_plan_path;
-use super::run::RunReporter;
+use super::reporter::RunReporter;
 use super::shrink::{
     MinimisationOutcome, MinimisationSummary, not_reproduced_message, shrink_and_save,
 };
@@ -75,7 +75,12 @@ impl<'s> FuzzResultHandler<'s> {
         if let Some(results) = &mut self.results {
             results.add(run, history.as_deref())?;
         }
-        if self.session.no_shrink || run.bug.is_some() || !can_shrink(run) {
+        // With a baseline, only the new findings are shrunk, once they are known.
+        if self.session.no_shrink
+            || self.args.baseline.is_some()
+            || run.bug.is_some()
+            || !can_shrink(run)
+        {
             return Ok(());
         }
         if !run.notes.failures.is_empty() {

@@ -1,6 +1,6 @@
 //! The `shrink` command: minimises a failing plan and saves it as a scenario.
 
-use super::run::reproduction;
+use super::reporter::reproduction;
 use super::selection::{SelectedPlanAndSeed, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;

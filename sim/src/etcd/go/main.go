@@ -118,10 +118,14 @@ type raftStatus struct {
 	Learners []uint64 `json:"learners"`
 }
 
-var reported raftStatus
+var (
+	reported raftStatus
+	// The commit index and the applied index that were reported last.
+	reportedProgress [2]uint64
+)
 
-// Reports a change of this member's term, role or view of the membership. The source is the variable that etcd
-// publishes at /debug/vars. Its type differs between releases, hence the reflection.
+// Reports a change of this member's log position, term, role or view of the membership. The source is the variable that
+// etcd publishes at /debug/vars. Its type differs between releases, hence the reflection.
 func reportRaftStatus() {
 	// The variable cannot be read before raft has started or after it has stopped.
 	defer func() { _ = recover() }()
@@ -138,10 +142,15 @@ func reportRaftStatus() {
 		Learners: sortedKeys(config.FieldByName("Learners")),
 	}
 	status.IsLeader = number(basic.FieldByName("SoftState"), "Lead") == status.ID
+	progress := [2]uint64{number(basic.FieldByName("HardState"), "Commit"), number(basic, "Applied")}
+	if status.ID != 0 && progress != reportedProgress {
+		reportedProgress = progress
+		send('P', progress[0], binary.LittleEndian.AppendUint64(nil, progress[1]))
+	}
 	if status.ID == 0 || reflect.DeepEqual(status, reported) {
 		return
 	}
-	status.Applied = number(basic, "Applied")
+	status.Applied = progress[1]
 	reported = status
 	text, _ := json.Marshal(status)
 	send('S', 0, text)

@@ -10,6 +10,16 @@ var (
 	simWallOffset int64
 )
 
+// Packages seed their own generators from the time of day before main runs, as raft 3.5 does for its election timeouts.
+// No two processes may therefore start at the same time.
+func init() {
+	var hash uint32
+	for _, digit := range []byte(gogetenv("GATEHOUSE_SEED")) {
+		hash = hash*31 + uint32(digit)
+	}
+	simWallOffset = int64(hash)
+}
+
 // SimStart seeds the generator, and makes the current time the origin of SimSetClock and SimNextTimer.
 func SimStart(seed uint64) {
 	simRandomState, simStart = seed, faketime

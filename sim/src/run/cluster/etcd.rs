@@ -2,11 +2,13 @@
 
 use super::etcd_network::ProcessNetwork;
 use crate::etcd::process::{EtcdProcess, Exit, ExitKind, Input, Output};
+use crate::etcd::wal::WalFollower;
 use crate::etcd::{Etcd, RunDirectory, flag_name};
 use crate::run::credentials::jwt_signing_key;
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, peer_url};
 use gatehouse::platform::{Clock, SimClock};
 use gatehouse_clients::plan::{ClusterSpec, Plan};
+use gatehouse_judge::record::{AnnotationKind, HistoryEventKind};
 use gatehouse_madsim::CLIENT_PORT;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -44,6 +46,8 @@ struct Processes {
     by_member: BTreeMap<u64, EtcdProcess>,
     /// The members whose raft node has started, in this or an earlier process.
     joined: BTreeSet<u64>,
+    /// The log of each member, and the applied index that the history has for it.
+    logs: BTreeMap<u64, (WalFollower, u64)>,
     directory: Option<RunDirectory>,
     failure: Option<MemberFailure>,
 }
@@ -56,6 +60,8 @@ pub(crate) enum MemberFailure {
     Settings(Exit),
     /// The host could not run a process, which says nothing about etcd.
     Host(io::Error),
+    /// The log of the member with this number cannot be read, so the run cannot be checked.
+    Log(u64, io::Error),
 }
 
 impl EtcdMembers {
@@ -130,7 +136,38 @@ impl EtcdMembers {
         out_of_service.store(true, Ordering::Relaxed);
         self.recorder
             .start_outage(LinkOrMemberOutage::DownOrPaused(member));
-        self.state().failure.get_or_insert(failure);
+        let mut state = self.state();
+        if let (None, MemberFailure::Crash(_, exit)) = (&state.failure, &failure) {
+            self.recorder
+                .annotate(AnnotationKind::Crash, member, exit.log.join("\n"));
+        }
+        state.failure.get_or_insert(failure);
+    }
+
+    /// Records the entries that `member` is the first to know as committed, and its applied index.
+    fn record_progress(&self, member: u64, committed: u64, applied: u64) {
+        let Processes { logs, failure, .. } = &mut *self.state();
+        let Some((wal, recorded)) = logs.get_mut(&member) else {
+            return;
+        };
+        let read =
+            wal.catch_up()
+                .and_then(|()| match self.recorder.etcd_committed(wal, committed) {
+                    last if last < applied => {
+                        Err(io::Error::other(format!("it lacks entry {}", last + 1)))
+                    }
+                    _ => Ok(()),
+                });
+        if let Err(error) = read {
+            failure.get_or_insert(MemberFailure::Log(member, error));
+        } else if applied != *recorded {
+            self.recorder.event(HistoryEventKind::Reached {
+                member,
+                index: applied,
+                snapshot: (*recorded + 1..=applied).contains(&wal.received_snapshot),
+            });
+            *recorded = applied;
+        }
     }
 
     fn start(&self, member: u64) -> io::Result<()> {
@@ -144,6 +181,8 @@ impl EtcdMembers {
         if let Some(jwt) = &self.plan.cluster.signed_tokens {
             std::fs::write(directory.0.join(KEY_FILE), jwt_signing_key(&jwt.method))?;
         }
+        let wal = WalFollower::new(directory.0.join(format!("n{member}")));
+        state.logs.entry(member).or_insert((wal, 0));
         let place = (directory.0.as_path(), &*format!("n{member}"));
         let configure = |command: &mut Command| self.configure(member, command);
         let process = EtcdProcess::start(&self.etcd, place, madsim::rand::random(), configure)?;
@@ -234,6 +273,9 @@ impl EtcdMembers {
                     Output::Dial(number, address) => network.dial(number, &address),
                     Output::Write(number, data) => network.write(number, data),
                     Output::Close(number) => network.close(number),
+                    Output::Progress(committed, applied) => {
+                        self.record_progress(member, committed, applied);
+                    }
                     Output::Status(status) => {
                         self.state().joined.insert(member);
                         self.recorder.etcd_status(member, &status);

@@ -394,12 +394,13 @@ pub(crate) fn client_keepalive(plan: &Plan) -> Duration {
     KEEPALIVE.max(Duration::from_millis(3 * plan.round_trip_ms()))
 }
 
-/// Creates a client channel to `member`.
-pub(crate) fn connect(plan: &Plan, member: u64, tls: Option<ClientTls>) -> Channel {
+/// Creates a client channel to `member`. etcd's own client sends no pings by default, and etcd closes a connection whose
+/// client `pings` as often as ours.
+pub(crate) fn connect(plan: &Plan, member: u64, tls: Option<ClientTls>, pings: bool) -> Channel {
     let timeout = client_keepalive(plan);
     let options = ChannelOptions {
         connect_timeout: timeout,
-        keepalive: Some(Keepalive {
+        keepalive: pings.then_some(Keepalive {
             interval: timeout,
             timeout,
         }),

@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use gatehouse_clients::plan::KEY_ROTATIONS_MAX;
 use gatehouse_clients::rng::Rng;
-use jsonwebtoken::EncodingKey;
+use jsonwebtoken::{Algorithm, EncodingKey};
 use p521::ecdsa::signature::{Signer as _, Verifier as _};
 use p521::ecdsa::{Signature, SigningKey, VerifyingKey};
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
@@ -212,7 +212,7 @@ impl JwtKey {
             }
         };
         let method = method.parse().expect(KEYS_ARE_VALID);
-        jsonwebtoken::crypto::sign(message.as_bytes(), &key, method).expect(KEYS_ARE_VALID)
+        sign(message, &key, method)
     }
 
     /// Whether this key made `signature` for `message`. Only the types of key that can rotate are supported: Ed25519
@@ -232,8 +232,13 @@ impl JwtKey {
 /// Returns the HMAC of `message` in base64url, for one of the methods `HS256`, `HS384` and `HS512`.
 pub(in crate::run) fn sign_with_secret(method: &str, secret: &[u8], message: &str) -> String {
     let (key, method) = (EncodingKey::from_secret(secret), method.parse());
-    jsonwebtoken::crypto::sign(message.as_bytes(), &key, method.expect(KEYS_ARE_VALID))
-        .expect(KEYS_ARE_VALID)
+    sign(message, &key, method.expect(KEYS_ARE_VALID))
+}
+
+fn sign(message: &str, key: &EncodingKey, method: Algorithm) -> String {
+    // In a run on etcd, no member of this process has installed it.
+    gatehouse::credential::jwt::install_crypto_provider();
+    jsonwebtoken::crypto::sign(message.as_bytes(), key, method).expect(KEYS_ARE_VALID)
 }
 
 /// Returns the JWT with `header` and `claims`. `sign` gets the signed part of the token and returns its signature.

@@ -10,12 +10,16 @@ pub(super) mod scheduled_crash;
 use crate::run::cluster::SimulatedCluster;
 use crate::run::context::RunContext;
 use duration::{on_member, wait_for_end};
+use futures_util::future::poll_immediate;
 use gatehouse_clients::plan::{
-    Fault, FaultKind, LinkDirection, MemberSelector, MessageFaultRates, RandomRange,
+    Fault, FaultKind, LinkDirection, MemberSelector, MessageFaultRates, Plan, RandomRange,
 };
 use gatehouse_clients::rng::{Rng, RngPurpose};
+use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::mpsc::Sender;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
@@ -31,18 +35,25 @@ const LEADER_WAIT_ELECTION_TIMEOUTS: u64 = 20;
 const LINK_OPEN_MS: RandomRange = RandomRange { low: 1, high: 10 };
 
 /// Spawns one task per fault of the plan. Faults that are still active when the tasks are aborted are undone by
-/// `SimulatedCluster::heal`.
-pub(crate) fn start(context: &Arc<RunContext>) -> Vec<JoinHandle<()>> {
+/// `SimulatedCluster::heal`. Each task drops its clone of `pending` when its fault begins.
+pub(crate) fn start(context: &Arc<RunContext>, pending: &Sender<()>) -> Vec<JoinHandle<()>> {
     let mut rng = Rng::new(context.seed, RngPurpose::Faults);
     // Each fault has its own RNG, so that the random values used by one fault do not affect the others.
     let seeds: Vec<u64> = context.plan.faults.iter().map(|_| rng.draw()).collect();
     let faults = seeds.into_iter().enumerate();
     faults
-        .map(|(number, seed)| tokio::spawn(run_fault(Arc::clone(context), number, seed)))
+        .map(|(number, seed)| {
+            tokio::spawn(run_fault(
+                Arc::clone(context),
+                number,
+                seed,
+                pending.clone(),
+            ))
+        })
         .collect()
 }
 
-async fn run_fault(context: Arc<RunContext>, number: usize, seed: u64) {
+async fn run_fault(context: Arc<RunContext>, number: usize, seed: u64, pending: Sender<()>) {
     let fault = &context.plan.faults[number];
     let mut rng = Rng::new(seed, RngPurpose::Faults);
     let (at, duration) = (
@@ -59,7 +70,37 @@ async fn run_fault(context: Arc<RunContext>, number: usize, seed: u64) {
         context.labels.wait_returned(label).await;
     }
     sleep(at).await;
-    inject(&context, fault, duration, &mut rng).await;
+    let (events, _) = context.recorder.progress();
+    let mut injection = pin!(inject(&context, fault, duration, &mut rng));
+    let first = poll_immediate(&mut injection).await;
+    // These faults do nothing to a member in the wrong state, such as a pause of one that is down.
+    let needs_state = matches!(
+        fault.kind,
+        FaultKind::Kill { .. }
+            | FaultKind::Restart { .. }
+            | FaultKind::Join { .. }
+            | FaultKind::Pause { .. }
+            | FaultKind::Resume { .. }
+    );
+    if !needs_state || context.recorder.progress().0 > events {
+        context.recorder.note_fault(number);
+    }
+    drop(pending);
+    if first.is_none() {
+        injection.await;
+    }
+}
+
+/// Names the faults of `plan` that are not among the `injected` ones.
+pub(super) fn never_happened(plan: &Plan, injected: &BTreeSet<usize>) -> Vec<String> {
+    let faults = plan.faults.iter().enumerate();
+    let missing = faults.filter(|(position, _)| !injected.contains(position));
+    let names = missing.map(|(position, fault)| {
+        let fields = serde_json::to_value(&fault.kind).unwrap_or_default();
+        let kind = fields["kind"].as_str().unwrap_or_default();
+        format!("fault {} ({kind}), which never happened", position + 1)
+    });
+    names.collect()
 }
 
 fn random_duration(rng: &mut Rng, span: RandomRange) -> Duration {

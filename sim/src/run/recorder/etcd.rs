@@ -1,7 +1,8 @@
-//! Records the little that the simulator sees of an etcd member: its output, its role and the membership.
+//! Records what the simulator sees of an etcd member: its output, its log position, its role and the membership.
 
 use super::{HistoryRecorder, nanos, time_and_message_count};
 use crate::etcd::process::RaftStatus;
+use crate::etcd::wal::WalFollower;
 use gatehouse_judge::record::HistoryEventKind;
 
 impl HistoryRecorder {
@@ -29,6 +30,19 @@ impl HistoryRecorder {
                 leader,
             });
         }
+    }
+
+    /// Records the entries of `wal` up to the index `committed` that the history lacks. Returns the last index that the
+    /// history has, which is lower if `wal` lacks an entry too.
+    pub(crate) fn etcd_committed(&self, wal: &WalFollower, committed: u64) -> u64 {
+        let mut record = self.record();
+        while let Some(entry) = wal.entry(record.etcd_entries.last_index + 1)
+            && entry.index <= committed
+        {
+            let entry = Box::new(record.etcd_entries.translate(entry));
+            record.push(HistoryEventKind::Committed { entry });
+        }
+        record.etcd_entries.last_index
     }
 
     /// Records the raft ID that a MemberAdd call has returned for `machine`.

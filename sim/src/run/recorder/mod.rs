@@ -1,12 +1,15 @@
 //! Records the history of a run as it happens: client calls, events reported by members, and injected faults. The
 //! recorder also updates the trace hash, which is used to detect nondeterminism, and tracks the current leader. It
 //! never waits, and uses an RNG only at a branch of the run, because recording must not affect the run otherwise.
+//!
+//! This file is long because it holds the recorded state, and the one `match` over all events of a member.
 
 mod activity;
 mod applied;
 mod deletions;
 mod digest;
 mod etcd;
+mod etcd_entries;
 mod expiry;
 mod lock_steps;
 mod members;
@@ -107,6 +110,7 @@ pub(crate) struct RecordedRun {
     lock_calls: BTreeMap<u64, (Text, Option<u64>)>,
     deletions: DeletionTimer,
     members: MembershipTracker,
+    etcd_entries: etcd_entries::EntryTranslator,
     /// Raft messages between members, or `None` if they are not recorded.
     messages: Option<RaftMessageLog>,
     /// Term and member number of the current leader, if there is one.
@@ -183,6 +187,7 @@ impl HistoryRecorder {
         if let Op::MemberAdd { new, .. } = op {
             record.members.last_added = Some(*new);
         }
+        record.etcd_entries.note_call(op);
         if op.place().is_some() {
             record.lock_calls.insert(call, (client.into(), token));
         }

@@ -104,6 +104,11 @@ impl HistoryRecorder {
         });
     }
 
+    /// Notes that the plan's fault at position `number` has happened.
+    pub(crate) fn note_fault(&self, number: usize) {
+        self.record().collector.notes.injected_faults.insert(number);
+    }
+
     /// Adds an annotation about `member` to the history. It does not count for the trace hash.
     pub(crate) fn annotate(&self, kind: AnnotationKind, member: u64, description: String) {
         let annotation = Annotation::new(kind, now_us(), member, description);

@@ -6,8 +6,9 @@ use gatehouse::state::State;
 use gatehouse_clients::findings::PlanFailure;
 use gatehouse_clients::plan::{RngReseedPoint, RunVariation};
 use gatehouse_judge::record::Annotation;
+use gatehouse_judge::verdict::Verdict;
 use madsim::time::TimeHandle;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Diagnostic data about a run that its trace hash does not cover, such as the injected delays and the members' states
@@ -29,6 +30,10 @@ pub struct RunDiagnostics {
     pub members: BTreeMap<u64, MemberState>,
     /// The failures of a run on etcd, one for each cause. The run's verdict is that of the first.
     pub failures: Vec<PlanFailure>,
+    /// A failure of a run on etcd that is no finding: one of the simulator, or a check that could not decide.
+    pub other_failure: Option<Verdict>,
+    /// The faults of the plan that have happened, by their position in it.
+    pub(crate) injected_faults: BTreeSet<usize>,
     /// Ids of the properties whose [situation](crate::run::PROPERTY_SITUATIONS) occurred. Empty for a run on etcd.
     pub exercised: Vec<&'static str>,
 }

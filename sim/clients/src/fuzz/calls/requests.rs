@@ -166,6 +166,69 @@ impl RequestGenerator {
         }
     }
 
+    /// Generates a call whose only access is to the given range, or to its first key if it is a put. The access may be
+    /// nested in transactions.
+    pub(in crate::fuzz) fn single_access(
+        &mut self,
+        key: &str,
+        range_end: &str,
+        rng: &mut Rng,
+    ) -> Op {
+        let (mut compare, mut branches) = (Vec::new(), [Vec::new(), Vec::new()]);
+        let mut op = match rng.between(1, 6) {
+            1 => self.put(rng),
+            2 => RequestGenerator::delete(rng),
+            3 => self.get(true, rng),
+            4 => self.watch(20, rng),
+            5 => {
+                let (relation, operand) =
+                    (CompareOperatorKind::Equals, CompareTargetValue::Version(0));
+                compare.push(Compare::new(
+                    key.into(),
+                    range_end.into(),
+                    relation,
+                    operand,
+                ));
+                return txn(compare, branches);
+            }
+            _ => {
+                let mut inner = self.single_access(key, range_end, rng);
+                if let Op::Get { in_parts, .. } = &mut inner {
+                    *in_parts = false;
+                } else if matches!(inner, Op::WatchWith { .. }) {
+                    return inner;
+                }
+                branches[usize::from(rng.chance(0.3))].push(inner);
+                return txn(compare, branches);
+            }
+        };
+        match &mut op {
+            Op::Put { key: own, .. } | Op::PutWith { key: own, .. } => *own = key.into(),
+            Op::Get {
+                key: own,
+                range_end: end,
+                ..
+            }
+            | Op::GetWith {
+                key: own,
+                range_end: end,
+                ..
+            }
+            | Op::Delete {
+                key: own,
+                range_end: end,
+                ..
+            }
+            | Op::WatchWith {
+                key: own,
+                range_end: end,
+                ..
+            } => (*own, *end) = (key.into(), range_end.into()),
+            _ => {}
+        }
+        op
+    }
+
     pub(in crate::fuzz) fn compact(&self, rng: &mut Rng) -> Op {
         Op::Compact {
             revision: rng.one_of(&self.compaction_revisions),
@@ -246,5 +309,13 @@ pub(in crate::fuzz) fn lease_call(rng: &mut Rng) -> Op {
             lease,
             keys: rng.chance(0.8),
         },
+    }
+}
+
+fn txn(compare: Vec<Compare>, [success, failure]: [Vec<Op>; 2]) -> Op {
+    Op::Txn {
+        compare,
+        success,
+        failure,
     }
 }

@@ -22,6 +22,7 @@ pub(super) mod pollers;
 pub(super) mod provider_expiry;
 pub(super) mod running_backups;
 pub(super) mod stale_reads;
+pub(super) mod sweeps;
 pub(super) mod token_lifetime;
 pub(super) mod tokens;
 pub(super) mod v2;

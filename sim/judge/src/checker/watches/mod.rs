@@ -7,8 +7,9 @@
 //! A client that kept its watch open for the planned duration must also have received each change (P11) and the
 //! cancellation (P13) in time. A client whose stream broke may have missed anything.
 
+pub(crate) mod events;
 mod old_compactions;
-mod options;
+pub(crate) mod options;
 
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
@@ -17,7 +18,9 @@ use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
 use crate::model::{Refusal, WatcherIdentity};
-use crate::record::{History, HistoryEventKind, Outcome, ReceivedWatchEvent, WatchCallResult};
+use crate::record::{
+    History, HistoryEventKind, Outcome, ReceivedWatchEvent, Reply, WatchCallResult,
+};
 use crate::text::Text;
 use crate::words;
 use std::collections::BTreeMap;
@@ -163,11 +166,9 @@ impl WatchChecker {
                 };
                 let options = || {
                     let written = expected_changes(pass, call).filter(|_| is_complete)?;
-                    Some((
-                        "P11",
-                        options::check(pass.model.keys(), call, &written)?,
-                        None,
-                    ))
+                    let (keys, watch) = (pass.model.keys(), call.op.as_watch()?);
+                    let (_, sentence) = options::check(keys, &watch, reply(call)?, &written)?;
+                    Some(("P11", sentence, None))
                 };
                 end.or_else(changes).or_else(missed).or_else(options)
             });
@@ -213,8 +214,7 @@ impl WatchChecker {
             .of_member(call.member, end.event);
         let mut known = self.compactions.iter().rev();
         let compacted = known.find(|(index, _)| *index <= reached);
-        let received = watched.changes.last().map_or(0, |change| change.revision);
-        let next = first_revision(call).unwrap_or(0).max(received + 1);
+        let next = events::next_revision(first_revision(call).unwrap_or(0), &watched.changes);
         compacted.is_some_and(|&(index, oldest)| {
             next < oldest
                 || next == oldest && old_compactions::may_follow(pass.evidence, index, call)
@@ -394,27 +394,9 @@ fn check_changes(
 ) -> Option<WatchViolation> {
     let known = pass.model.kv_revision();
     let is_known = |change: &&ReceivedWatchEvent| is_complete || change.revision <= known;
-    let mut received: Vec<&ReceivedWatchEvent> = watched.changes.iter().filter(is_known).collect();
-    let goes_back = received
-        .windows(2)
-        .find(|two| two[1].revision < two[0].revision);
-    if let Some([before, after]) = goes_back {
-        let (before, after) = (words::change(before), words::change(after));
-        return Some(("P11", format!("received {after} after {before}"), None));
-    }
-    // The model does not define the order of events within one revision.
-    received.sort_unstable();
-    let mut written = expected_changes(pass, call)?.into_iter();
-    let wrong = received.into_iter().find_map(|received| {
-        let expected = written.next();
-        (expected.as_ref() != Some(received)).then_some((received, expected))
-    });
-    let (received, expected) = wrong?;
-    let expected =
-        expected.map_or_else(|| "nothing".to_owned(), |expected| words::change(&expected));
-    let received = words::change(received);
-    let sentence = format!("received {received}, expected {expected}");
-    Some(("P11", sentence, None))
+    let received = watched.changes.iter().filter(is_known).collect();
+    let wrong = events::first_wrong(received, &expected_changes(pass, call)?)?;
+    Some(("P11", wrong.to_string(), None))
 }
 
 /// Returns the key changes that a watch should receive. These are the changes that lie in the watched key range, pass
@@ -425,24 +407,24 @@ fn expected_changes(
 ) -> Option<Vec<ReceivedWatchEvent>> {
     let watch = call.op.as_watch()?;
     let from = first_revision(call)?;
-    let mut changes = pass.model.keys().changes(watch.key, watch.range_end, from);
+    let mut changes = events::expected(pass.model.keys(), &watch, from);
     if old_compactions::precedes(pass.evidence, from, call) {
         let received = &watched(call)?.changes;
         changes.retain(|change| {
             change.revision != from || change.value.is_some() || received.contains(change)
         });
     }
-    changes.retain(|change| options::is_wanted(watch.options, change));
     Some(changes)
 }
 
 /// Returns the first revision that a watch should receive.
 fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
-    match (call.op.as_watch(), call.returned) {
-        (Some(watch), Some((_, Outcome::Ok(reply)))) => Some(match watch.start_revision {
-            0 => reply.revision + 1,
-            start => start,
-        }),
+    Some(events::first_revision(&call.op.as_watch()?, reply(call)?))
+}
+
+fn reply<'c>(call: &ClientCall<'c>) -> Option<&'c Reply> {
+    match call.returned {
+        Some((_, Outcome::Ok(reply))) => Some(reply),
         _ => None,
     }
 }
@@ -450,10 +432,7 @@ fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
 /// Returns the events that a watch received and how it ended. Returns `None` if the watch was not created or its
 /// outcome is unknown.
 fn watched<'c>(call: &ClientCall<'c>) -> Option<&'c WatchCallResult> {
-    match call.returned {
-        Some((_, Outcome::Ok(reply))) => reply.watched.as_deref(),
-        _ => None,
-    }
+    reply(call)?.watched.as_deref()
 }
 
 /// Returns one element for each time that a member installed a snapshot. The element holds the member's applied index

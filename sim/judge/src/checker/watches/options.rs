@@ -2,10 +2,16 @@
 //! be sent before all events up to its revision, and its revision must not be lower than one that the client has
 //! already seen.
 
-use crate::checker::evidence::ClientCall;
 use crate::model::Keyspace;
-use crate::record::{Outcome, ReceivedWatchEvent, Reply, ReturnedKeyValue, WatchOptions};
+use crate::record::{NormalisedWatch, ReceivedWatchEvent, Reply, ReturnedKeyValue, WatchOptions};
 use crate::words;
+
+/// The optional data of a watch that was wrong.
+pub(crate) enum WrongOption {
+    PreviousValue,
+    ProgressAhead,
+    ProgressGoesBack,
+}
 
 /// Whether a change passes the filters of the watch.
 pub(super) fn is_wanted(options: WatchOptions, change: &ReceivedWatchEvent) -> bool {
@@ -16,32 +22,32 @@ pub(super) fn is_wanted(options: WatchOptions, change: &ReceivedWatchEvent) -> b
 }
 
 /// Checks the optional data that a watch received: the previous key-value pairs (`prev_kv`) and the progress
-/// notifications. Returns a description of the first wrong item, if any.
+/// notifications. Returns the kind of the first wrong item, if any, and its description.
 ///
 /// `written` lists the events that the watch should receive. The caller must have checked that the received events are
 /// a prefix of this list.
-pub(super) fn check(
+pub(crate) fn check(
     keys: &Keyspace,
-    call: &ClientCall<'_>,
+    watch: &NormalisedWatch<'_>,
+    reply: &Reply,
     written: &[ReceivedWatchEvent],
-) -> Option<String> {
-    let (Some(watch), Some((_, Outcome::Ok(reply)))) = (call.op.as_watch(), call.returned) else {
-        return None;
-    };
+) -> Option<(WrongOption, String)> {
     let mut previous = reply.watched.as_ref()?.changes.iter().zip(&reply.kvs);
     if let Some((change, _)) =
         previous.find(|(change, received)| !is_previous(keys, change, received))
     {
         let change = words::change(change);
-        return Some(format!(
-            "received {change} without the correct previous key-value pair"
-        ));
+        let sentence = format!("received {change} without the correct previous key-value pair");
+        return Some((WrongOption::PreviousValue, sentence));
     }
-    let ahead = reply
-        .responses
-        .iter()
-        .find_map(|progress| progress_ahead_of_events(progress, written));
-    ahead.or_else(|| progress_goes_back(watch.start_revision, reply))
+    let mut notifications = reply.responses.iter();
+    match notifications.find_map(|progress| progress_ahead_of_events(progress, written)) {
+        Some(sentence) => Some((WrongOption::ProgressAhead, sentence)),
+        None => Some((
+            WrongOption::ProgressGoesBack,
+            progress_goes_back(watch.start_revision, reply)?,
+        )),
+    }
 }
 
 /// Looks for a progress notification that goes backwards, and describes the first one. Such a notification has a lower

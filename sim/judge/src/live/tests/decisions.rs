@@ -170,7 +170,7 @@ fn token_is_invalid_after_a_password_change() {
         .assert_findings(&[]);
     script
         .ok("alice", &get("a"), &json!({"revision": 2}))
-        .assert_findings(&["token/invalid-accepted"]);
+        .assert_findings(&["token/invalid-accepted/kv/simple/password-changed"]);
 }
 
 #[test]

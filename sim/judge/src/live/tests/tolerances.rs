@@ -50,7 +50,10 @@ fn jwt_may_be_rejected_only_after_an_auth_change_or_its_expiry() {
     );
     script.ok("alice", &get("a"), &json!({"revision": 2}));
     let findings = script.report(RuleSet::Etcd).findings;
-    assert_eq!(findings[0].signature, "token/invalid-accepted");
+    assert_eq!(
+        findings[0].signature,
+        "token/invalid-accepted/kv/jwt/expired"
+    );
 }
 
 #[test]
@@ -109,9 +112,10 @@ fn lagging_etcd_member_may_use_stale_auth_state_except_for_write_permissions() {
     script
         .change(&json!({"do": "change-password", "user": "root", "password": "q"}))
         .member = 1;
-    script
-        .change(&revoke_alices_role())
-        .assert_tolerated(lagging, "token/invalid-accepted");
+    script.change(&revoke_alices_role()).assert_tolerated(
+        lagging,
+        "token/invalid-accepted/auth/simple/password-changed",
+    );
 }
 
 #[test]
@@ -166,6 +170,16 @@ fn known_etcd_response_quirks_are_tolerated_for_etcd_but_not_for_gatehouse() {
         .refused("alice", &json!({"do": "status"}), DENIED)
         .assert_tolerated(
             ToleratedServerBehaviour::ClusterInfoNeedsRoot,
+            "permission/wrongly-denied",
+        );
+    HistoryBuilder::new()
+        .refused(
+            "alice",
+            &json!({"do": "get", "key": "a1", "range_end": "a0"}),
+            DENIED,
+        )
+        .assert_tolerated(
+            ToleratedServerBehaviour::EmptyRangeDenied,
             "permission/wrongly-denied",
         );
     HistoryBuilder::new()

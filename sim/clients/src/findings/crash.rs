@@ -1,0 +1,67 @@
+//! Names the place of a member's crash, so that two crashes have different signatures. The name has no line number,
+//! because it must stay the same when a patch moves the code.
+
+/// Parts of the names of functions that only report a panic.
+const REPORTERS: [&str; 4] = ["Logger)", ".Panic", ".Fatal", ".Assert"];
+
+/// Number of words of a fatal log message that name it.
+const MESSAGE_WORDS_MAX: usize = 6;
+
+/// Returns the place of a crash, given Go's stack trace or the end of etcd's log.
+pub(super) fn place(lines: &[String]) -> Option<String> {
+    let starts_with = |start: &str| lines.iter().any(|line| line.starts_with(start));
+    // The simulator stops a member that does not finish its step, wherever it is.
+    if starts_with("SIGQUIT: ") {
+        return Some("hang".to_owned());
+    }
+    let mut fatal = lines
+        .iter()
+        .filter(|line| line.starts_with("fatal error: "));
+    if fatal.any(|line| line.contains("out of memory") || line.contains("cannot allocate")) {
+        return Some("out-of-memory".to_owned());
+    }
+    let functions = lines.iter().filter_map(|line| {
+        let (function, _arguments) = line.strip_prefix("go.etcd.io/")?.rsplit_once('(')?;
+        Some(function)
+    });
+    let mut own = functions.filter(|it| !REPORTERS.iter().any(|name| it.contains(name)));
+    if let Some(function) = own.next() {
+        // The package of `raft/v3.(*raftLog).commitTo` is `raft`.
+        let name = function.replace("/v3.", ".");
+        let name = name.rsplit('/').next()?;
+        return Some(name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', ""));
+    }
+    let message = lines.last()?.strip_prefix("fatal ")?.split(' ');
+    let words = message.take_while(|word| word.chars().all(|c| c.is_ascii_alphabetic()));
+    let name = Vec::from_iter(words.take(MESSAGE_WORDS_MAX)).join("-");
+    (!name.is_empty()).then_some(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::place;
+
+    #[test]
+    fn crash_is_named_by_its_first_function_of_etcd_or_by_its_message() {
+        let rows = [
+            (
+                "panic: bad\ngo.uber.org/zap.(*Logger).Panic(0x1)\n\
+                 go.etcd.io/etcd/server/v3/etcdserver.(*zapRaftLogger).Panicf(0x1, {0x2})\n\
+                 go.etcd.io/raft/v3.(*raftLog).commitTo(0xc0, 0x5)\n    go.etcd.io/raft/v3@v3.6.0/log.go:12",
+                Some("raft.raftLog.commitTo"),
+            ),
+            (
+                "panic: bad\ngo.etcd.io/etcd/server/v3/storage/mvcc.restore.func1(...)",
+                Some("mvcc.restore.func1"),
+            ),
+            ("SIGQUIT: quit\ngo.etcd.io/bbolt.Open()", Some("hang")),
+            ("fatal error: runtime: out of memory", Some("out-of-memory")),
+            ("fatal cannot open it path=\"n1\"", Some("cannot-open-it")),
+            ("info stopped", None),
+        ];
+        for (text, expected) in rows {
+            let lines = Vec::from_iter(text.lines().map(str::to_owned));
+            assert_eq!(place(&lines).as_deref(), expected, "{text}");
+        }
+    }
+}

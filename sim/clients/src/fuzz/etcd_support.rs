@@ -1,0 +1,207 @@
+//! The parts of a plan that can run on etcd in the simulator, and the removal of the others.
+
+use crate::plan::{
+    ClusterSpec, FaultKind, JwtConfig, Plan, PlanStep, RunExpectations, SimpleTokenConfig,
+};
+use crate::plural::counted;
+use gatehouse_judge::record::Op;
+
+/// The parts that [`adapt_to_etcd`] has removed from a plan.
+#[derive(Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RemovedPlanParts {
+    /// Names of the features that etcd or its simulation lacks. Without them, the plan tests something else.
+    pub features: Vec<&'static str>,
+    /// Number of steps that need one of those features.
+    pub steps: usize,
+    /// Number of delay windows, which are places in Gatehouse's code.
+    pub windows: usize,
+}
+
+/// Removes from `plan` all that some release of etcd cannot run, and the expectations that were written for Gatehouse.
+pub fn adapt_to_etcd(plan: &mut Plan) -> RemovedPlanParts {
+    let removed = remove_unsupported(plan);
+    remove_range_stream(plan);
+    removed
+}
+
+/// Like [`adapt_to_etcd`], but keeps RangeStream.
+pub(super) fn remove_unsupported(plan: &mut Plan) -> RemovedPlanParts {
+    let (features, windows) = (unsupported_on_etcd(plan), plan.windows.len());
+    adapt_scenario_to_etcd(plan);
+    let steps = plan.replace_steps(|step| unsupported_step(step).is_some());
+    let cluster = plan.cluster.clone();
+    plan.cluster = ClusterSpec {
+        members: cluster.members,
+        spares: cluster.spares,
+        heartbeat_ms: cluster.heartbeat_ms,
+        election_ms: cluster.election_ms,
+        drift_ppm: cluster.drift_ppm,
+        snapshot_count: cluster.snapshot_count,
+        signed_tokens: cluster.signed_tokens.map(|jwt| JwtConfig {
+            method: jwt.method,
+            ttl_s: jwt.ttl_s,
+            ..JwtConfig::default()
+        }),
+        ..ClusterSpec::default()
+    };
+    plan.tokens = SimpleTokenConfig {
+        ttl_ms: plan.tokens.ttl_ms,
+        ..SimpleTokenConfig::default()
+    };
+    plan.faults
+        .retain(|fault| unsupported_fault(&fault.kind).is_none());
+    for client in &mut plan.clients {
+        client.certificate = None;
+    }
+    plan.tuning.clear();
+    plan.greedy = None;
+    (plan.bug, plan.mirror, plan.network.bandwidth_kbit) = (None, None, None);
+    RemovedPlanParts {
+        features,
+        steps,
+        windows,
+    }
+}
+
+/// Names the parts of `plan` that concern the inside of Gatehouse, and have no meaning for etcd.
+pub fn gatehouse_only_parts(plan: &Plan) -> Vec<String> {
+    let cluster = &plan.cluster;
+    let has_part_size = cluster.snapshot_part_bytes != ClusterSpec::default().snapshot_part_bytes;
+    let has_formats = (cluster.signed_tokens.as_ref()).is_some_and(|jwt| jwt.varied_formats);
+    let windows = plan.windows.iter();
+    let windows = windows.map(|window| format!("the delay window {}", window.name));
+    let others = [
+        (!plan.checks.is_empty(), "the extra checks"),
+        (!plan.expect.marks.is_empty(), "the expected marks"),
+        (has_part_size, "the size of a snapshot's parts"),
+        (has_formats, "the varied formats of keys"),
+    ];
+    let others = others.into_iter().filter(|(is_used, _)| *is_used);
+    windows
+        .chain(others.map(|(_, name)| name.to_owned()))
+        .collect()
+}
+
+/// Removes from a scenario of Gatehouse its [`gatehouse_only_parts`] and its expectations, and names them.
+pub fn adapt_scenario_to_etcd(plan: &mut Plan) -> Vec<String> {
+    let mut removed = gatehouse_only_parts(plan);
+    let expected = plan.steps_mut().filter_map(|step| step.when.expect.take());
+    removed.extend(match expected.count() as u64 {
+        0 => None,
+        count => Some(format!(
+            "the expected outcomes of {}",
+            counted(count, "step")
+        )),
+    });
+    plan.expect.marks.clear();
+    if std::mem::take(&mut plan.expect) != RunExpectations::default() {
+        removed.push("the section [expect]".to_owned());
+    }
+    plan.windows.clear();
+    plan.checks.clear();
+    plan.shows.clear();
+    plan.cluster.snapshot_part_bytes = ClusterSpec::default().snapshot_part_bytes;
+    if let Some(jwt) = &mut plan.cluster.signed_tokens {
+        jwt.varied_formats = false;
+    }
+    removed
+}
+
+/// Names the first step of `plan` that calls RangeStream, which etcd has since 3.7.
+pub fn range_stream_step(plan: &Plan) -> Option<String> {
+    let mut steps = plan.located_steps();
+    let (location, _) =
+        steps.find(|(_, step)| matches!(step.op, Op::Get { in_parts: true, .. }))?;
+    Some(location.to_string())
+}
+
+/// Makes every read of `plan` a call of Range.
+pub fn remove_range_stream(plan: &mut Plan) {
+    for step in plan.steps_mut() {
+        if let Op::Get { in_parts, .. } = &mut step.op {
+            *in_parts = false;
+        }
+    }
+}
+
+fn unsupported_step(step: &PlanStep) -> Option<&'static str> {
+    match &step.op {
+        Op::RoleAdd { role } if role.starts_with("gatehouse:") => Some("maintenance roles"),
+        Op::V2 { .. } | Op::V2Extended(_) => Some("the v2 API"),
+        _ if step.when.issue.as_ref().is_some_and(|jwt| jwt.provider) => {
+            Some("an identity provider")
+        }
+        _ => None,
+    }
+}
+
+/// Returns the features of `plan` that etcd or its simulation lacks. Without them, the plan would test something else.
+pub fn unsupported_on_etcd(plan: &Plan) -> Vec<&'static str> {
+    let (cluster, jwt) = (&plan.cluster, plan.cluster.signed_tokens.as_ref());
+    let steps = plan.located_steps().map(|(_, step)| step);
+    let has_token_limits = SimpleTokenConfig::default()
+        != SimpleTokenConfig {
+            ttl_ms: SimpleTokenConfig::default().ttl_ms,
+            ..plan.tokens
+        };
+    let has_costs = cluster.sync_ms.is_some()
+        || cluster.row_us.is_some()
+        || plan.network.bandwidth_kbit.is_some();
+    let features = [
+        (plan.bug.is_some(), "a planted bug"),
+        (plan.mirror.is_some(), "the mirror"),
+        (plan.greedy.is_some(), "greedy clients"),
+        (!plan.tuning.is_empty(), "tuning values"),
+        (cluster.tls, "TLS"),
+        (cluster.audit.is_some(), "the audit log"),
+        (!cluster.versions.is_empty(), "versions of Gatehouse"),
+        (cluster.retention.is_some(), "automatic compaction"),
+        (
+            cluster.compare_ms > 0 || cluster.compare_at_start,
+            "corruption checks",
+        ),
+        (has_costs, "a slow disk or processor, or a bandwidth limit"),
+        (has_token_limits, "limits on the number of tokens"),
+        (
+            jwt.is_some_and(|jwt| jwt.key_files.is_some()),
+            "JWT key files",
+        ),
+        (
+            jwt.is_some_and(|jwt| !jwt.verify_only.is_empty()),
+            "members that only verify JWTs",
+        ),
+    ];
+    let features = features
+        .into_iter()
+        .filter_map(|(is_used, name)| is_used.then_some(name));
+    let faults = plan
+        .faults
+        .iter()
+        .filter_map(|fault| unsupported_fault(&fault.kind));
+    let mut names: Vec<_> = features
+        .chain(faults)
+        .chain(steps.filter_map(unsupported_step))
+        .collect();
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
+fn unsupported_fault(kind: &FaultKind) -> Option<&'static str> {
+    match kind {
+        FaultKind::PowerCut { .. }
+        | FaultKind::DiskRot { .. }
+        | FaultKind::DiskLoss { .. }
+        | FaultKind::DiskError { .. }
+        | FaultKind::DiskFull { .. }
+        | FaultKind::DiskStall { .. }
+        | FaultKind::DiskSlow { .. } => Some("disk faults"),
+        FaultKind::Messages { .. } => Some("faults of single raft messages"),
+        FaultKind::ForceNewCluster { .. } => Some("a forced new cluster"),
+        FaultKind::Restart {
+            version: Some(_), ..
+        } => Some("versions of Gatehouse"),
+        _ => None,
+    }
+}

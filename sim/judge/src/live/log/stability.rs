@@ -1,0 +1,104 @@
+//! The periods in which deadlines apply to etcd. They are those of Gatehouse, less the time that etcd needs to recover.
+
+use crate::calls::Call;
+use crate::checker::ClusterInstabilityPeriods;
+use crate::operations::is_membership_change;
+use crate::record::{AnnotationKind, ClusterTiming, History, HistoryEventKind, Op};
+use std::collections::BTreeMap;
+
+/// Longest pause before the simulated network repeats a blocked message, in microseconds. The pause doubles, so it is
+/// also no longer than the fault was.
+const BACKOFF_US_MAX: u64 = 10_000_000;
+
+/// Time after a fault in which etcd may still fail calls, in microseconds. It repeats some steps, such as the
+/// announcement of a restarted member, only after its request timeout of 7 s.
+const RECOVERY_US: u64 = BACKOFF_US_MAX + 7_000_000;
+
+pub(in crate::live) struct Stability {
+    /// The periods in which a member may be unreachable, or the cluster may be unable to commit.
+    pub(in crate::live) network: ClusterInstabilityPeriods,
+    /// The periods in which a call may fail.
+    pub(in crate::live) service: ClusterInstabilityPeriods,
+    pub(in crate::live) election_us: u64,
+    /// Time in which a stable cluster must answer a call or deliver an event.
+    pub(in crate::live) response_us: u64,
+}
+
+impl Stability {
+    pub(super) fn of(
+        history: &History,
+        calls: &BTreeMap<u64, Call<'_>>,
+        timing: ClusterTiming,
+    ) -> Stability {
+        let (election_us, response_us) = (
+            timing.election_ms.saturating_mul(1_000),
+            timing.response_ms.saturating_mul(1_000),
+        );
+        // A leader drops proposals while it hands over its role, and a membership change while another is pending.
+        let transfers = calls
+            .values()
+            .filter(|call| matches!(call.op, Op::MoveLeader { .. }) && call.error().is_none());
+        let transfers =
+            transfers.map(|call| (call.sent_us, call.ended_us.saturating_add(election_us)));
+        let mut others: Vec<(u64, u64)> = transfers.collect();
+        let (mut first_fault_us, mut elections) = (u64::MAX, 0);
+        for event in &history.events {
+            let is_fault = match &event.what {
+                HistoryEventKind::Committed { entry } => {
+                    let is_change = entry.op.as_ref().is_some_and(is_membership_change);
+                    others.extend(is_change.then_some((event.at_us, event.at_us)));
+                    false
+                }
+                HistoryEventKind::Annotations { annotations } => {
+                    let delays = annotations.iter();
+                    let delays = delays.filter(|it| it.kind == AnnotationKind::ScheduledDelay);
+                    others.extend(delays.map(|it| (it.from_us, it.until_us)));
+                    false
+                }
+                HistoryEventKind::Role { leader: true, .. } => {
+                    elections += 1;
+                    elections > 1
+                }
+                // A restart without a kill is the first start of a new member.
+                HistoryEventKind::Fault { what } => {
+                    !what.starts_with("clock of ") && !what.starts_with("restart ")
+                }
+                _ => false,
+            };
+            if is_fault {
+                first_fault_us = first_fault_us.min(event.at_us);
+            }
+        }
+        let periods = ClusterInstabilityPeriods::of(history).with(others);
+        let after_faults =
+            |to_us: u64, extra_us: u64| extra_us * u64::from(to_us >= first_fault_us);
+        Stability {
+            network: periods
+                .prolonged(|from, to| after_faults(to, (to - from).min(BACKOFF_US_MAX))),
+            service: periods.prolonged(|_, to| after_faults(to, RECOVERY_US)),
+            election_us,
+            response_us,
+        }
+    }
+
+    /// Returns whether the cluster had to serve from `from_us` until `call` ended.
+    pub(in crate::live) fn had_to_serve(&self, from_us: u64, call: &Call<'_>) -> bool {
+        // The end of a plan's last call heals the faults, which counts as a disturbance even if there are none.
+        (self.service).is_stable_between(from_us, call.ended_us.saturating_sub(1))
+    }
+
+    /// Returns the time by which something that began at `from_us` must have reached its receiver. Returns `None` if the
+    /// cluster is never stable for long enough.
+    pub(in crate::live) fn delivered_by(&self, from_us: u64) -> Option<u64> {
+        self.network.first_stable_for(from_us, self.response_us)
+    }
+
+    /// Returns the latest time at which a member can have handled `call`. A request can arrive after its client has
+    /// given up.
+    pub(in crate::live) fn handled_by(&self, call: &Call<'_>) -> u64 {
+        match call.interval().to == call.ended {
+            true => call.ended_us,
+            false => self.delivered_by(call.ended_us).unwrap_or(u64::MAX),
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! Checks watches against the log, by the rules that also apply to Gatehouse. An open watch of etcd does not depend on
+//! its user's permissions, so only a compaction may end it.
+
+use crate::calls::Call;
+use crate::checker::watches::events::{self, WrongEvent};
+use crate::checker::watches::options::{self, WrongOption};
+use crate::live::calls::HistoryEventInterval;
+use crate::live::causes::{self, DetailedCause};
+use crate::live::findings::FindingCollector;
+use crate::live::indexed_history::IndexedHistory;
+use crate::live::log::ReplayedLog;
+use crate::model::{KeyRange, Refusal};
+use crate::record::{NormalisedWatch, ReceivedWatchEvent, Reply, WatchCallResult};
+use crate::words;
+
+/// The cause of a violation, the objection to the watch, and the revision that it concerns.
+type WrongWatch = (DetailedCause, String, Option<i64>);
+
+pub(super) fn check(
+    indexed: &IndexedHistory<'_>,
+    log: &ReplayedLog<'_>,
+    findings: &mut FindingCollector,
+) {
+    for call in indexed.calls.values() {
+        let Some(watch) = Watch::of(log, call) else {
+            continue;
+        };
+        let wrong = (watch.check_events())
+            .or_else(|| watch.check_options())
+            .or_else(|| watch.check_end())
+            .or_else(|| watch.check_delivery());
+        if let Some((cause, objection, revision)) = wrong {
+            let mut snapshots = log.members.snapshots(call.member, call.interval());
+            let cause = cause.with_if(snapshots.next().is_some(), "after-snapshot");
+            let writer = revision.and_then(|revision| log.writer_of(revision));
+            findings.add_call(cause, call, &format!("it {objection}"), writer.as_slice());
+        }
+    }
+}
+
+/// A watch that was created.
+struct Watch<'l, 'h> {
+    log: &'l ReplayedLog<'h>,
+    call: &'l Call<'h>,
+    request: NormalisedWatch<'h>,
+    reply: &'h Reply,
+    watched: &'h WatchCallResult,
+    first_revision: i64,
+    /// The events that were committed before the watch ended.
+    expected: Vec<ReceivedWatchEvent>,
+    /// The key-value revision and the compacted revision when the watch ended.
+    last_revision: i64,
+    compacted: i64,
+}
+
+impl<'l, 'h> Watch<'l, 'h> {
+    fn of(log: &'l ReplayedLog<'h>, call: &'l Call<'h>) -> Option<Self> {
+        let (request, reply) = (call.op.as_watch()?, call.reply()?);
+        let first_revision = events::first_revision(&request, reply);
+        let keys = log.states_during(call.interval()).last()?.model.keys();
+        Some(Watch {
+            log,
+            call,
+            request,
+            reply,
+            watched: reply.watched.as_ref()?,
+            first_revision,
+            expected: events::expected(keys, &request, first_revision),
+            last_revision: keys.revision(),
+            compacted: keys.compacted(),
+        })
+    }
+
+    fn check_events(&self) -> Option<WrongWatch> {
+        let received = &self.watched.changes;
+        let range = KeyRange::new(self.request.key, self.request.range_end);
+        if let Some(outside) = received.iter().find(|event| !range.contains(&event.key)) {
+            let objection = format!("received {}, outside its range", words::change(outside));
+            return Some((causes::WATCH_EVENT_OUTSIDE.into(), objection, None));
+        }
+        let Some(wrong) = events::first_wrong(received.iter().collect(), &self.expected) else {
+            // A member sends all events of one revision together.
+            let next = self.expected.get(received.len())?;
+            let objection = format!("received a revision without {}", words::change(next));
+            return (received.last()?.revision == next.revision)
+                .then(|| (self.missing(next), objection, Some(next.revision)));
+        };
+        let cause = causes::WATCH_EVENTS;
+        let (cause, revision) = match &wrong {
+            WrongEvent::GoesBack { after, .. } => (cause.with("out-of-order"), after.revision),
+            WrongEvent::Differs { received, .. } if received.revision < self.first_revision => {
+                (cause.with("before-start"), received.revision)
+            }
+            WrongEvent::Differs {
+                received,
+                expected: Some(expected),
+            } if expected < *received && self.expected.contains(received) => {
+                (self.missing(expected), expected.revision)
+            }
+            WrongEvent::Differs { received, .. } => (cause.with("unexpected"), received.revision),
+        };
+        Some((cause, wrong.to_string(), Some(revision)))
+    }
+
+    fn missing(&self, event: &ReceivedWatchEvent) -> DetailedCause {
+        let kind = match event.value {
+            Some(_) => "missing-put",
+            None => "missing-deletion",
+        };
+        let cause = causes::WATCH_EVENTS.with(kind);
+        cause.with_if(event.revision <= self.compacted, "compacted")
+    }
+
+    fn check_options(&self) -> Option<WrongWatch> {
+        let keys = self.log.last_state().model.keys();
+        let mut notified = self.reply.responses.iter().map(|it| it.revision);
+        if let Some(future) = notified.find(|revision| *revision > self.last_revision) {
+            let objection = format!("was notified of revision {future}, which did not exist");
+            return Some((causes::WATCH_PROGRESS.with("unexpected"), objection, None));
+        }
+        let (wrong, objection) = options::check(keys, &self.request, self.reply, &self.expected)?;
+        let cause = match wrong {
+            WrongOption::PreviousValue => causes::WATCH_EVENTS.with("previous-value"),
+            WrongOption::ProgressAhead => causes::WATCH_PROGRESS.with("before-events"),
+            WrongOption::ProgressGoesBack => causes::WATCH_PROGRESS.with("out-of-order"),
+        };
+        Some((cause, objection, None))
+    }
+
+    fn check_end(&self) -> Option<WrongWatch> {
+        let objection = match &self.watched.ended {
+            Some(ended) => {
+                let next = events::next_revision(self.first_revision, &self.watched.changes);
+                if Refusal::from_message(ended) == Some(Refusal::Compacted) && next < self.compacted
+                {
+                    return None;
+                }
+                let ended = ended.escape_debug();
+                format!(
+                    "was cancelled with `{ended}`, and its next revision, {next}, was not compacted"
+                )
+            }
+            None if self.watched.left => return None,
+            None => {
+                let is_stable = (self.log.stability).had_to_serve(self.call.sent_us, self.call);
+                is_stable.then(|| "lost its stream in a cluster without faults".to_owned())?
+            }
+        };
+        Some((causes::WATCH_END.into(), objection, None))
+    }
+
+    /// Checks that a watch that stayed open has received all that was due: events, the end that a compaction causes, and
+    /// a response to its progress requests.
+    fn check_delivery(&self) -> Option<WrongWatch> {
+        let (log, call) = (self.log, self.call);
+        // The client does not notice that its connection is dead while the member is unreachable.
+        let mut starts = log.members.starts(call.member).iter();
+        let has_restarted = starts.any(|(event, _)| (call.sent..call.ended).contains(event));
+        if !self.watched.left || has_restarted {
+            return None;
+        }
+        let is_due = |since_us: u64| {
+            let due_us = log.stability.delivered_by(since_us.max(call.sent_us));
+            due_us.is_some_and(|due_us| due_us <= call.ended_us)
+        };
+        let left = words::seconds(call.ended_us);
+        if let Some(next) = self.expected.get(self.watched.changes.len()) {
+            let index = log.index_of_revision(next.revision);
+            let times = log.members.times_reaching(call.member, index);
+            let applied_us = times.filter(|at_us| *at_us <= call.ended_us).last()?;
+            let (change, applied) = (words::change(next), words::seconds(applied_us));
+            let objection = format!(
+                "had not received {change} by {left}, which its member had applied at {applied}"
+            );
+            let cause = self.missing(next).with("overdue");
+            return is_due(applied_us).then_some((cause, objection, Some(next.revision)));
+        }
+        let at_start = HistoryEventInterval {
+            to: call.sent + 1,
+            ..log.local_interval(call, call.member)
+        };
+        let compacted = log
+            .states_during(at_start)
+            .first()?
+            .model
+            .keys()
+            .compacted();
+        if self.first_revision < compacted && is_due(call.sent_us) {
+            let objection =
+                format!("stayed open, and the revisions before {compacted} were compacted");
+            return Some((causes::WATCH_END.with("overdue"), objection, None));
+        }
+        // The last progress request is sent after seven eighths of the watch's time. A watch that waits for a future
+        // revision gets no response.
+        let middle_us = call.sent_us + (call.ended_us - call.sent_us) / 2;
+        let first = log.index_of_revision(self.first_revision).max(1);
+        let mut reached = log.members.times_reaching(call.member, first);
+        let is_unanswered = self.request.options.progress
+            && self.reply.responses.is_empty()
+            && reached.any(|at_us| at_us <= middle_us)
+            && is_due(middle_us);
+        let objection = format!("had no response to its progress requests by {left}");
+        is_unanswered.then(|| (causes::WATCH_PROGRESS.with("overdue"), objection, None))
+    }
+}

@@ -1,0 +1,324 @@
+//! Prints and stores the results of a batch of runs.
+
+use super::batch_status::BatchStatus;
+use super::{CommandError, ExitStatus};
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::options::OutputFormat;
+use crate::cli::output::{
+    ResultsTable, RunSummary, format_hash, json_run, print_explanation, print_race,
+};
+use crate::cli::progress::{ProgressDisplay, print_stderr};
+use crate::cli::quoting::quoted;
+use crate::cli::report_directory::ReportDirectory;
+use gatehouse_clients::findings::{FindingTable, PlanFailure, Reproduction, Triage};
+use gatehouse_clients::plural::counted;
+use gatehouse_judge::summary::VerdictSummary;
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::report::race;
+use gatehouse_sim::run::{COMMIT, FinishedRun};
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Prints and stores run results as they arrive, and summarises them at the end.
+pub(crate) struct RunReporter<'r, W: Write> {
+    args: &'r ValidatedArgs,
+    out: &'r mut W,
+    directory: ReportDirectory,
+    table: ResultsTable,
+    progress: ProgressDisplay,
+    jobs: u32,
+    /// The most severe status of the warnings.
+    exit: ExitStatus,
+    status: BatchStatus,
+    pub(super) found_bugs: Vec<&'static str>,
+    pub(super) with_bug: bool,
+    /// The failures of the runs on etcd, by cause.
+    pub(super) findings: FindingTable,
+    /// The failures of the last run that are better examples of their cause than those in `findings` were.
+    pub(super) new_examples: Vec<PlanFailure>,
+    runs: u128,
+    /// The number of runs that lacked a part of their plan, by the plan's name and that part.
+    omitted: BTreeMap<(String, String), u64>,
+    /// Whether this batch of runs is expected to reach all of the following:
+    ///
+    /// - every coverage point (a rare situation whose occurrences the simulator counts);
+    /// - every delay window (a place in the server's code where the simulator can inject a delay).
+    pub(crate) expects_full_coverage: bool,
+}
+
+impl<'r, W: Write> RunReporter<'r, W> {
+    /// Creates a reporter for at most `runs` runs, with the optional time limit `time_limit`.
+    pub(crate) fn new(
+        args: &'r ValidatedArgs,
+        runs: usize,
+        time_limit: Option<Duration>,
+        out: &'r mut W,
+    ) -> Result<RunReporter<'r, W>, CommandError> {
+        let directory = ReportDirectory::new(args.report.clone())?;
+        let jobs = u32::try_from(args.jobs.min(runs).max(1)).unwrap_or(1);
+        let mut findings = FindingTable::default();
+        findings.etcd_version = args.simulated_etcd().map(|etcd| etcd.version);
+        Ok(RunReporter {
+            args,
+            out,
+            directory,
+            table: ResultsTable::default(),
+            progress: ProgressDisplay::new(runs, time_limit, jobs, args.log.is_some()),
+            jobs,
+            exit: ExitStatus::Success,
+            status: BatchStatus::default(),
+            found_bugs: Vec::new(),
+            with_bug: false,
+            findings,
+            new_examples: Vec::new(),
+            runs: 0,
+            omitted: BTreeMap::new(),
+            expects_full_coverage: false,
+        })
+    }
+
+    /// Adds a finished run to the results, and prints it if the output settings require that. `replay_args` holds the
+    /// arguments that a user can pass to the `replay` command to repeat the run. Returns the path of the run's history
+    /// file, if one was written.
+    pub(crate) fn add_run(
+        &mut self,
+        run: &FinishedRun,
+        replay_args: &str,
+    ) -> Result<Option<PathBuf>, CommandError> {
+        let history = self.directory.store_if_needed(run)?;
+        if run.bug.is_some() {
+            self.with_bug = true;
+            if run.found_bug() {
+                self.found_bugs.extend(run.bug);
+            }
+        } else {
+            self.status.add(&RunSummary::of(run));
+        }
+        self.table.add(&RunSummary::of(run), self.jobs);
+        self.add_omitted(run);
+        let is_known = self.add_findings(run, replay_args, history.as_deref());
+        // In a large batch, the table of findings replaces their verdicts.
+        let is_in_table = is_known || self.expects_full_coverage && !run.notes.failures.is_empty();
+        let is_shown = self.args.details || run.verdict.kind != VerdictKind::Ok && !is_in_table;
+        match self.args.format {
+            OutputFormat::Json => {
+                json_run(self.out, run, history.as_deref())?;
+                self.out.flush()?;
+            }
+            OutputFormat::Text if is_shown => {
+                self.progress.suspend(|| {
+                    describe_run(
+                        self.out,
+                        run,
+                        replay_args,
+                        history.as_deref(),
+                        self.args,
+                        self.args.details,
+                    )?;
+                    // Flush now, so that the text does not appear in the middle of the redrawn progress bar.
+                    self.out.flush()
+                })?;
+            }
+            OutputFormat::Text => {}
+        }
+        let (show_summary, table) = (self.expects_full_coverage, &self.table);
+        let note = || {
+            if show_summary {
+                table.summary()
+            } else {
+                String::new()
+            }
+        };
+        self.progress.advance(note);
+        Ok(history)
+    }
+
+    fn add_omitted(&mut self, run: &FinishedRun) {
+        let omitted = &run.history.header.omitted;
+        // Each seed has its own generated plan, so the numbers of their faults mean nothing together.
+        let parts = match self.expects_full_coverage && run.scenario.starts_with("fuzz-") {
+            true => &["a fault that never happened".to_owned()][..omitted.len().min(1)],
+            false => omitted,
+        };
+        for part in parts {
+            let key = (run.scenario.clone(), part.clone());
+            *self.omitted.entry(key).or_default() += 1;
+        }
+    }
+
+    /// Counts the failures of a run on etcd. Returns whether it has some, and earlier runs have had all their causes.
+    fn add_findings(
+        &mut self,
+        run: &FinishedRun,
+        replay_args: &str,
+        history: Option<&Path>,
+    ) -> bool {
+        let failures = &run.notes.failures;
+        let mut is_known = !failures.is_empty();
+        self.new_examples.clear();
+        self.runs += 1;
+        for failure in failures {
+            let plan = (&*run.scenario, run.seed);
+            let is_new = self.findings.count(failure, plan, self.runs);
+            is_known &= !is_new;
+            if is_new && self.expects_full_coverage && self.args.format == OutputFormat::Text {
+                let note = format!("new finding {} in {} {}", failure.signature, plan.0, plan.1);
+                self.warn(&note, ExitStatus::Success);
+            }
+            if let Some(history) = history.filter(|_| self.findings.needs_reproduction(failure)) {
+                let example = reproduction(self.args, replay_args, history);
+                self.findings.set_reproduction(failure, example);
+                self.new_examples.push(failure.clone());
+            }
+        }
+        is_known
+    }
+
+    /// Adds a run that an earlier `fuzz` command executed, and that `--resume` has read from the results file. The run
+    /// appears in the results table, and its verdict affects the exit status.
+    pub(crate) fn add_recorded_run(&mut self, run: &RunSummary<'_>) {
+        self.status.add(run);
+        self.table.add(run, self.jobs);
+    }
+
+    /// Prints a note about the last run to stdout. Does nothing in JSON format.
+    pub(crate) fn print_text(&mut self, text: &str) -> io::Result<()> {
+        if self.args.format == OutputFormat::Text {
+            self.progress.suspend(|| {
+                writeln!(self.out, "{text}")?;
+                self.out.flush()
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Prints the warning `text` to stderr. Also raises the command's exit status to `exit`, unless the status is
+    /// already more severe.
+    pub(crate) fn warn(&mut self, text: &str, exit: ExitStatus) {
+        self.exit = self.exit.worse(exit);
+        self.progress.suspend(|| print_stderr(text));
+    }
+
+    /// Prints the summary and returns the command's exit status.
+    pub(crate) fn finish(self) -> Result<ExitStatus, CommandError> {
+        self.progress.clear();
+        if self.args.format == OutputFormat::Text {
+            self.table.print(self.out, self.expects_full_coverage)?;
+            for ((scenario, part), runs) in &self.omitted {
+                writeln!(
+                    self.out,
+                    "{scenario}: {} without {part}",
+                    counted(*runs, "run")
+                )?;
+            }
+            if let Some(sentence) = self.status.empty_plans() {
+                writeln!(self.out, "{sentence}")?;
+            }
+            if !self.args.details && !self.findings.ranked().is_empty() {
+                writeln!(self.out, "\n{}", self.findings)?;
+            }
+            if let Some(etcd) = self.args.simulated_etcd() {
+                writeln!(self.out, "etcd: {etcd}")?;
+            }
+            writeln!(self.out, "histories: {}", self.args.report.display())?;
+            if let Some(commit) = COMMIT {
+                writeln!(self.out, "commit: {commit}")?;
+            }
+        }
+        if !self.with_bug {
+            return Ok(self.exit.worse(self.status.exit_status()));
+        }
+        // A slug that selects several variants counts as found only if every variant was found.
+        let all_found = self
+            .args
+            .bugs
+            .iter()
+            .all(|bug| self.found_bugs.contains(&bug.slug()));
+        if all_found && !self.found_bugs.is_empty() {
+            return Ok(ExitStatus::Success);
+        }
+        if self.args.format == OutputFormat::Text {
+            let missed = self.args.bugs.iter().map(|bug| bug.slug());
+            let missed: Vec<&str> = missed
+                .filter(|slug| !self.found_bugs.contains(slug))
+                .collect();
+            // The list is empty if the bug came from the plan instead of `--bug`.
+            let suffix = if missed.is_empty() {
+                String::new()
+            } else {
+                format!(": {}", missed.join(", "))
+            };
+            writeln!(self.out, "no run found the planted bug{suffix}")?;
+        }
+        Ok(ExitStatus::Violation)
+    }
+}
+
+/// Returns the commands that repeat and show a run on etcd, for the table of findings.
+pub(super) fn reproduction(
+    args: &ValidatedArgs,
+    replay_args: &str,
+    history: &Path,
+) -> Reproduction {
+    Reproduction {
+        repeat: format!(
+            "{} replay {replay_args}{}",
+            args.program,
+            args.replay_options(None)
+        ),
+        page: format!("{} report {}", args.program, quoted(history)),
+        ..Reproduction::default()
+    }
+}
+
+/// Prints a run's verdict and the command that replays it.
+pub(super) fn describe_run(
+    out: &mut impl Write,
+    run: &FinishedRun,
+    replay_args: &str,
+    history: Option<&Path>,
+    args: &ValidatedArgs,
+    with_triage: bool,
+) -> io::Result<()> {
+    let failures = &run.notes.failures;
+    let further = failures.iter().skip(1).map(|failure| &failure.verdict);
+    for (at, verdict) in std::iter::once(&run.verdict).chain(further).enumerate() {
+        let summary = VerdictSummary::new(verdict, &run.history);
+        writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
+        print_race(out, &race(&run.history, verdict))?;
+        print_explanation(out, verdict)?;
+        if let Some(failure) = failures.get(at) {
+            writeln!(
+                out,
+                "    finding: {} ({})",
+                failure.signature, failure.severity
+            )?;
+            // The table of findings has the triage of a batch.
+            if let Some(etcd) = run.history.header.etcd.as_ref().filter(|_| with_triage) {
+                let advice = Triage::of(&failure.signature, &etcd.version).advice;
+                writeln!(out, "    triage:  {advice}")?;
+            }
+        }
+    }
+    if args.details {
+        let seconds = run.virtual_time.as_secs_f64();
+        writeln!(
+            out,
+            "    trace hash {}, {} calls, {seconds:.3} s of virtual time",
+            format_hash(run.trace_hash),
+            run.ops
+        )?;
+    }
+    let options = args.replay_options(run.bug);
+    writeln!(
+        out,
+        "    again: {} replay {replay_args}{options} --verbose",
+        args.program
+    )?;
+    if let Some(history) = history {
+        writeln!(out, "    history: {}", history.display())?;
+    }
+    Ok(())
+}
