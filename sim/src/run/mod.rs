@@ -479,7 +479,7 @@ async fn run_phases(
 }
 
 /// Runs the first phase of a run, in which clients make calls while faults are injected. Returns when every client has
-/// finished, and on etcd when every fault has begun too.
+/// finished, and on etcd when the faults are over too.
 async fn run_safety_phase(context: &Arc<RunContext>) {
     delay_points::start(delay_points::DelayInjectionContext {
         plan: Arc::clone(&context.plan),
@@ -487,7 +487,8 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
         recorder: context.recorder.clone(),
         crash: faults::scheduled_crash::trigger(context),
     });
-    let (pending, mut all_begun) = tokio::sync::mpsc::channel(1);
+    let start = tokio::time::Instant::now();
+    let (pending, mut all_over) = tokio::sync::mpsc::channel(1);
     let mut faults = faults::start(context, &pending);
     drop(pending);
     faults.extend(faults::key_rotation::start(context));
@@ -514,7 +515,9 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
     }
     // Plans for Gatehouse spread their faults beyond the clients' end, and have always been cut off there.
     if context.cluster.etcd().is_some() {
-        all_begun.recv().await;
+        // The other half of the limit is left for the liveness check.
+        let left = Duration::from_millis(context.plan.limit_ms / 2).saturating_sub(start.elapsed());
+        let _ = tokio::time::timeout(left, all_over.recv()).await;
     }
     for fault in faults {
         fault.abort();

@@ -1,8 +1,10 @@
 //! Groups the failures of all plans by cause, ranks the groups, and formats them as a table.
 
 mod crash;
+mod signatures;
 mod triage;
 
+pub use signatures::{CRASH, PLAN, STUCK};
 pub use triage::Triage;
 
 use crate::plural::counted;
@@ -14,12 +16,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::mem;
 use std::path::PathBuf;
-
-/// Signature of a member that has ended by itself. The place of the crash follows it, if it is known.
-pub const CRASH: &str = "member/crash";
-
-/// Signature of a cluster that has stopped serving.
-pub const STUCK: &str = "cluster/stuck";
 
 /// Target size of a shrunk test plan, in calls. If the shrunk plan for a failure is larger, the program tries again: it
 /// also shrinks the next plan that fails for the same cause.

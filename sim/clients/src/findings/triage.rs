@@ -1,5 +1,6 @@
 //! Matches a finding on etcd against the published bugs in `etcd-advisories.toml`, by its signature and etcd's release.
 
+use super::signatures::{PLAN, STUCK};
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
 
@@ -69,7 +70,7 @@ impl Triage {
     }
 
     fn on_release(signature: &str, version: &str) -> Triage {
-        let (release, next_step) = (parse_release(version), NextStep::on(version));
+        let (release, next_step) = (parse_release(version), NextStep::of(signature, version));
         let names = [Some(signature), signature.strip_suffix(AFTER_SNAPSHOT)];
         let advisories = names.into_iter().flatten().flat_map(|name| {
             PUBLISHED.advisory.iter().filter(move |advisory| {
@@ -111,6 +112,19 @@ struct NextStep {
 }
 
 impl NextStep {
+    fn of(signature: &str, version: &str) -> NextStep {
+        let mistake = match signature.split('/').next() {
+            Some(PLAN) => "expects the right outcome",
+            _ if signature == STUCK => "leaves a quorum, and no alarm",
+            _ => return NextStep::on(version),
+        };
+        let advice = NextStep::on(version).advice;
+        NextStep {
+            label: "check the plan".to_owned(),
+            advice: format!("check that the plan {mistake}; if it does, {advice}"),
+        }
+    }
+
     fn on(version: &str) -> NextStep {
         let (release, report) = (
             parse_release(version),
@@ -195,7 +209,7 @@ fn parse_release(version: &str) -> Option<[u64; 3]> {
 mod tests {
     use super::TriageStatus::{Known, NotKnown, PossibleRegression, Unconfirmed};
     use super::*;
-    use crate::findings::CRASH;
+    use crate::findings::signatures::CRASH;
     use gatehouse_judge::live::{covers, is_known_signature};
 
     #[test]
@@ -223,6 +237,7 @@ mod tests {
             ("kv/permission", "3.6.8", NotKnown, "not a known finding"),
             ("kv/permission", "", NotKnown, "unless your own changes"),
             ("kv/permission", "3.5.17", NotKnown, "first try the newest"),
+            (STUCK, "3.7.4", NotKnown, "check that the plan"),
             ("kv/permission", "3.9.0", NotKnown, "3.9.0; report it"),
             (nested, "3.6.17, 3.5.9", Known, "fixed in 3.5.28"),
             ("txn/nested/after-snapshot", "3.6.8", Known, "CVE"),

@@ -14,8 +14,10 @@ use gatehouse_judge::record::Op;
 pub const ETCD_PROFILES: [FuzzProfile; 3] =
     [FuzzProfile::Default, FuzzProfile::Auth, FuzzProfile::Jwt];
 
-/// Divisor of the start times of faults in a short plan. The fault schedule is made for plans of several seconds.
+/// Divisors of the start times and the lengths of faults in a short plan. The fault schedule is made for plans of several
+/// seconds.
 const SHORT_PLAN_DIVISOR: u64 = 16;
+const SHORT_FAULT_DIVISOR: u64 = 2;
 
 /// Divisor of all times in a plan about the lifetime of tokens. It is made for a margin of 2 s on every deadline, and
 /// each member of etcd expires a token within one second.
@@ -62,10 +64,10 @@ pub fn etcd_plan_with_range_stream(profile: FuzzProfile, seed: u64) -> Plan {
         "Generated for etcd from seed {seed} of the profile \"{}\".",
         profile.name()
     );
-    remove_unsupported(&mut plan);
-    // No check of etcd reads a health response, and its releases differ in the errors of their JSON gateway.
-    plan.replace_steps(|step| matches!(step.op, Op::Health { .. }));
     plan.steps_mut().for_each(|step| step.when.json = false);
+    remove_unsupported(&mut plan);
+    // No check of etcd reads a health response.
+    plan.replace_steps(|step| matches!(step.op, Op::Health { .. }));
     if let Some(jwt) = &mut plan.cluster.signed_tokens {
         // etcd 3.5 lacks this method.
         jwt.method = jwt.method.replace("EdDSA", "ES256");
@@ -79,6 +81,9 @@ fn short_plan(seed: u64) -> Plan {
     plan.faults = schedule::generate(FuzzProfile::Auth, &plan.cluster, rng);
     for fault in &mut plan.faults {
         divide(&mut fault.when.at_ms, SHORT_PLAN_DIVISOR);
+        if let Some(length) = &mut fault.when.for_ms {
+            divide(length, SHORT_FAULT_DIVISOR);
+        }
     }
     plan
 }

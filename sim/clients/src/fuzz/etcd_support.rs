@@ -4,7 +4,7 @@ use crate::plan::{
     ClusterSpec, FaultKind, JwtConfig, Plan, PlanStep, RunExpectations, SimpleTokenConfig,
 };
 use crate::plural::counted;
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{HealthProbe, Op};
 
 /// The parts that [`adapt_to_etcd`] has removed from a plan.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -129,6 +129,9 @@ fn unsupported_step(step: &PlanStep) -> Option<&'static str> {
     match &step.op {
         Op::RoleAdd { role } if role.starts_with("gatehouse:") => Some("maintenance roles"),
         Op::V2 { .. } | Op::V2Extended(_) => Some("the v2 API"),
+        // The simulated clients would send these over their gRPC connection, on which etcd serves nothing else.
+        _ if step.when.json => Some("the JSON gateway"),
+        Op::Health { probe } if *probe != HealthProbe::Grpc => Some("health checks over HTTP"),
         _ if step.when.issue.as_ref().is_some_and(|jwt| jwt.provider) => {
             Some("an identity provider")
         }

@@ -47,9 +47,8 @@ impl From<ViolationCause> for DetailedCause {
 }
 
 impl DetailedCause {
-    /// Appends `detail`, which must be one of [`DETAILS`].
+    /// Appends `detail`, which must be listed in [`DETAILS`].
     pub(super) fn with(mut self, detail: &'static str) -> DetailedCause {
-        assert!(DETAILS.contains(&detail), "{detail} is not a listed detail");
         self.signature.extend(["/", detail]);
         self
     }
@@ -59,15 +58,25 @@ impl DetailedCause {
     }
 }
 
-/// The words that can follow the signature of a cause. `docs/live-checks.md` explains them.
+const CALLS: &str = "kv watch lease lock cluster-info membership maintenance auth";
+
+/// The details that can follow a signature. Each element lists the alternatives for one place, which can be missing if it
+/// begins with `?`. `docs/live-checks.md` explains them.
 #[rustfmt::skip]
-pub(super) const DETAILS: &[&str] = &[
-    "kv", "watch", "lease", "lock", "cluster-info", "membership", "maintenance", "auth",
-    "simple", "jwt", "password-changed", "user-deleted", "auth-disabled", "expired", "forged",
-    "login-not-applied", "far-behind", "login-in-snapshot", "login-applied",
-    "missing-put", "missing-deletion", "before-start", "out-of-order", "unexpected", "previous-value", "before-events",
-    "compacted", "overdue", "missing-key", "unreadable-revision", "after-snapshot", "after-fault",
+pub(super) const DETAILS: &[(&str, &[&str])] = &[
+    ("token/invalid-accepted", &[CALLS, "simple jwt", "? password-changed user-deleted auth-disabled expired forged"]),
+    ("token/valid-rejected", &["? jwt login-not-applied far-behind login-in-snapshot login-applied"]),
+    ("call", &[CALLS]),
+    ("order/none/wrong-response", &[CALLS]),
+    ("order/none/rejected-write-applied", &["unreadable-revision"]),
+    ("watch/wrong-events", &["missing-put missing-deletion before-start out-of-order unexpected previous-value", "? compacted", "? overdue"]),
+    ("watch/wrong-progress", &["before-events out-of-order unexpected overdue"]),
+    ("watch/wrong-end", &["? overdue"]),
+    ("lease/wrong-keys", &["? missing-key"]),
 ];
+
+/// The details that can end any signature.
+const CONTEXTS: &str = "after-snapshot after-fault";
 
 /// Returns whether `prefix` is `signature`, or its beginning up to a slash.
 pub fn covers(prefix: &str, signature: &str) -> bool {
@@ -80,9 +89,21 @@ pub fn is_known_signature(name: &str) -> bool {
     ALL.iter().any(|cause| {
         let details = name.strip_prefix(cause.signature);
         let details = details.and_then(|details| details.strip_prefix('/'));
-        covers(name, cause.signature)
-            || details.is_some_and(|it| it.split('/').all(|detail| DETAILS.contains(&detail)))
+        covers(name, cause.signature) || details.is_some_and(|it| can_follow(cause, it))
     })
+}
+
+fn can_follow(cause: &ViolationCause, details: &str) -> bool {
+    let listed = DETAILS.iter().find(|(it, _)| covers(it, cause.signature));
+    let places = listed.map_or(&[][..], |(_, places)| places);
+    let mut details = details.split('/').peekable();
+    for place in places.iter().chain([&CONTEXTS]) {
+        let is_listed = |detail: &&str| *detail != "?" && place.split(' ').any(|it| it == *detail);
+        if details.next_if(is_listed).is_none() && !place.starts_with('?') {
+            break;
+        }
+    }
+    details.next().is_none()
 }
 
 pub(super) const KEY_PERMISSION: ViolationCause = ViolationCause {

@@ -9,7 +9,9 @@ use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
+use gatehouse_clients::findings::{PLAN, PlanFailure, STUCK};
 use gatehouse_clients::plural::counted;
+use gatehouse_judge::live::covers;
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_sim::etcd::Etcd;
 use gatehouse_sim::fuzz::remove_range_stream;
@@ -91,7 +93,7 @@ impl<'a> BaselineComparison<'a> {
     /// Adds the next run of the tested build.
     pub(super) fn add(&mut self, run: &FinishedRun) {
         for failure in &run.notes.failures {
-            let first = self.first_runs.entry(failure.signature.clone());
+            let first = self.first_runs.entry(identity(run, failure));
             first.or_insert(self.runs);
         }
         // A failure of the simulator has no signature, and says nothing about the baseline.
@@ -119,8 +121,8 @@ impl<'a> BaselineComparison<'a> {
         let mut counts: BTreeMap<String, u64> = BTreeMap::new();
         let on_baseline = |number| self.on_baseline(work(number));
         run_each(self.runs, on_baseline, self.args.jobs, |run| {
-            for failure in run.notes.failures {
-                *counts.entry(failure.signature).or_default() += 1;
+            for failure in &run.notes.failures {
+                *counts.entry(identity(&run, failure)).or_default() += 1;
             }
             continue_unless(is_interrupted())
         });
@@ -160,8 +162,10 @@ impl<'a> BaselineComparison<'a> {
         let note = format!("trying {signature} on the baseline with more seeds");
         report.warn(&note, ExitStatus::Success);
         let mut failed = run(&spec.plan, spec.seed, &spec.options);
-        failed.focus_on(&signature);
-        if shrinks {
+        let bare = signature.split(' ').next().unwrap_or_default();
+        failed.focus_on(bare);
+        // These findings do not name a cause, so a smaller plan can fail on every etcd, for a reason of its own.
+        if shrinks && bare != STUCK && !covers(PLAN, bare) {
             let is_timed_out = after(LONGEST);
             let should_stop = || is_timed_out() || is_interrupted();
             match shrink_and_save(&spec.plan, &failed, self.args, &should_stop)? {
@@ -215,6 +219,23 @@ impl<'a> BaselineComparison<'a> {
     }
 }
 
+/// Returns the name under which `failure` is compared. That of an unmet expectation includes its plan and its step.
+fn identity(run: &FinishedRun, failure: &PlanFailure) -> String {
+    let signature = &failure.signature;
+    if !covers(PLAN, signature) {
+        return signature.clone();
+    }
+    // The call's number and its outcome depend on the timing.
+    let sentence = &failure.verdict.sentence;
+    let between = |start, end| Some(sentence.split_once(start)?.1.split_once(end)?.0);
+    let client = between(": ", ", call ").unwrap_or_default();
+    let expected = between(" expects ", ", but the call was ").unwrap_or_default();
+    format!(
+        "{signature} in {}: {client} expects {expected}",
+        run.scenario
+    )
+}
+
 fn continue_unless(stops: bool) -> ControlFlow<()> {
     match stops {
         true => ControlFlow::Break(()),
@@ -239,7 +260,7 @@ fn count_failures(
     run_each(offsets.len(), work, jobs, |run| {
         let mut found = run.notes.failures.iter();
         runs += 1;
-        failures += usize::from(found.any(|failure| failure.signature == signature));
+        failures += usize::from(found.any(|failure| identity(&run, failure) == signature));
         continue_unless(failures >= wanted || is_interrupted())
     });
     (runs, failures)

@@ -35,7 +35,7 @@ const LEADER_WAIT_ELECTION_TIMEOUTS: u64 = 20;
 const LINK_OPEN_MS: RandomRange = RandomRange { low: 1, high: 10 };
 
 /// Spawns one task per fault of the plan. Faults that are still active when the tasks are aborted are undone by
-/// `SimulatedCluster::heal`. Each task drops its clone of `pending` when its fault begins.
+/// `SimulatedCluster::heal`. Each task drops its clone of `pending` when its fault is over, or has no end.
 pub(crate) fn start(context: &Arc<RunContext>, pending: &Sender<()>) -> Vec<JoinHandle<()>> {
     let mut rng = Rng::new(context.seed, RngPurpose::Faults);
     // Each fault has its own RNG, so that the random values used by one fault do not affect the others.
@@ -85,10 +85,10 @@ async fn run_fault(context: Arc<RunContext>, number: usize, seed: u64, pending: 
     if !needs_state || context.recorder.progress().0 > events {
         context.recorder.note_fault(number);
     }
-    drop(pending);
     if first.is_none() {
         injection.await;
     }
+    drop(pending);
 }
 
 /// Names the faults of `plan` that are not among the `injected` ones.

@@ -62,10 +62,6 @@ impl<'h> ReplayedLog<'h> {
         self.by_call.get(&call.number).copied()
     }
 
-    pub(super) fn last_state(&self) -> &ClusterState {
-        &self.states[self.entries.len()]
-    }
-
     /// Returns the indices that were the last committed one at some moment of `interval`.
     pub(super) fn indices(&self, interval: HistoryEventInterval) -> RangeInclusive<usize> {
         let before = |event: usize| self.entries.partition_point(|entry| entry.event < event);

@@ -18,6 +18,9 @@ use std::ops::RangeInclusive;
 
 const SECOND_US: u64 = 1_000_000;
 
+/// etcd expires at most a thousand leases in a second.
+const EXPIRY_INTERVAL_US: u64 = 1_000;
+
 pub(super) fn check(
     indexed: &IndexedHistory<'_>,
     log: &ReplayedLog<'_>,
@@ -26,7 +29,7 @@ pub(super) fn check(
     let leases: Vec<Lease<'_, '_>> = Lease::all(indexed, log).collect();
     for lease in &leases {
         lease.check_not_early(findings);
-        lease.check_not_overdue(findings);
+        lease.check_not_overdue(leases.len() as u64, findings);
     }
     for call in indexed.calls.values() {
         let wrong = call.reply().and_then(|reply| match call.op {
@@ -324,12 +327,13 @@ impl<'l, 'h> Lease<'l, 'h> {
         }
     }
 
-    fn check_not_overdue(&self, findings: &mut FindingCollector) {
+    /// Checks that the lease expired in time. It may have had to wait for `others`.
+    fn check_not_overdue(&self, others: u64, findings: &mut FindingCollector) {
         let stability = &self.log.stability;
         let end_us = self.end.map_or(self.indexed.end_us(), |end| end.at_us);
         let margin_us = stability
             .election_us
-            .saturating_add(SLACK_US.max(stability.response_us));
+            .saturating_add(SLACK_US.max(stability.response_us) + others * EXPIRY_INTERVAL_US);
         let length_us = self.lifetime_us().1.saturating_add(margin_us);
         let mut since_us = self.grant.at_us;
         for (from_us, to_us) in self.possible_renewals().chain([(end_us, end_us)]) {

@@ -2,6 +2,7 @@
 //! leases and locks that rely on the responses alone.
 
 mod diagnosis;
+mod errors;
 mod leases;
 mod queues;
 mod responses;
@@ -21,6 +22,7 @@ pub(super) fn check(
     if let Some(call) = responses::first_wrong(indexed, log) {
         diagnosis::report(indexed, log, call, findings);
     }
+    errors::check(indexed, log, findings);
     watches::check(indexed, log, findings);
     leases::check(indexed, log, findings);
     queues::check(indexed, log, findings);

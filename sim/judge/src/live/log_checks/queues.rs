@@ -93,7 +93,14 @@ fn check_error(
 /// Checks that the election had the reported leaders, in that order.
 fn check_leaders(mut states: &[ClusterState], name: &str, reply: &Reply) -> Option<String> {
     for leader in &reply.kvs {
-        let leads = |state: &ClusterState| state.model.keys().holder(name) == Some(leader);
+        // The keys that one transaction has created are equally old.
+        let leads = |state: &ClusterState| {
+            let keys = state.model.keys();
+            let oldest = keys.holder(name).map(|it| it.create_revision);
+            leader.key.starts_with(&format!("{name}/"))
+                && keys.pair(&leader.key) == Some(leader)
+                && oldest == Some(leader.create_revision)
+        };
         let Some(position) = states.iter().position(leads) else {
             return Some(format!(
                 "it reported {}, which did not lead then",

@@ -2,29 +2,25 @@
 //! [`decisions`](crate::live::decisions).
 
 use crate::calls::Call;
-use crate::inconclusive_errors::is_inconclusive;
 use crate::live::calls::HistoryEventInterval;
 use crate::live::causes;
 use crate::live::findings::FindingCollector;
 use crate::live::indexed_history::IndexedHistory;
 use crate::live::log::{ClusterState, ReplayedEntry, ReplayedLog, is_same_result};
-use crate::live::requirements::CallAuthorisationCategory as Category;
 use crate::live::rules::ToleratedServerBehaviour;
 use crate::model::Refusal;
 use crate::operations::{is_membership_change, key_accesses, leaf_ops, may_write};
-use crate::record::{Op, Outcome, Reply};
+use crate::record::{Op, Reply};
 use crate::words;
 use std::ops::RangeInclusive;
 
-/// Checks logins, the headers and error codes of all responses, and that the log has the entries of the calls and no
-/// others.
+/// Checks logins, the headers of all responses, and that the log has the entries of the calls and no others.
 pub(super) fn check(
     indexed: &IndexedHistory<'_>,
     log: &ReplayedLog<'_>,
     findings: &mut FindingCollector,
 ) {
     for call in indexed.calls.values() {
-        check_error(call, findings);
         check_login(log, call, findings);
         let Some(reply) = call.reply() else { continue };
         let has_entry = match call.op {
@@ -179,7 +175,7 @@ fn has_inner_revisions(reply: &Reply) -> bool {
     inner.is_empty()
 }
 
-fn is_denial(error: Refusal) -> bool {
+pub(super) fn is_denial(error: Refusal) -> bool {
     use Refusal::{InvalidToken, OldRevision, PermissionDenied, TooManyTokens, UserEmpty};
     matches!(
         error,
@@ -198,34 +194,6 @@ fn lists_stored_grants_of_root(log: &ReplayedLog<'_>, call: &Call<'_>) -> bool {
             stored.sort_by(|one, other| one.key.cmp(&other.key));
             stored == reply.permissions
         })
-}
-
-/// Checks that an error is one of etcd's, with the gRPC code by which clients recognise it.
-fn check_error(call: &Call<'_>, findings: &mut FindingCollector) {
-    let Some(Outcome::Refused { code, message } | Outcome::Unknown { code, message }) =
-        call.outcome
-    else {
-        return;
-    };
-    let expected = match call.error() {
-        Some(Refusal::InvalidToken) => "Unauthenticated",
-        Some(Refusal::PermissionDenied) => "PermissionDenied",
-        Some(Refusal::UserEmpty | Refusal::OldRevision | Refusal::AuthFailed) => "InvalidArgument",
-        None if call.is_refused() && !is_inconclusive(call.op, code, message) => "",
-        _ => return,
-    };
-    // The other services send their errors with the code `Unknown`, and have errors that the model does not know.
-    let is_checked = matches!(
-        Category::of(call.op),
-        Category::KeyValue | Category::Watch | Category::Lease | Category::Auth
-    ) || matches!(call.op, Op::Login { .. });
-    if is_checked && code != expected && code != "Unimplemented" {
-        let objection = match expected {
-            "" => "nothing about the request or the state explains that error".to_owned(),
-            _ => format!("that error must have the code {expected}, and had {code}"),
-        };
-        findings.add_call(causes::WRONG_ERROR.of_call(call), call, &objection, &[]);
-    }
 }
 
 fn check_login(log: &ReplayedLog<'_>, call: &Call<'_>, findings: &mut FindingCollector) {

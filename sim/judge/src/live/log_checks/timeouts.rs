@@ -16,11 +16,14 @@ pub(super) fn check(
     findings: &mut FindingCollector,
 ) {
     let stability = &log.stability;
+    // The members need a moment after a change of the cluster. The first call is sent when they are ready.
+    let start_us = (indexed.calls.values().next()).map_or(0, |call| call.sent_us);
     for call in indexed.calls.values().filter(|call| call.error().is_none()) {
         let Some(Outcome::Unknown { code, message }) = call.outcome else {
             continue;
         };
         let since_us = call.sent_us.saturating_sub(stability.response_us / 2);
+        let since_us = since_us.max(start_us);
         let waited_us = call.ended_us - call.sent_us;
         let is_deadline = code == "DeadlineExceeded" || code == "Cancelled";
         // The errors of locks and elections, and of malformed requests, are answers.

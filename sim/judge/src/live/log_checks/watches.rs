@@ -112,7 +112,7 @@ impl<'l, 'h> Watch<'l, 'h> {
     }
 
     fn check_options(&self) -> Option<WrongWatch> {
-        let keys = self.log.last_state().model.keys();
+        let keys = (self.log.states_during(self.call.interval()).last()?.model).keys();
         let mut notified = self.reply.responses.iter().map(|it| it.revision);
         if let Some(future) = notified.find(|revision| *revision > self.last_revision) {
             let objection = format!("was notified of revision {future}, which did not exist");

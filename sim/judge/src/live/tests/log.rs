@@ -168,6 +168,7 @@ impl Cluster {
         let report = check(&self.history, RuleSet::Etcd);
         let found = report.findings.iter().map(|it| it.signature.as_str());
         assert_eq!(Vec::from_iter(found).join(" "), signature, "{report:#?}");
+        assert!(signature.split_whitespace().all(is_known_signature));
         let is_ok = report.verdict.kind == VerdictKind::Ok;
         assert_eq!(is_ok, signature.is_empty(), "{report:#?}");
     }
@@ -242,6 +243,37 @@ fn refusal_needs_a_reason_and_the_right_code() {
         .wait(20)
         .refused(&get("a"), ("Internal", INVALID_TOKEN.1));
     expired.finds("call/wrong-error/kv");
+}
+
+#[test]
+fn error_that_a_healthy_voter_has_no_reason_for_is_wrong() {
+    let renewal = json!({"do": "lease-keep-alive", "lease": 1});
+    let rows = [
+        (get("a"), "rpc not supported for learner", "kv"),
+        (get("a"), "too many requests", "kv"),
+        (get("a"), "not leader", "kv"),
+        (get("a"), "user name not found", "kv"),
+        (renewal.clone(), "requested lease not found", "lease"),
+        (renewal, "mvcc: database space exceeded", "lease"),
+    ];
+    for (op, message, kind) in rows {
+        let mut cluster = with_lease();
+        cluster.refused(&op, ("FailedPrecondition", message));
+        cluster.finds(&format!("call/wrong-error/{kind}"));
+    }
+}
+
+#[test]
+fn later_compaction_does_not_excuse_a_missing_previous_value() {
+    let watch = json!({"do": "watch-with", "key": "a", "for_ms": 1, "options": {"prev_kv": true}});
+    let mut cluster = Cluster::new();
+    let call = cluster.send(&watch);
+    let watched = json!({"changes": [{"revision": 3, "key": "a", "value": "2"}], "left": true});
+    let none = crate::record::ReturnedKeyValue::default();
+    let reply = json!({"revision": 2, "kvs": [none], "watched": watched});
+    cluster.ok(&put("a", "2")).answer(call, &reply);
+    cluster.ok(&json!({"do": "compact", "revision": 3}));
+    cluster.finds("watch/wrong-events/previous-value");
 }
 
 #[test]
@@ -473,11 +505,19 @@ fn lock_is_granted_only_to_the_oldest_key() {
 fn manual_lists_every_signature_and_detail() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/live-checks.md");
     let manual = std::fs::read_to_string(path).unwrap();
-    for name in ALL.iter().map(|cause| &cause.signature).chain(DETAILS) {
+    let places = DETAILS.iter().flat_map(|(_, places)| *places);
+    let details = places.flat_map(|place| place.trim_start_matches("? ").split(' '));
+    for name in ALL.iter().map(|cause| cause.signature).chain(details) {
         assert!(manual.contains(&format!("`{name}`")), "{name}");
     }
     let known = ["token", "token/valid-rejected", "token/valid-rejected/jwt"];
     assert!(known.into_iter().all(is_known_signature));
-    let misspelt = ["tok", "token/valid", "token/valid-rejected/jw", ""];
+    let misspelt = [
+        "tok",
+        "token/valid",
+        "token/valid-rejected/jw",
+        "token/invalid-accepted/jwt",
+        "",
+    ];
     assert!(!misspelt.into_iter().any(is_known_signature));
 }
