@@ -26,11 +26,17 @@ use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 /// Maximum number of proposals that may wait for their result on one member. Each waiting proposal keeps its log entry
-/// in memory.
+/// in memory. Further proposals wait for their turn.
 const PROPOSALS_WAITING_MAX: usize = 10_000;
 
 /// Maximum number of callers that wait for a ReadIndex on one member.
 const READS_WAITING_MAX: usize = 50_000;
+
+/// Places in the event loop's queue that proposals and reads leave free, because a full queue drops raft's messages.
+const EVENTS_RESERVED: usize = 1024;
+
+/// Interval at which the first waiting call looks for room in the event loop's queue.
+const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A handle to the running member. Clones refer to the same member.
 #[derive(Clone)]
@@ -49,6 +55,8 @@ struct NodeInner {
     startup: StartupCatchUpTracker,
     proposals: Semaphore,
     reads: Semaphore,
+    /// Orders the calls that wait for room in `events`.
+    queue_turn: Semaphore,
 }
 
 /// Reason why a member could not return a result for a request, such as a timeout or the lack of a leader.
@@ -115,6 +123,7 @@ impl Node {
                 startup,
                 proposals: Semaphore::new(PROPOSALS_WAITING_MAX),
                 reads: Semaphore::new(READS_WAITING_MAX),
+                queue_turn: Semaphore::new(1),
             }),
         }
     }
@@ -272,7 +281,9 @@ impl Node {
     /// Returns [`NodeError::NoLeader`] or [`NodeError::Timeout`] at the deadline, [`NodeError::TooManyRequests`] on
     /// overload, and [`NodeError::Stopped`] if the member stops.
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, NodeError> {
-        let _permit = permit(&self.inner.reads)?;
+        let permit = self.inner.reads.try_acquire();
+        let _permit = permit.map_err(|_| NodeError::TooManyRequests)?;
+        self.wait_for_queue(deadline).await?;
         let (caller, index) = oneshot::channel();
         self.submit(EventLoopInput::ReadIndex(caller))?;
         if let Some(index) = timeout_at(deadline, index).await {
@@ -470,7 +481,7 @@ impl Node {
         command: Command,
         deadline: Instant,
     ) -> Result<ProposalOutcome, NodeError> {
-        let _permit = permit(&self.inner.proposals)?;
+        let _permit = permit(&self.inner.proposals, deadline).await?;
         let entry = entry::encode(&command);
         let bytes_max = match command.op {
             // The transport has already limited the size of a v2 request.
@@ -481,6 +492,7 @@ impl Node {
             return Err(NodeError::TooLarge);
         }
         let required_version = self.await_version(&command, &entry, deadline).await?;
+        self.wait_for_queue(deadline).await?;
         let stage = Arc::new(ProposalSendState::default());
         let (answer, outcome) = oneshot::channel();
         self.submit(EventLoopInput::Propose(Proposal {
@@ -537,6 +549,24 @@ impl Node {
         self.inner.common.digests.at(index)
     }
 
+    /// Waits until the event loop's queue has room for a proposal or a read. The call polls, because the waiters of the
+    /// channel itself would take every place that becomes free, and leave none for the messages of peers.
+    async fn wait_for_queue(&self, deadline: Instant) -> Result<(), NodeError> {
+        let events = &self.inner.events;
+        let has_room = || events.capacity() > EVENTS_RESERVED || events.is_closed();
+        if has_room() {
+            return Ok(());
+        }
+        let room = async {
+            let _turn = self.inner.queue_turn.acquire().await;
+            while !has_room() {
+                tokio::time::sleep(QUEUE_POLL_INTERVAL).await;
+            }
+        };
+        let room = Box::pin(timeout_at(deadline, room)).await;
+        room.ok_or(NodeError::TooManyRequests)
+    }
+
     pub(super) fn submit(&self, event: EventLoopInput) -> Result<(), NodeError> {
         self.inner
             .events
@@ -548,10 +578,16 @@ impl Node {
     }
 }
 
-fn permit(semaphore: &Semaphore) -> Result<SemaphorePermit<'_>, NodeError> {
-    semaphore
-        .try_acquire()
-        .map_err(|_| NodeError::TooManyRequests)
+async fn permit(
+    semaphore: &Semaphore,
+    deadline: Instant,
+) -> Result<SemaphorePermit<'_>, NodeError> {
+    if let Ok(permit) = semaphore.try_acquire() {
+        return Ok(permit);
+    }
+    let permit = Box::pin(timeout_at(deadline, semaphore.acquire())).await;
+    let permit = permit.and_then(Result::ok);
+    permit.ok_or(NodeError::TooManyRequests)
 }
 
 /// Awaits `future` until `deadline`, and returns `None` if the deadline passes first. This function replaces

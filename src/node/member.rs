@@ -41,7 +41,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 /// Maximum number of events in the event loop's input queue. Events pile up in the queue while the loop waits for the
-/// disk. Once the queue is full, further client calls are rejected.
+/// disk. Once the queue is nearly full, further proposals and reads wait.
 const EVENTS_WAITING_MAX: usize = 8192;
 
 /// Maximum total size of the uncommitted log entries, in bytes. While this size is exceeded, raft drops new proposals

@@ -7,7 +7,6 @@
 use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
-use super::limits;
 use super::token_validity::TokenValidity;
 use crate::audit::CredentialKind;
 use crate::credential::jwt::JwtClaims;
@@ -245,7 +244,6 @@ impl Api {
         if index <= newest.state.meta().applied_index {
             return Ok(Some(newest));
         }
-        let _waiter = limits::acquire(&self.limits.token_waiters, call.owner(), 1)?;
         let deadline = call.deadline();
         if index > self.node.read_index(deadline).await? {
             return Ok(None);

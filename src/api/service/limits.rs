@@ -5,13 +5,13 @@ use crate::node::NodeError;
 use crate::planted::{Bug, planted};
 use crate::platform::{OwnerSemaphores, Share, SharedLimit, scaled};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
 /// Size up to which a request reserves no memory. The number of calls on a connection bounds such requests.
 pub(in crate::api) const SMALL_REQUEST_BYTES_MAX: usize = 32 << 10;
 
-/// Size of all large requests that are being received or executed.
+/// Size of all large requests that are being received or executed, and of the writes that wait for their turn.
 const REQUEST_BYTES_MAX: usize = 512 << 20;
 
 /// The same for clients without a valid credential while auth is enabled, which cannot take memory from users.
@@ -20,17 +20,17 @@ const ANONYMOUS_REQUEST_BYTES_MAX: usize = 64 << 20;
 /// Both limits on request bytes have room for at least this many requests of `--max-request-bytes`.
 const LARGEST_REQUESTS_MIN: usize = 8;
 
-/// Writes that wait for their log entry to be applied.
-const WRITES_MAX: usize = 10_000;
+/// Writes on their way through the log, for the member and for one owner. Further writes wait.
+const WRITES_MAX: usize = 4096;
+const WRITES_PER_OWNER_MAX: usize = 2048;
+
+/// Estimated memory of a waiting call, without its request.
+const WAITING_CALL_BYTES: usize = 8 << 10;
 
 /// Size of one owner's writes that are on their way through the log. Further writes wait, so that the writes of others
-/// are not behind them. Small writes are bounded by [`WRITES_MAX`] instead.
+/// are not behind them. Small writes are bounded by [`WRITES_PER_OWNER_MAX`] instead.
 const PROPOSED_BYTES_PER_OWNER_MAX: usize = 8 << 20;
 const SMALL_WRITE_BYTES_MAX: usize = 1 << 10;
-
-/// Calls that wait for this member to apply the login that issued their token. A simple token contains the log index
-/// of its login, and a client can forge a high index.
-pub(in crate::api) const TOKEN_WAITERS_MAX: usize = 2048;
 
 /// Lease renewals in flight, for the member and for one owner. Further renewals wait.
 const RENEWALS_MAX: usize = 4096;
@@ -53,9 +53,9 @@ const BACKUPS_MAX: usize = 6;
 pub(super) struct ClientLimits {
     pub(super) request_bytes: Arc<SharedLimit<Owner>>,
     pub(super) anonymous_request_bytes: Arc<SharedLimit<Owner>>,
-    writes: Arc<SharedLimit<Owner>>,
+    writes: Arc<Semaphore>,
+    writes_by_owner: OwnerSemaphores<Owner>,
     proposed_bytes: OwnerSemaphores<Owner>,
-    pub(super) token_waiters: Arc<SharedLimit<Owner>>,
     pub(super) renewals: Semaphore,
     pub(super) renewals_by_owner: OwnerSemaphores<Owner>,
     pub(super) watch_bytes: Arc<SharedLimit<Owner>>,
@@ -73,9 +73,9 @@ impl ClientLimits {
         ClientLimits {
             request_bytes: request_bytes(REQUEST_BYTES_MAX),
             anonymous_request_bytes: request_bytes(ANONYMOUS_REQUEST_BYTES_MAX),
-            writes: SharedLimit::new(scaled(WRITES_MAX)),
+            writes: Arc::new(Semaphore::new(scaled(WRITES_MAX))),
+            writes_by_owner: OwnerSemaphores::new(scaled(WRITES_PER_OWNER_MAX)),
             proposed_bytes: OwnerSemaphores::new(scaled(PROPOSED_BYTES_PER_OWNER_MAX)),
-            token_waiters: SharedLimit::new(scaled(TOKEN_WAITERS_MAX)),
             renewals: Semaphore::new(scaled(RENEWALS_MAX)),
             renewals_by_owner: OwnerSemaphores::new(scaled(RENEWALS_PER_OWNER_MAX)),
             watch_bytes: SharedLimit::new(WATCH_BYTES_MAX),
@@ -95,17 +95,16 @@ impl ClientLimits {
                 "the limit on anonymous request bytes",
                 &self.anonymous_request_bytes,
             ),
-            ("the limit on writes", &self.writes),
-            (
-                "the limit on calls that wait for a token",
-                &self.token_waiters,
-            ),
             ("the limit on watches", &self.watch_bytes),
             ("the limit on administrators' backups", &self.admin_backups),
             ("the limit on other users' backups", &self.other_backups),
         ];
         let limits = limits.map(|(name, limit)| (name, Arc::clone(limit)));
-        move || Some(limits.iter().find(|(_, limit)| !limit.is_unused())?.0)
+        let (writes, writes_max) = (Arc::clone(&self.writes), scaled(WRITES_MAX));
+        move || match writes.available_permits() < writes_max {
+            true => Some("the limit on writes"),
+            false => Some(limits.iter().find(|(_, limit)| !limit.is_unused())?.0),
+        }
     }
 
     /// Waits until `owner` may propose a write of `bytes`. Keep the result until the write has been applied.
@@ -115,17 +114,37 @@ impl ClientLimits {
         bytes: usize,
         deadline: Instant,
     ) -> Result<impl Sized + use<>, NodeError> {
-        if bytes <= SMALL_WRITE_BYTES_MAX || planted(Bug::LargeWritesShareOneQueue) {
-            return Ok((acquire(&self.writes, owner, 1)?, None));
+        let take = |semaphore, count| self.take(semaphore, count, (&owner, bytes), deadline);
+        let mut room = None;
+        if bytes > SMALL_WRITE_BYTES_MAX && !planted(Bug::LargeWritesShareOneQueue) {
+            let bytes = bytes.min(scaled(PROPOSED_BYTES_PER_OWNER_MAX));
+            room = Some(take(self.proposed_bytes.of(owner.clone()), bytes).await?);
         }
-        let share = acquire(&self.writes, owner.clone(), 1)?;
-        let bytes = bytes.min(scaled(PROPOSED_BYTES_PER_OWNER_MAX));
-        let room = self
-            .proposed_bytes
-            .of(owner)
-            .acquire_many_owned(bytes.try_into().unwrap_or(u32::MAX));
-        let room = timeout(deadline.saturating_duration_since(Instant::now()), room).await;
-        Ok((share, room.map_err(|_| NodeError::TooManyRequests)?.ok()))
+        let own = take(self.writes_by_owner.of(owner.clone()), 1).await?;
+        Ok((room, own, take(Arc::clone(&self.writes), 1).await?))
+    }
+
+    /// Takes `count` permits for a request of `bytes`. While the request waits, it counts towards the limit on memory.
+    async fn take(
+        &self,
+        semaphore: Arc<Semaphore>,
+        count: usize,
+        (owner, bytes): (&Owner, usize),
+        deadline: Instant,
+    ) -> Result<OwnedSemaphorePermit, NodeError> {
+        let count = count.try_into().unwrap_or(u32::MAX);
+        if let Ok(permit) = Arc::clone(&semaphore).try_acquire_many_owned(count) {
+            return Ok(permit);
+        }
+        // A large request has reserved its own size already.
+        let unreserved = Some(bytes).filter(|bytes| *bytes <= SMALL_REQUEST_BYTES_MAX);
+        let memory = WAITING_CALL_BYTES + unreserved.unwrap_or(0);
+        let _memory = acquire(&self.request_bytes, owner.clone(), memory)?;
+        let left = deadline.saturating_duration_since(Instant::now());
+        // The box keeps the future of a write that does not wait small.
+        let permit = Box::pin(timeout(left, semaphore.acquire_many_owned(count))).await;
+        let permit = permit.ok().and_then(Result::ok);
+        permit.ok_or(NodeError::TooManyRequests)
     }
 }
 

@@ -152,6 +152,7 @@ fn lease_is_renewed_while_its_user_is_at_the_limit_on_writes() {
             }
         };
         let (refused, ()) = tokio::join!(join_all((0..50).map(flood)), renewals);
-        assert!(refused.iter().sum::<u32>() > 0);
+        // The writes beyond the limit wait for their turn.
+        assert_eq!(refused.iter().sum::<u32>(), 0);
     });
 }

@@ -1,7 +1,6 @@
 //! Tests of tokens on lagging members, and of the limit on calls that wait for such a member to catch up.
 
 use super::test_cluster::{error_code_and_text, simulate};
-use crate::api::service::limits::TOKEN_WAITERS_MAX;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -63,31 +62,24 @@ fn unverifiable_token_gets_status_unavailable_on_an_isolated_member() {
 }
 
 #[test]
-fn lagging_member_rejects_calls_when_too_many_await_token_validation() {
+fn lagging_member_serves_a_burst_of_calls_with_a_token_that_it_has_yet_to_apply() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         cluster.isolate(2);
+        tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+        let token = cluster.client(0).login("root", "rootpw").await.unwrap();
         let mut calls = Vec::new();
         for _ in 0..3 {
-            let client = cluster.client(2).with("token", "aaaaaaaaaaaaaaaa.1000000");
+            let client = cluster.client(2).with("token", &token);
             for _ in 0..1_000 {
                 let client = client.clone();
                 calls.push(tokio::spawn(async move { client.get("foo", true).await }));
             }
         }
-        let (mut waited, mut rejected) = (0, 0);
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        cluster.heal(2);
         for call in calls {
-            match error_code_and_text(&call.await.unwrap()) {
-                Some((2, "etcdserver: too many requests")) => rejected += 1,
-                Some((14, _)) => waited += 1,
-                other => panic!("{other:?}"),
-            }
+            assert_eq!(error_code_and_text(&call.await.unwrap()), None);
         }
-        assert_eq!(waited + rejected, 3_000);
-        // The connections leave room for the calls of another one.
-        assert!(
-            (1_000..TOKEN_WAITERS_MAX - 100).contains(&waited),
-            "{waited}"
-        );
     });
 }
