@@ -15,6 +15,8 @@ struct Usage<K> {
     free: usize,
     /// Multiple of `free` that one owner may hold.
     factor: usize,
+    /// As long as this much stays free, an owner may hold any amount.
+    reserve: usize,
     held: BTreeMap<K, usize>,
 }
 
@@ -42,8 +44,16 @@ impl<K: Ord> SharedLimit<K> {
             capacity,
             free: capacity,
             factor,
+            reserve: capacity,
             held: BTreeMap::new(),
         })))
+    }
+
+    /// Creates a limit of which an owner may take all but an eighth. The usual rule applies only to that rest.
+    pub(crate) fn with_reserve(capacity: usize) -> Arc<SharedLimit<K>> {
+        let limit = SharedLimit::new(capacity);
+        lock(&limit.0).reserve = capacity / 8;
+        limit
     }
 
     /// Whether every share has been released.
@@ -63,7 +73,8 @@ impl<K: Ord> SharedLimit<K> {
             Entry::Occupied(held) if !planted(Bug::LimitsNotShared) => *held.get(),
             _ => 0,
         };
-        if amount > usage.free || held + amount > usage.free.saturating_mul(usage.factor) {
+        let is_plentiful = usage.free.checked_sub(amount)? >= usage.reserve;
+        if !is_plentiful && held + amount > usage.free.saturating_mul(usage.factor) {
             return None;
         }
         *entry.or_default() += amount;
@@ -144,6 +155,14 @@ mod tests {
         assert!(limit.is_unused());
         assert!(limit.try_acquire("a", 65).is_none());
         assert!(limit.try_acquire("a", 64).is_some());
+    }
+
+    #[test]
+    fn first_owner_gets_all_but_the_reserve_and_later_ones_share_that() {
+        let limit = SharedLimit::with_reserve(64);
+        let take_all = |owner| Vec::from_iter(std::iter::from_fn(|| limit.try_acquire(owner, 1)));
+        let shares = [take_all("a"), take_all("b"), take_all("c")];
+        assert_eq!(shares.each_ref().map(Vec::len), [56, 4, 2]);
     }
 
     #[test]

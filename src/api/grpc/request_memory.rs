@@ -66,17 +66,23 @@ impl RequestMemory {
     /// Raises the reservation to at least `bytes`. Like a buffer, it at least doubles when it grows.
     pub(in crate::api) fn reserve(&mut self, bytes: usize) -> Result<(), Status> {
         let held = self.share.as_ref().map_or(0, Share::amount);
-        if bytes > held {
-            self.share = None;
-            let token = self.token.as_ref().map(token_text);
-            let (credentials, bytes) = ((token, self.certificate.as_ref()), bytes.max(2 * held));
-            let reserved = self
-                .api
-                .reserve_request(credentials, self.connection, bytes);
-            let reserved = reserved.map_err(|error| status::status(&error, ""));
-            self.rejection = reserved.as_ref().err().cloned();
-            self.share = reserved?;
+        match bytes > held {
+            true => self.reserve_exact(bytes.max(2 * held)),
+            false => Ok(()),
         }
+    }
+
+    /// Replaces the reservation by one of `bytes`.
+    fn reserve_exact(&mut self, bytes: usize) -> Result<(), Status> {
+        self.share = None;
+        let token = self.token.as_ref().map(token_text);
+        let credentials = (token, self.certificate.as_ref());
+        let reserved = self
+            .api
+            .reserve_request(credentials, self.connection, bytes);
+        let reserved = reserved.map_err(|error| status::status(&error, ""));
+        self.rejection = reserved.as_ref().err().cloned();
+        self.share = reserved?;
         Ok(())
     }
 }
@@ -89,8 +95,9 @@ pub(super) struct CallMemory(Arc<Mutex<(RequestMemory, usize)>>);
 impl CallMemory {
     /// Reserves `bytes` more than the request's message.
     pub(super) fn add(&self, bytes: usize) -> Result<(), Status> {
-        let total = self.bytes() + bytes;
-        self.reserve(total)
+        let (memory, size) = &mut *self.lock();
+        *size += bytes;
+        memory.reserve_exact(*size)
     }
 
     pub(super) fn bytes(&self) -> usize {

@@ -69,7 +69,7 @@ pub(super) struct ClientLimits {
 impl ClientLimits {
     pub(super) fn new(max_request_bytes: usize) -> ClientLimits {
         let bytes_min = max_request_bytes.saturating_mul(LARGEST_REQUESTS_MIN);
-        let request_bytes = |bytes| SharedLimit::new(scaled(bytes).max(bytes_min));
+        let request_bytes = |bytes| SharedLimit::with_reserve(scaled(bytes).max(bytes_min));
         ClientLimits {
             request_bytes: request_bytes(REQUEST_BYTES_MAX),
             anonymous_request_bytes: request_bytes(ANONYMOUS_REQUEST_BYTES_MAX),
@@ -78,7 +78,7 @@ impl ClientLimits {
             proposed_bytes: OwnerSemaphores::new(scaled(PROPOSED_BYTES_PER_OWNER_MAX)),
             renewals: Semaphore::new(scaled(RENEWALS_MAX)),
             renewals_by_owner: OwnerSemaphores::new(scaled(RENEWALS_PER_OWNER_MAX)),
-            watch_bytes: SharedLimit::new(WATCH_BYTES_MAX),
+            watch_bytes: SharedLimit::with_reserve(WATCH_BYTES_MAX),
             large_reads: Semaphore::new(LARGE_READS_MAX),
             large_reads_by_owner: OwnerSemaphores::new(LARGE_READS_PER_OWNER_MAX),
             watch_scans: SharedLimit::new(WATCH_SCANS_MAX),
