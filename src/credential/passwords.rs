@@ -6,16 +6,14 @@
 #[cfg(simulated)]
 use super::bcrypt_cache as algorithm;
 use crate::planted::{Bug, planted};
-use crate::platform::{
-    ConnectionId, OwnerSemaphores, WAITING_PER_WORKER_MAX, WorkerPool, WorkerPoolError,
-};
+use crate::platform::{ConnectionId, OwnerSemaphores, WorkerPool, WorkerPoolError};
 use crate::state::PasswordHash;
 #[cfg(not(simulated))]
 use bcrypt as algorithm;
 use bytes::Bytes;
 use std::fmt;
 use std::sync::Arc;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 /// Lowest cost factor that bcrypt allows. At this cost, hashing one password takes about a millisecond.
 const LOWEST_COST: u32 = 4;
@@ -86,9 +84,8 @@ struct PasswordHasherInner {
     /// missing or invalid hash during a password check.
     cost: u32,
     workers: WorkerPool,
-    /// Limits the jobs of one connection.
-    jobs: OwnerSemaphores<ConnectionId>,
-    /// Admits one job for each worker from a connection to the pool's queue. The others wait here.
+    /// Admits one job for each worker from a connection to the pool's queue. The others wait here, bounded by
+    /// the number of calls on a connection.
     turns: OwnerSemaphores<ConnectionId>,
     /// Dummy bcrypt hash that is used when a user has no valid password hash. Checking the password against it takes as
     /// long as a real check, so the timing reveals nothing about the user. The hash has the configured cost, and no
@@ -110,7 +107,6 @@ impl PasswordHasher {
             shared: Arc::new(PasswordHasherInner {
                 cost,
                 workers: WorkerPool::new(workers),
-                jobs: OwnerSemaphores::new(workers.saturating_mul(1 + WAITING_PER_WORKER_MAX)),
                 turns: OwnerSemaphores::new(workers),
                 dummy_hash: decoy,
             }),
@@ -131,11 +127,8 @@ impl PasswordHasher {
         if planted(Bug::LoginsShareOneQueue) {
             return self.shared.workers.run(deadline, job).await;
         }
-        let admitted = self.shared.jobs.of(self.connection).try_acquire_owned();
-        let _admitted = admitted.map_err(|_| WorkerPoolError::TooMany)?;
-        let turn = self.shared.turns.of(self.connection).acquire_owned();
-        let turn = timeout(deadline.saturating_duration_since(Instant::now()), turn).await;
-        let _turn = turn.map_err(|_| WorkerPoolError::Timeout)?;
+        let turns = self.shared.turns.of(self.connection);
+        let _turn = self.shared.workers.wait_for(turns, deadline).await?;
         self.shared.workers.run(deadline, job).await
     }
 

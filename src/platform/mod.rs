@@ -101,7 +101,6 @@ pub(crate) use shared_limit::{OwnerSemaphores, Share, SharedLimit};
 #[cfg(all(test, simulated))]
 pub(crate) use tests::simulate;
 pub(crate) use time::SingleTimerSleep;
-pub(crate) use workers::WAITING_PER_WORKER_MAX;
 
 #[doc(hidden)]
 pub use crate::deprecated::platform::*;

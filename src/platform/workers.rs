@@ -5,12 +5,17 @@
 //! matches the job's real duration. Other events thus have as much time to race with the job as in reality.
 
 use std::sync::Arc;
-use tokio::sync::Semaphore;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
-/// Maximum number of callers that may wait, per worker in the pool. A worker finishes about a dozen jobs per second.
-/// With a longer queue, the last caller would reach the request timeout of seven seconds before its job had finished.
-pub(crate) const WAITING_PER_WORKER_MAX: usize = 64;
+/// Maximum number of callers that may wait. It only bounds their memory: how many can be served in time depends on the
+/// duration of the jobs.
+const WAITING_MAX: usize = 16_384;
+
+/// Time that a caller needs after its job, for example to commit a login.
+const FOLLOW_UP_TIME: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy)]
 enum ThreadPriority {
@@ -42,6 +47,8 @@ pub struct WorkerPool {
     threads: imp::WorkerThreads,
     /// The one worker at normal priority, and a permit that it is free.
     normal: (imp::WorkerThreads, Arc<Semaphore>),
+    /// Duration of the latest job, in microseconds.
+    job_micros: AtomicU64,
 }
 
 impl WorkerPool {
@@ -49,7 +56,7 @@ impl WorkerPool {
     pub fn new(workers: usize) -> WorkerPool {
         let workers = workers.max(1);
         let callers = workers
-            .saturating_mul(1 + WAITING_PER_WORKER_MAX)
+            .saturating_add(WAITING_MAX)
             .min(Semaphore::MAX_PERMITS);
         WorkerPool {
             workers: Arc::new(Semaphore::new(workers.min(Semaphore::MAX_PERMITS))),
@@ -59,14 +66,15 @@ impl WorkerPool {
                 imp::WorkerThreads::new(ThreadPriority::Normal),
                 Arc::new(Semaphore::new(1)),
             ),
+            job_micros: AtomicU64::new(0),
         }
     }
 
     /// Runs `job` on a worker.
     ///
     /// # Errors
-    /// Returns [`WorkerPoolError::TooMany`] if too many callers are waiting, and [`WorkerPoolError::Timeout`] if the job has not
-    /// finished by `deadline`.
+    /// Returns [`WorkerPoolError::TooMany`] if too many callers are waiting, and [`WorkerPoolError::Timeout`] if the job cannot
+    /// finish by `deadline`.
     pub async fn run<T: Send + 'static>(
         &self,
         deadline: Instant,
@@ -76,10 +84,9 @@ impl WorkerPool {
             .callers
             .try_acquire()
             .map_err(|_| WorkerPoolError::TooMany)?;
-        let workers = Arc::clone(&self.workers);
+        let worker = self.wait_for(Arc::clone(&self.workers), deadline).await?;
         let done = async {
-            let worker = workers.acquire_owned().await;
-            let worker = worker.map_err(|error| WorkerPoolError::Died(error.to_string()))?;
+            let start = Instant::now();
             imp::simulate_job_time().await;
             let normal = Arc::clone(&self.normal.1).try_acquire_owned().ok();
             let threads = normal.as_ref().map_or(&self.threads, |_| &self.normal.0);
@@ -89,12 +96,30 @@ impl WorkerPool {
                 drop((normal, worker));
                 done
             };
-            threads.run(work).await
+            let done = threads.run(work).await;
+            let micros = u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX);
+            self.job_micros.store(micros, Ordering::Relaxed);
+            done
         };
         let left = deadline.saturating_duration_since(Instant::now());
         timeout(left, done)
             .await
             .map_err(|_| WorkerPoolError::Timeout)?
+    }
+
+    /// Waits for a permit of `queue`, for as long as a job could still finish by `deadline`. If callers waited until
+    /// the deadline itself, a lasting overload would start every job too late, and none would succeed.
+    pub(crate) async fn wait_for(
+        &self,
+        queue: Arc<Semaphore>,
+        deadline: Instant,
+    ) -> Result<OwnedSemaphorePermit, WorkerPoolError> {
+        let job = Duration::from_micros(self.job_micros.load(Ordering::Relaxed));
+        let left = deadline.saturating_duration_since(Instant::now());
+        let left = left.saturating_sub(2 * job + FOLLOW_UP_TIME);
+        let permit = timeout(left, queue.acquire_owned()).await;
+        let permit = permit.map_err(|_| WorkerPoolError::Timeout)?;
+        permit.map_err(|error| WorkerPoolError::Died(error.to_string()))
     }
 }
 
@@ -206,7 +231,6 @@ mod imp {
 mod tests {
     use super::*;
     use std::pin::Pin;
-    use std::time::Duration;
 
     /// Runs `test` on the runtime of this build, real or simulated.
     fn block_on(test: impl Future<Output = ()> + 'static) {
@@ -227,7 +251,7 @@ mod tests {
         block_on(async {
             let pool = WorkerPool::new(1);
             let deadline = Instant::now() + Duration::from_secs(60);
-            let all = u32::try_from(1 + WAITING_PER_WORKER_MAX).unwrap();
+            let all = u32::try_from(1 + WAITING_MAX).unwrap();
             let all_permits = pool.callers.try_acquire_many(all).unwrap();
             assert_eq!(
                 pool.run(deadline, || 7).await,
@@ -253,6 +277,23 @@ mod tests {
             };
             let results = futures_util::future::join(job(), job()).await;
             assert_eq!(results, (Ok(niceness()), Ok(niceness().max(10))));
+        });
+    }
+
+    #[cfg(simulated)]
+    #[test]
+    fn lasting_overload_leaves_most_of_the_capacity_for_jobs_that_finish_in_time() {
+        block_on(async {
+            let (pool, start) = (WorkerPool::new(1), Instant::now());
+            // For a minute, jobs of 100 ms arrive every 20 ms.
+            let job = async |number: u32| {
+                tokio::time::sleep_until(start + number * Duration::from_millis(20)).await;
+                let deadline = Instant::now() + Duration::from_secs(7);
+                pool.run(deadline, || ()).await
+            };
+            let results = futures_util::future::join_all((0..3_000).map(job)).await;
+            let finished = results.iter().flatten().count();
+            assert!(finished > 550, "{finished}");
         });
     }
 
