@@ -8,6 +8,7 @@
 
 mod queue;
 mod range_index;
+mod self_check;
 
 pub use queue::WatchUpdate;
 
@@ -19,11 +20,11 @@ use crate::state::{
     UserName, Version,
 };
 use crate::tuning;
-use queue::WatchQueue;
+use queue::{SHARED_BYTES_MIN, WatchQueue};
 use range_index::RangeIndex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use tokio::sync::Notify;
 
 /// Effects of one applied log entry that are relevant to watches.
@@ -91,6 +92,8 @@ struct RegisteredWatchStream {
     wakes_on_auth_change: bool,
     /// Size of the changes that are queued for the stream's watches.
     queued_bytes: usize,
+    /// The latest large change that was queued for one of the watches, with the size of its key and value.
+    newest_shared: Option<(KvRevision, Weak<usize>)>,
 }
 
 /// Signals from the event loop to the task that serves one watch stream. They consist of a wake-up notification and a
@@ -183,6 +186,7 @@ impl OpenWatches {
             last_fetched: 0,
             wakes_on_auth_change: false,
             queued_bytes: 0,
+            newest_shared: None,
         };
         registry.streams.insert(number, stream);
         drop(registry);
@@ -200,49 +204,6 @@ impl OpenWatches {
             && registry.by_range.is_empty()
             && registry.by_user.is_empty()
             && registry.queued_bytes == 0
-    }
-
-    /// Asserts that the sizes and indexes of the registry equal a recount.
-    pub(super) fn assert_consistent(&self) {
-        let registry = self.lock();
-        let bytes = |number: &u64| registry.watches[number].queue.bytes();
-        for stream in registry.streams.values() {
-            assert!(
-                stream.ready.is_subset(&stream.watches),
-                "only open watches have updates"
-            );
-            let sum: usize = stream.watches.iter().map(bytes).sum();
-            assert_eq!(
-                stream.queued_bytes, sum,
-                "a stream's size must be that of its queues"
-            );
-            for number in stream.watches.difference(&stream.ready) {
-                assert_eq!(
-                    bytes(number),
-                    0,
-                    "a stream must know of every queued change"
-                );
-            }
-        }
-        let sum: usize = registry.watches.keys().map(bytes).sum();
-        assert_eq!(
-            registry.queued_bytes, sum,
-            "the total size must be that of all queues"
-        );
-        let indexed: usize = registry.by_user.values().map(BTreeSet::len).sum();
-        assert_eq!(
-            indexed,
-            registry.watches.len(),
-            "each watch must be indexed by its user"
-        );
-        let mut entries = Vec::new();
-        registry.by_range.assert_consistent(&mut entries);
-        let indexed = BTreeSet::from_iter(entries.iter().map(|(_, number)| number));
-        let mut watches = registry.watches.iter();
-        assert!(
-            watches.all(|(id, watch)| indexed.contains(id) || !watch.queue.accepts_changes()),
-            "each watch that accepts changes must be indexed by its range"
-        );
     }
 
     /// Returns the current counts of streams, watches and queued changes.
@@ -312,19 +273,30 @@ impl WatchRegistry {
             true => tuning::watch_stream_bytes(),
             false => tuning::watch_reserved_bytes(),
         };
-        let has_room = stream.queued_bytes < limit || planted(Bug::WatchQueuesUnlimited);
+        let newest = stream.newest_shared.as_ref();
+        let shared = newest.and_then(|(newest, size)| (*newest == at).then(|| size.upgrade())?);
+        let has_room =
+            stream.queued_bytes < limit || shared.is_some() || planted(Bug::WatchQueuesUnlimited);
         let before = watch.queue.bytes();
         if watch.queue.push(at, record, has_room) {
-            let added = watch.queue.bytes() - before;
+            let mut added = watch.queue.bytes() - before;
             assert!(
                 !cfg!(simulated)
                     || added == 0
+                    || shared.is_some()
                     || stream.queued_bytes < tuning::watch_reserved_bytes()
                     || stream.queued_bytes < tuning::watch_stream_bytes()
                         && self.queued_bytes < tuning::watch_member_bytes()
                     || planted(Bug::WatchQueuesUnlimited),
                 "beyond its reserve, a stream may grow only within its own and the member's limit"
             );
+            let bytes = record.key.len() + record.value.len();
+            if added > 0 && bytes >= SHARED_BYTES_MIN {
+                added -= shared.as_deref().unwrap_or(&0);
+                let size = shared.unwrap_or_else(|| Arc::new(bytes));
+                stream.newest_shared = Some((at, Arc::downgrade(&size)));
+                watch.queue.share_newest(size);
+            }
             stream.queued_bytes += added;
             self.queued_bytes += added;
             stream.mark_ready(number);
@@ -395,11 +367,11 @@ impl WatchRegistry {
     }
 
     fn close(&mut self, number: u64) {
-        let Some(watch) = self.watches.remove(&number) else {
+        let Some(mut watch) = self.watches.remove(&number) else {
             return;
         };
         self.by_range.remove(&watch.range, number);
-        self.release(watch.stream, watch.queue.bytes());
+        self.release(watch.stream, watch.queue.release());
         let user = user_of(&watch.caller);
         if let Some(others) = self.by_user.get_mut(&user) {
             others.remove(&number);
@@ -521,7 +493,7 @@ impl WatchStream {
         stream.last_fetched = number;
         let view = Arc::clone(&registry.view);
         let queue = &mut registry.watches.get_mut(&number)?.queue;
-        let (bytes, update) = (queue.bytes(), queue.take(view));
+        let (bytes, update) = (queue.release(), queue.take(view));
         registry.release(self.id, bytes);
         Some((number, update))
     }

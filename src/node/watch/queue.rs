@@ -5,6 +5,7 @@ use crate::node::ReadView;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, KvRecord, KvRevision};
 use crate::tuning;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Maximum total size of the changes queued for one watch, in bytes.
@@ -12,6 +13,10 @@ const BYTES_MAX: usize = 1 << 20;
 
 /// Memory of a queued change apart from its key and value.
 const CHANGE_BYTES: usize = size_of::<(KvRevision, KvRecord)>();
+
+/// Size of its key and value from which a change counts only once for all watches of a stream, which share its memory.
+/// For a smaller one, tracking that would cost more than it saves.
+pub(super) const SHARED_BYTES_MIN: usize = 1 << 10;
 
 fn queued_size(record: &KvRecord) -> usize {
     CHANGE_BYTES + record.key.len() + record.value.len()
@@ -37,6 +42,8 @@ pub struct WatchUpdate {
 pub(super) struct WatchQueue {
     changes: Vec<(KvRevision, KvRecord)>,
     bytes: usize,
+    /// Sizes of the large keys and values within `bytes`. Other watches of the stream hold the same `Arc`s.
+    shared: Vec<Arc<usize>>,
     /// Start revision of the watch. Earlier changes are skipped.
     from: i64,
     /// Revision of the first change that the watch has missed because it fell behind. The watch must read this change
@@ -120,6 +127,31 @@ impl WatchQueue {
     /// Returns the size of all changes that were queued since the last [`WatchQueue::take`].
     pub(super) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Records that the key and value of the newest change, of `size` bytes, are shared with other watches.
+    pub(super) fn share_newest(&mut self, size: Arc<usize>) {
+        self.shared.push(size);
+    }
+
+    /// Gives up the shared keys and values, and returns the bytes that emptying the queue frees.
+    pub(super) fn release(&mut self) -> usize {
+        let kept_by_others = |size| Arc::try_unwrap(size).map_or_else(|size| *size, |_| 0);
+        let shared = std::mem::take(&mut self.shared);
+        self.bytes - shared.into_iter().map(kept_by_others).sum::<usize>()
+    }
+
+    /// Returns the size of `queues`, in which a shared key and value count once.
+    pub(super) fn total_bytes<'q>(queues: impl Iterator<Item = &'q WatchQueue>) -> usize {
+        let (mut seen, mut total) = (BTreeSet::new(), 0);
+        for queue in queues {
+            let repeated = queue
+                .shared
+                .iter()
+                .filter(|size| !seen.insert(Arc::as_ptr(size)));
+            total += queue.bytes - repeated.map(|size| **size).sum::<usize>();
+        }
+        total
     }
 
     pub(super) fn len(&self) -> usize {

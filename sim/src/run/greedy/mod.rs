@@ -39,9 +39,6 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// `docs/server.md`: a backup ends "if its client does not read for 60 s".
 const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Bytes of events that a simulated member queues for all streams. Each stream may exceed it by one event.
-const QUEUED_EVENT_BYTES_MAX: usize = 4 << 10;
-
 struct GreedyRun {
     spec: GreedySpec,
     members: Members,
@@ -205,12 +202,13 @@ impl GreedyRun {
                 .find_map(|line| line.strip_prefix(name)?.trim().parse::<usize>().ok());
             value.ok_or_else(|| format!("n{member} did not report {name}"))
         };
-        let queued = gauge("etcd_debugging_mvcc_pending_events_total")? * WATCHED_VALUE_BYTES;
-        let limit = QUEUED_EVENT_BYTES_MAX
-            + gauge("etcd_debugging_mvcc_watch_stream_total")? * WATCHED_VALUE_BYTES;
-        if queued > limit {
+        // One event exceeds the limit of a simulated stream, so the watches of a stream can hold only the one that they
+        // share.
+        let queued = gauge("etcd_debugging_mvcc_pending_events_total")?;
+        let watches = gauge("etcd_debugging_mvcc_watcher_total")?;
+        if queued > watches {
             return Err(format!(
-                "n{member} has queued {queued} bytes of events, above its limit of {limit}"
+                "n{member} has queued {queued} events of {WATCHED_VALUE_BYTES} bytes for {watches} watches, above its limit"
             ));
         }
         Ok(())
