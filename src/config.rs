@@ -73,8 +73,11 @@ pub struct ClientConnectionConfig {
 ///
 /// If a client disappears without closing its connection, keepalive pings detect this, and the client's calls are
 /// cancelled within 30 seconds. etcd has the same ping timeout, but waits two hours before it sends a ping.
+///
+/// etcd does not limit the calls of a connection. h2 closes a connection on which more than about 8,000 small messages
+/// are unread, so a burst of more calls has to wait in the client.
 pub const CLIENT_RULES: ClientConnectionConfig = ClientConnectionConfig {
-    calls_max: 1_000,
+    calls_max: 8_000,
     pings: Some((Duration::from_secs(10), Duration::from_secs(20))),
 };
 

@@ -95,7 +95,7 @@ pub(crate) use cost::{charge_reads, charge_rows, scaled, wait_for_reads};
 pub(crate) use disk::{AppendFile, DataFile, OverlayFile, ReplacedFileSpace};
 pub(crate) use hangup::HangupSignal;
 pub(crate) use memory::{drop_in_background, release_memory};
-pub(crate) use net::{ClientAddress, ConnectionId, ConnectionLimit};
+pub(crate) use net::{ClientAddress, ConnectionId, ConnectionLimit, ExtraCall};
 pub(crate) use net::{bind_unix, within_deadline};
 pub(crate) use shared_limit::{OwnerSemaphores, Share, SharedLimit};
 #[cfg(all(test, simulated))]

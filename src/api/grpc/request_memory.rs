@@ -9,7 +9,7 @@ use crate::api::service::Api;
 use crate::api::service::limits::SMALL_REQUEST_BYTES_MAX;
 use crate::api::service::owner::Owner;
 use crate::pb::etcdserverpb as pb;
-use crate::platform::{CommonName, ConnectionId, Share};
+use crate::platform::{CommonName, ConnectionId, ExtraCall, Share};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{Extensions, HeaderMap, HeaderValue, Request};
@@ -42,6 +42,7 @@ pub(in crate::api) struct RequestMemory {
     token: Option<HeaderValue>,
     certificate: Option<CommonName>,
     connection: ConnectionId,
+    extra: Option<ExtraCall>,
     share: Option<Share<Owner>>,
     /// The error of a failed reservation.
     pub(in crate::api) rejection: Option<Status>,
@@ -58,6 +59,7 @@ impl RequestMemory {
             token: token_header(headers).cloned(),
             certificate: extensions.get().cloned(),
             connection: ConnectionId::of(extensions),
+            extra: extensions.get().copied(),
             share: None,
             rejection: None,
         }
@@ -66,14 +68,22 @@ impl RequestMemory {
     /// Raises the reservation to at least `bytes`. Like a buffer, it at least doubles when it grows.
     pub(in crate::api) fn reserve(&mut self, bytes: usize) -> Result<(), Status> {
         let held = self.share.as_ref().map_or(0, Share::amount);
+        let held = held.saturating_sub(self.extra.map_or(0, |call| call.header_bytes));
         match bytes > held {
             true => self.reserve_exact(bytes.max(2 * held)),
             false => Ok(()),
         }
     }
 
-    /// Replaces the reservation by one of `bytes`.
+    /// Replaces the reservation by one for a request of `bytes`, unless that is small.
     fn reserve_exact(&mut self, bytes: usize) -> Result<(), Status> {
+        let (bytes, small_bytes_max) = match self.extra {
+            Some(call) => (bytes + call.header_bytes, ExtraCall::UNRESERVED_BYTES_MAX),
+            None => (bytes, SMALL_REQUEST_BYTES_MAX),
+        };
+        if bytes <= small_bytes_max {
+            return Ok(());
+        }
         self.share = None;
         let token = self.token.as_ref().map(token_text);
         let credentials = (token, self.certificate.as_ref());
@@ -82,7 +92,7 @@ impl RequestMemory {
             .reserve_request(credentials, self.connection, bytes);
         let reserved = reserved.map_err(|error| status::status(&error, ""));
         self.rejection = reserved.as_ref().err().cloned();
-        self.share = reserved?;
+        self.share = Some(reserved?);
         Ok(())
     }
 }
@@ -169,13 +179,15 @@ impl<S: Service<Request<ReservingBody>>> Service<Request<Body>> for ReservingSer
 
     fn call(&mut self, mut request: Request<Body>) -> S::Future {
         let api = Arc::clone(&self.api);
-        let memory = RequestMemory::new(api, request.headers(), request.extensions());
+        let mut memory = RequestMemory::new(api, request.headers(), request.extensions());
+        let rejection = memory.reserve_exact(0).err();
         let memory = CallMemory(Arc::new(Mutex::new((memory, 0))));
         request.extensions_mut().insert(memory.clone());
         let has_one_message = !STREAMING_PATHS.contains(&request.uri().path());
         self.service.call(request.map(|body| ReservingBody {
             body,
             memory,
+            rejection,
             message_bytes_max: self.message_bytes_max,
             messages: MessageBoundaries::default(),
             has_one_message,
@@ -190,6 +202,8 @@ impl<S: Service<Request<ReservingBody>>> Service<Request<Body>> for ReservingSer
 pub(super) struct ReservingBody {
     body: Body,
     memory: CallMemory,
+    /// The error to report first, if there is no room for the request's headers.
+    rejection: Option<Status>,
     message_bytes_max: usize,
     messages: MessageBoundaries,
     has_one_message: bool,
@@ -225,6 +239,9 @@ impl hyper::body::Body for ReservingBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let this = self.get_mut();
+        if let Some(rejection) = this.rejection.take() {
+            return Poll::Ready(Some(Err(rejection)));
+        }
         while !this.has_ended {
             let Poll::Ready(frame) = Pin::new(&mut this.body).poll_frame(context) else {
                 return this.poll_idle(context).map(|timeout| Some(Err(timeout)));

@@ -7,7 +7,7 @@
 use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
-use super::limits::{SMALL_REQUEST_BYTES_MAX, acquire};
+use super::limits::acquire;
 use super::owner::Owner;
 use crate::credential::simple_token;
 use crate::node::NodeError;
@@ -43,7 +43,7 @@ impl Api {
         Ok(())
     }
 
-    /// Reserves memory for a request of `bytes`, unless it is small.
+    /// Reserves memory for a request of `bytes`.
     ///
     /// The credentials only select the limit and the owner. They are looked up on the local state and authorise nothing.
     pub(in crate::api) fn reserve_request(
@@ -51,10 +51,7 @@ impl Api {
         (token, certificate): (Option<&str>, Option<&CommonName>),
         connection: ConnectionId,
         bytes: usize,
-    ) -> Result<Option<Share<Owner>>, ApiError> {
-        if bytes <= SMALL_REQUEST_BYTES_MAX {
-            return Ok(None);
-        }
+    ) -> Result<Share<Owner>, ApiError> {
         let state = &self.node.view().state;
         let mut may_be_new = token.is_none();
         let user = match (token, &self.jwt) {
@@ -80,7 +77,7 @@ impl Api {
         match acquire(limit, Owner::new(user, connection), bytes) {
             // This error makes a client whose token has expired log in again.
             Err(_) if is_anonymous && !may_be_new => Err(ApplyError::InvalidAuthToken.into()),
-            share => Ok(Some(share?)),
+            share => Ok(share?),
         }
     }
 

@@ -38,6 +38,7 @@ pub(super) fn record(cause: &str) {
     });
 }
 
+#[derive(Clone)]
 pub(super) struct ProtocolErrorLog {
     pub(super) peer: SocketAddr,
     /// The rate limit, which all connections of a listener share.
@@ -49,6 +50,14 @@ impl ProtocolErrorLog {
         let key = format!("{} {cause}", self.peer.ip());
         if let Some(suppressed) = self.limit.admit(key, Instant::now()) {
             tracing::warn!(peer = %self.peer, cause, suppressed, "HTTP protocol error");
+        }
+    }
+
+    pub(super) fn warn_about_full_connection(&self, calls: u32) {
+        let key = format!("{} is full", self.peer.ip());
+        if let Some(suppressed) = self.limit.admit(key, Instant::now()) {
+            let text = "a connection has reached --max-concurrent-streams; its further calls wait in the client";
+            tracing::warn!(peer = %self.peer, calls, suppressed, "{text}");
         }
     }
 

@@ -5,11 +5,12 @@
 
 use super::client_address::ClientAddress;
 use super::deadline::{grpc_timeout, within_deadline};
+use super::extra_call::ExtraCall;
 use super::tls::CommonName;
 use crate::platform::Clock;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use http::{HeaderValue, Request, Response, header::DATE};
+use http::{HeaderValue, Request, Response, StatusCode, header::DATE};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -99,6 +100,13 @@ impl RequestRouter {
             request.extensions_mut().insert(name.clone());
         }
         let Some(handler) = self.handler(request.uri().path()) else {
+            // Only gRPC calls can reserve memory for their headers.
+            let extra = request.extensions().get::<ExtraCall>();
+            if extra.is_some_and(|call| call.header_bytes > ExtraCall::UNRESERVED_BYTES_MAX) {
+                let mut response = Response::new(Body::empty());
+                *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
+                return Box::pin(async { Ok(with_date(response)) });
+            }
             let response = self.0.fallback.clone().oneshot(request);
             return Box::pin(async { Ok(with_date(response.await?.map(Body::new))) });
         };
@@ -162,6 +170,20 @@ mod tests {
                 .unwrap()
                 .unwrap();
             assert_eq!(response.headers().contains_key(DATE), has_date);
+        }
+    }
+
+    #[test]
+    fn large_headers_outside_grpc_are_rejected_only_beside_a_thousand_open_calls() {
+        for (open_calls, bytes, status) in
+            [(999, 9_000, 200), (1_000, 7_000, 200), (1_000, 9_000, 429)]
+        {
+            let request = Request::get("/health").header("padding", "x".repeat(bytes));
+            let mut request = request.body(Body::empty()).unwrap();
+            ExtraCall::mark(&mut request, open_calls);
+            let response = RequestRouter::default().route(request);
+            let response = futures_util::FutureExt::now_or_never(response).unwrap();
+            assert_eq!(response.unwrap().status(), status);
         }
     }
 

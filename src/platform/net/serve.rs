@@ -3,6 +3,7 @@
 //! The first bytes of a connection select the protocol: HTTP/2, or HTTP/1.1 if [`ServeOptions::http1`] is set.
 
 use super::client_address::{ClientAddress, ConnectionId};
+use super::extra_call::{ExtraCall, MAX_CONCURRENT_STREAMS};
 use super::first_bytes::{HttpVersion, StreamWithKnownHttpVersion};
 use super::idle_timeout::IdleTimeoutStream;
 use super::listener::AcceptedStream;
@@ -24,15 +25,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
-
-/// Default limit on the number of concurrent calls per connection.
-///
-/// hyper's default of 200 is too low for a client that runs many watches over one connection. The limit cannot be
-/// arbitrarily high, because each open call uses memory even before the client has authenticated.
-///
-/// This constant is also used for a second limit: how many calls a client may cancel at once. h2's default is 20, above
-/// which it closes the whole connection.
-pub const MAX_CONCURRENT_STREAMS: u32 = 1_000;
 
 /// Time that open calls get to finish when the server shuts down, before their connections are closed.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
@@ -319,8 +311,17 @@ async fn serve_connection(
     };
     match protocol {
         HttpVersion::Http2 => {
-            let service = service_fn(move |request| app.route(identify(request)));
             let coalescing = WriteCoalescingExecutor::default();
+            let (calls, calls_max, calls_log) =
+                (coalescing.clone(), options.calls_max, log.clone());
+            let service = service_fn(move |mut request| {
+                let open_calls = calls.open_calls();
+                if open_calls + 1 == calls_max as usize {
+                    calls_log.warn_about_full_connection(calls_max);
+                }
+                ExtraCall::mark(&mut request, open_calls);
+                app.route(identify(request))
+            });
             let builder = http2_builder(&options, coalescing.clone());
             // Box the future, or the task of every HTTP/1.1 connection would reserve memory for it too.
             let mut connection = Box::pin(builder.serve_connection(io, service));

@@ -5,7 +5,7 @@ use super::codec::DynamicMessageCodec;
 use crate::api::grpc::RequestMemory;
 use crate::api::service::Api;
 use crate::audit::{CallProtocol, ClientAddressAndProtocol};
-use crate::platform::{ClientAddress, ConnectionId, RequestRouter};
+use crate::platform::{ClientAddress, ConnectionId, ExtraCall, RequestRouter};
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName};
 use prost_reflect::MethodDescriptor;
@@ -56,6 +56,9 @@ impl JsonGatewayCall {
         }
         let mut extensions = Extensions::default();
         extensions.insert(ConnectionId::of(connection));
+        if let Some(extra) = connection.get::<ExtraCall>() {
+            extensions.insert(*extra);
+        }
         // The address is known only while the audit log is on.
         let client = connection.get::<ClientAddress>().cloned();
         if client.is_some() {

@@ -23,6 +23,10 @@ pub(in crate::platform::net) struct WriteCoalescingExecutor {
 }
 
 impl WriteCoalescingExecutor {
+    pub(in crate::platform::net) fn open_calls(&self) -> usize {
+        Arc::weak_count(&self.calls)
+    }
+
     /// Runs the future `connection` to completion. While many calls are open, the future yields to the scheduler once
     /// each time it is woken. Other calls that are ready can then add their responses, so that a single socket write
     /// sends them all.
@@ -30,7 +34,7 @@ impl WriteCoalescingExecutor {
         let mut connection = pin!(connection);
         let mut has_yielded = false;
         poll_fn(|context| {
-            has_yielded = !has_yielded && Arc::weak_count(&self.calls) >= CALLS_MIN;
+            has_yielded = !has_yielded && self.open_calls() >= CALLS_MIN;
             if has_yielded {
                 // A task that wakes itself goes to the end of the queue.
                 context.waker().wake_by_ref();
