@@ -73,6 +73,10 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
             Code::Unavailable,
             "etcdserver: watch interrupted by a snapshot with auth changes; open it again",
         )),
+        ApiError::WatchNeedsLogin => Some((
+            Code::Unavailable,
+            "etcdserver: authentication was enabled; log in and open the watch again",
+        )),
         ApiError::Learner => Some((
             Code::FailedPrecondition,
             "etcdserver: rpc not supported for learner",

@@ -103,6 +103,10 @@ pub(crate) enum ApiError {
     /// client is expected to open a new watch, for which the permission is checked again.
     #[error("watch interrupted by a snapshot with auth changes; open it again")]
     WatchInterrupted,
+    /// Auth was enabled while an anonymous watch stream was open. The client is expected to log in and to open the
+    /// watch again.
+    #[error("authentication was enabled; log in and open the watch again")]
+    WatchNeedsLogin,
     /// The member no longer trusts the key that signed the JWT of a watch stream. The client is expected to open the
     /// watch again with a new token.
     #[error("the key that signed the watch's token was removed; open it again with a new token")]

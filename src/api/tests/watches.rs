@@ -449,3 +449,21 @@ fn busy_watch_does_not_starve_the_others_of_its_stream() {
         assert_eq!(served, BTreeSet::from([0, 1, 2]));
     });
 }
+
+#[test]
+fn anonymous_watch_stream_ends_after_its_earlier_events_when_auth_is_enabled() {
+    simulate(9, None, |cluster: TestCluster| async move {
+        let anonymous = cluster.client(0);
+        anonymous.set("k", "before").await.unwrap();
+        let mut watcher = WatchStreamClient::open(&anonymous).await;
+        watcher.create(prefix("k", "l")).await;
+        watcher.create(prefix("quiet", "")).await;
+        anonymous.set("k", "open").await.unwrap();
+        let root = cluster.enable_auth().await;
+        root.set("k", "secret").await.unwrap();
+        assert_eq!(watcher.changes(1).await, ["k=open/before"]);
+        let text = "etcdserver: authentication was enabled; log in and open the watch again";
+        let end = watcher.responses.message().await;
+        assert_eq!(error_code_and_text(&end), Some((14, text)));
+    });
+}

@@ -134,8 +134,21 @@ async fn collect_events(
     reply: &mut Reply,
 ) {
     let watched = reply.watched.get_or_insert_default();
-    let mut record_end = |status: Status| reply.names.extend(auth_error(&status));
-    while let Ok(Some(response)) = responses.message().await.map_err(&mut record_end) {
+    loop {
+        let response = match responses.message().await {
+            Ok(Some(response)) => response,
+            Ok(None) => return,
+            // Gatehouse ends an anonymous watch together with its stream. The checks are those of a cancellation.
+            Err(status)
+                if status
+                    .message()
+                    .ends_with("log in and open the watch again") =>
+            {
+                watched.ended = Some(format!("etcdserver: {}", Refusal::UserEmpty.text()).into());
+                return;
+            }
+            Err(status) => return reply.names.extend(auth_error(&status)),
+        };
         if response.created || DUPLICATE_WATCH_IDS.contains(&response.watch_id) {
             continue;
         }

@@ -70,6 +70,9 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     next_progress: Instant,
     /// The stream ends when the client's JWT no longer meets these conditions.
     token_validity: TokenValidity,
+    /// Whether a watch has ended because auth was enabled. The stream then ends too, once its other watches have
+    /// delivered their earlier events.
+    needs_login: bool,
 }
 
 struct LaggingWatch {
@@ -129,6 +132,7 @@ where
             progress_wanted: false,
             next_progress,
             token_validity: TokenValidity::default(),
+            needs_login: false,
         }
     }
 
@@ -144,13 +148,14 @@ where
     /// - The member has installed a raft snapshot and has thereby skipped changes to the auth state.
     /// - The member no longer trusts the key that signed the stream's JWT.
     /// - The stream's JWT is from an identity provider and has expired.
+    /// - The stream is anonymous, and auth has been enabled.
     pub(in crate::api) async fn next(
         &mut self,
     ) -> Result<Option<WatchResponseWithCancelReason>, CallFailure> {
         let response = self.next_response().await;
         response.or_else(|error| {
             let call = (self.begin_call)(&self.api);
-            if self.watches.is_empty() {
+            if self.watches.is_empty() && !self.needs_login {
                 return self.api.finish(&call, Err(error));
             }
             // Only the records of the watches name the user and the keys.
@@ -177,6 +182,9 @@ where
             self.token_validity.check()?;
             if let Some(response) = self.ready.pop_front() {
                 return Ok(Some(response));
+            }
+            if self.needs_login && self.lagging.is_empty() && self.stream.progress().is_some() {
+                return Err(ApiError::WatchNeedsLogin);
             }
             if self.is_half_closed && self.watches.is_empty() {
                 return Ok(None);
@@ -476,12 +484,18 @@ where
             .and_then(|watch| Some((watch.pending_cancellation.take()?, watch.audit.clone())));
         if let Some(((_, reason), audit)) = ended {
             self.end(id);
+            let is_anonymous = reason == ApplyError::UserEmpty;
             let failure = CallFailure {
                 error: reason.into(),
                 request_id: String::new(),
             };
             audit.decided_in(&view.state);
             self.api.audit_end(&audit, Some(&failure.error));
+            // etcd's clients give up a cancelled watch. If the stream fails instead, they log in and resume it.
+            if is_anonymous {
+                self.needs_login = true;
+                return;
+            }
             let reason = WatchCancelReason::Error(Box::new(failure));
             let header = self.api.view_header(view);
             self.ready.push_back(cancelled(header, id, Some(reason)));
