@@ -9,6 +9,7 @@ use super::lease::report::DeadlineReport;
 use super::peer::timeouts::PeerTimeouts;
 use super::shared::SharedNodeState;
 use crate::config::Config;
+use crate::metrics::MemberMetrics;
 use crate::pb::gatehousepb::DigestRequest;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::planted::{Bug, planted};
@@ -23,6 +24,7 @@ const QUERIES_MAX: usize = 16;
 pub(super) struct DeadlineCorrector {
     deadlines: Arc<SharedLeaseDeadlines>,
     peer_tls: Option<ClientTls>,
+    metrics: Arc<MemberMetrics>,
     queries: Semaphore,
 }
 
@@ -31,12 +33,14 @@ impl DeadlineCorrector {
         DeadlineCorrector {
             deadlines: Arc::clone(&common.lease_clock),
             peer_tls: common.peer_tls.clone(),
+            metrics: Arc::clone(&common.metrics),
             queries: Semaphore::new(QUERIES_MAX),
         }
     }
 
     /// Corrects the deadline of lease `id` if it may be too late. Waits for at most half an election timeout. If no peer
-    /// has an accurate deadline and some peer does not answer, the next call asks again.
+    /// has an accurate deadline and some peer does not answer, the next call asks again. A peer without a connection is
+    /// not asked, because every call would wait for it as long as it is down.
     pub(super) async fn correct(&self, id: i64, config: &Config, view: &ReadView, leader: u64) {
         if self.late_deadline(id).is_none() || planted(Bug::LateLeaseDeadlineReported) {
             return;
@@ -47,15 +51,18 @@ impl DeadlineCorrector {
             let Some((query, index)) = self.late_deadline(id) else {
                 return;
             };
-            let mut calls: FuturesUnordered<_> = (view.state.members())
+            let peers: Vec<_> = (view.state.members())
                 .filter(|(peer, member)| *peer != config.member_id && !member.name.is_empty())
                 .map(|(peer, member)| (peer, addresses_in(&member.peer_urls)))
                 .filter(|(_, addresses)| !addresses.is_empty())
+                .collect();
+            let mut unanswered = peers.len();
+            let mut calls: FuturesUnordered<_> = (peers.into_iter())
+                .filter(|(peer, _)| *peer == leader || self.is_connected(*peer))
                 .map(|(peer, addresses)| async move {
                     (peer, self.ask(config, addresses, index, query).await)
                 })
                 .collect();
-            let mut unanswered = calls.len();
             while let Some((peer, result)) = calls.next().await {
                 unanswered -= usize::from(result.is_ok());
                 let Ok(Some(report)) = result else { continue };
@@ -77,6 +84,11 @@ impl DeadlineCorrector {
         if let Some(index) = confirmed {
             self.deadlines.confirm(id, index);
         }
+    }
+
+    fn is_connected(&self, peer: u64) -> bool {
+        let metrics = self.metrics.peers.get(peer);
+        metrics.is_some_and(|peer| peer.is_connected())
     }
 
     /// If the deadline of lease `id` may be too late, returns it with the applied index at which it was set.

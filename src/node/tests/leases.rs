@@ -111,3 +111,23 @@ fn writes_proceed_while_every_tick_expires_a_lease_on_a_slow_disk() {
         assert!(start.elapsed() < 2 * SECOND, "{:?}", start.elapsed());
     });
 }
+
+#[test]
+fn remaining_time_after_a_rolling_restart_does_not_wait_for_a_member_that_is_down() {
+    simulate(6, 0.0, || async {
+        let cluster = NodeTestCluster::start_with_checkpoints(3, 6);
+        grant(&cluster.node(cluster.leader().await).await, LEASE, LONG_TTL).await;
+        for id in cluster.ids() {
+            cluster.crash(id);
+            cluster.restart(id);
+            cluster.converge().await;
+        }
+        cluster.isolate(3);
+        sleep(5 * SECOND).await;
+        for id in [1, 2] {
+            let (node, start) = (cluster.node(id).await, Instant::now());
+            assert!(node.corrected_lease_time_left(LEASE).await.is_some());
+            assert!(start.elapsed() < 2 * HEARTBEAT, "{:?}", start.elapsed());
+        }
+    });
+}
