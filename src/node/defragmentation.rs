@@ -22,8 +22,7 @@ pub(super) enum DefragmentPhase {
     /// The defragmentation is waiting for the compaction at `revision` to finish removing old key versions. Without
     /// this wait, those versions would be copied into the new database file.
     AwaitingCompaction { revision: i64 },
-    /// Old log entries are being removed. The compaction may have lowered the log's size limit, which is otherwise
-    /// enforced only when entries are applied.
+    /// Old log entries are being removed. They hold copies of the values that the compaction has removed.
     TruncatingLog,
     /// The next step is to sync the store to disk. The sync frees the space of deleted values, which leaves gaps in the
     /// blob file (the file that holds large values). A later phase moves values into those gaps. `passes` counts how

@@ -80,6 +80,8 @@ impl EventLoop {
             DefragmentPhase::AwaitingCompaction { revision }
                 if self.deferred.sweeper.has_completed(revision) =>
             {
+                let applied = self.applier.state.meta().applied_index;
+                self.raft.mut_store().request_shrinking(applied);
                 Ok(DefragmentPhase::TruncatingLog)
             }
             DefragmentPhase::TruncatingLog => self.truncate_for_defragmentation(),

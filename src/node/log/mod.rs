@@ -38,6 +38,9 @@ const CATCH_UP_ENTRIES_MAX: u64 = 5_000;
 const SIZE_LIMIT_MIN_BYTES: usize = 64 << 20;
 const SIZE_LIMIT_DIVISOR: u64 = 4;
 
+/// Lower bound of the size to which a defragmentation shrinks the log, in bytes.
+const DEFRAGMENTED_MIN_BYTES: u64 = 1 << 20;
+
 /// Maximum number of log entries that are removed in one store transaction. Without this limit, a member could stall on
 /// one huge truncation after the operator has sharply lowered `--snapshot-count`.
 const TRUNCATED_ENTRIES_MAX: u64 = 10_000;
@@ -186,6 +189,14 @@ impl RaftLogStore {
     /// Requests that the applied entries up to `index` be removed at the next truncation of the log.
     pub(super) fn request_truncation(&mut self, index: u64) {
         self.truncate_up_to = index;
+    }
+
+    /// Requests the truncation for a defragmentation, for which `SIZE_LIMIT_MIN_BYTES` does not apply. Otherwise the log
+    /// of a small store would keep most of the deleted values.
+    pub(super) fn request_shrinking(&mut self, applied: u64) {
+        let bytes = DEFRAGMENTED_MIN_BYTES.max(self.storage.kv_bytes() / SIZE_LIMIT_DIVISOR);
+        let last_removed = self.size.first_within(bytes).saturating_sub(1);
+        self.truncate_up_to = self.truncate_up_to.max(last_removed.min(applied));
     }
 
     /// Returns the index range of the log entries that can be truncated, and the term of the last entry in that range.

@@ -70,6 +70,27 @@ fn defragmentation_shrinks_the_store_without_changing_read_results() {
 }
 
 #[test]
+fn defragmentation_of_a_small_store_frees_the_deleted_values_in_the_log() {
+    simulate(321, 0.0, || async {
+        let cluster = NodeTestCluster::start_with_config(1, 321, |config| Config {
+            snapshot_count: 10_000,
+            ..config
+        });
+        let node = cluster.node(cluster.leader().await).await;
+        for _ in 0..10 {
+            fill(&node).await;
+        }
+        let before = node.status().db_size;
+        node.defragment().await.unwrap();
+        let after = node.status().db_size;
+        assert!(
+            before > 10_000_000 && after < 2_000_000,
+            "{before} bytes before, {after} after"
+        );
+    });
+}
+
+#[test]
 fn defragmentation_fails_when_the_disk_is_almost_full() {
     simulate(322, 0.0, || async {
         let cluster = NodeTestCluster::start(1, 322);
