@@ -439,3 +439,29 @@ fn restarted_member_logs_either_an_established_connection_or_its_removal() {
     run_until_success(&etcdctl, &add);
     assert_eq!(first_lines_after_start(member), [false, true]);
 }
+
+#[test]
+fn member_that_joins_etcd_explains_how_to_remove_its_entry() {
+    if crate::etcd::EtcdVersion::installed().is_none() {
+        return;
+    }
+    let mut cluster = GatehouseCluster::prepare(2, &[]);
+    let [old, new] = &mut cluster.members[..] else {
+        unreachable!()
+    };
+    old.program = crate::harness::etcd;
+    old.set_initial_cluster("new", &cluster_entry(old));
+    old.start();
+    crate::etcd::wait_until_serving(old);
+    let add = format!("member add {} --peer-urls={}", new.name(), new.peer_url());
+    run_until_success(&EtcdctlRunner::anonymous(&old.address()), &add);
+    let list = format!("{},{}", cluster_entry(old), cluster_entry(new));
+    new.set_initial_cluster("existing", &list);
+    new.start();
+    assert!(!new.wait_for_exit().success());
+    let log = new.log();
+    assert!(
+        log.contains("cannot form a cluster") && log.contains("member remove"),
+        "{log}"
+    );
+}

@@ -15,6 +15,11 @@ use crate::platform::{ClientTls, REPLACE, address_in};
 use crate::state::Version;
 use tokio::time::Instant;
 
+/// The reason for an address that answers gRPC calls, but lacks the peer protocol.
+const NOT_A_PEER: &str = "this is not the peer address of a Gatehouse member. If it is one of etcd: Gatehouse and etcd \
+    cannot form a cluster. Remove this member's entry from etcd with `etcdctl member remove ID` (`etcdctl member list` \
+    shows it as unstarted), and move the data as docs/moving.md describes";
+
 /// Fetches the cluster id and this member's id from the peers and stores them in `config`.
 ///
 /// # Errors
@@ -83,7 +88,10 @@ async fn fetch_members(
     request.set_timeout(timeouts.first_response);
     handshake::attach_version(version, request.metadata_mut());
     let answer = client.members(request).await;
-    let answer = answer.map_err(|status| status.message().to_owned())?;
+    let answer = answer.map_err(|status| match status.code() {
+        tonic::Code::Unimplemented => NOT_A_PEER.to_owned(),
+        _ => status.message().to_owned(),
+    })?;
     Ok(answer.into_inner())
 }
 

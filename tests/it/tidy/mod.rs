@@ -168,7 +168,8 @@ fn every_test_named_in_behaviours_document_exists() {
 fn errors_are_mapped_to_grpc_status_codes_in_only_one_file() {
     let except = [
         "src/api/grpc/status.rs",
-        // The mirror is a gRPC client, so it reads status codes.
+        // The mirror and a joining member are gRPC clients, so they read status codes.
+        "src/node/join/mod.rs",
         "src/mirror",
         "src/pb/",
         "src/platform",
