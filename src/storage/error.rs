@@ -1,7 +1,8 @@
 //! Error type of the storage layer.
 
-use crate::platform::REPLACE;
+use crate::platform::{REPLACE, STORE_FILE};
 use crate::state::Version;
+use std::fmt::Display;
 use std::io;
 
 /// An error from opening, reading or writing the store.
@@ -148,26 +149,36 @@ impl StorageError {
     pub(super) fn corrupt(what: impl Into<String>) -> StorageError {
         StorageError::Corrupt { what: what.into() }
     }
+
+    /// Returns the error for damage that redb has found. Its `cause` means nothing to an operator, so it is only logged.
+    pub(super) fn damaged_database(problem: &str, cause: &dyn Display) -> StorageError {
+        tracing::debug!(%cause, "redb has found damage");
+        StorageError::corrupt(format!("{STORE_FILE} {problem}"))
+    }
 }
 
 impl From<redb::Error> for StorageError {
     fn from(error: redb::Error) -> Self {
-        match error {
-            redb::Error::Corrupted(what) => StorageError::Corrupt { what },
-            // The read itself succeeded, but the data is not a valid database.
-            redb::Error::Io(error) if indicates_corruption(&error) => {
-                StorageError::corrupt(error.to_string())
-            }
-            other => StorageError::Failed(Box::new(other)),
+        match damage_of(&error) {
+            Some(problem) => StorageError::damaged_database(problem, &error),
+            None => StorageError::Failed(Box::new(error)),
         }
     }
 }
 
-fn indicates_corruption(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof
-    )
+/// Says what is wrong with the database file, if `error` means that it is damaged.
+fn damage_of(error: &redb::Error) -> Option<&'static str> {
+    match error {
+        redb::Error::Corrupted(_) => Some("is damaged or incomplete"),
+        redb::Error::UpgradeRequired(_) => Some("has a damaged header"),
+        // The read itself succeeded, but the data is not a valid database.
+        redb::Error::Io(error) => match error.kind() {
+            io::ErrorKind::InvalidData => Some("has a damaged header, or is not a store"),
+            io::ErrorKind::UnexpectedEof => Some("is cut off"),
+            _ => None,
+        },
+        _ => None,
+    }
 }
 
 /// Converts each of redb's per-operation error types into a `StorageError`.

@@ -49,8 +49,8 @@ impl StoreHealth {
             self.poison();
             let text = panic.downcast_ref::<String>().map(String::as_str);
             let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-            let what = format!("redb panicked: {}", text.unwrap_or("no reason given"));
-            Err(StorageError::corrupt(what))
+            let cause = text.unwrap_or("a panic");
+            Err(StorageError::damaged_database("has a damaged page", &cause))
         })
     }
 
@@ -138,7 +138,7 @@ mod tests {
         let health = StoreHealth::default();
         assert_eq!(health.guard(|| Ok(1)).unwrap(), 1);
         let broken = health.guard::<()>(|| panic!("page {}", 7)).unwrap_err();
-        let what = "redb panicked: page 7";
+        let what = "member.redb has a damaged page";
         assert_eq!(
             broken.to_string(),
             format!("the store is corrupt: {what}; restore it, or {REPLACE}")

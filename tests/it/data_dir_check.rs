@@ -112,6 +112,30 @@ fn missing_or_truncated_file_is_reported() {
 }
 
 #[test]
+fn check_and_start_name_a_damaged_store_file() {
+    let mut cluster = member_with_data();
+    let member = &mut cluster.members[0];
+    member.terminate();
+    let path = member.data_dir.join("member.redb");
+    let intact = fs::read(&path).unwrap();
+    let overwritten = |from: usize| [&intact[..from], &vec![0x41; intact.len() - from]].concat();
+    for damaged in [
+        overwritten(0),
+        overwritten(100),
+        overwritten(4096),
+        intact[..8192].to_vec(),
+    ] {
+        fs::write(&path, damaged).unwrap();
+        assert_check(&member.data_dir, 1, "the store is corrupt: member.redb ");
+        let log = String::from_utf8(run_to_exit(member.command()).stderr).unwrap();
+        assert!(
+            log.contains("the store is corrupt: member.redb ") && !log.contains("panicked"),
+            "{log}"
+        );
+    }
+}
+
+#[test]
 fn damaged_large_value_is_reported_with_its_row() {
     let mut cluster = member_with_data();
     let member = &mut cluster.members[0];
@@ -150,7 +174,10 @@ fn flipped_byte_is_reported_or_changes_nothing() {
             damaged[*at] ^= 0x41;
             fs::write(&path, damaged).unwrap();
             match run(&member.data_dir) {
-                (1, _) => reported += 1,
+                (1, text) => {
+                    assert!(text.contains("member."), "byte {at} of {file}: {text}");
+                    reported += 1;
+                }
                 // The commit counter may lag behind the journal's last record, which then counts as torn.
                 (0, _) if file == "member.journal" => {}
                 (0, text) => assert_eq!(last_index(&text), last_index(&sound.1)),

@@ -133,7 +133,7 @@ impl Journal {
         }
         if journal.has_records_after_end(&bytes) {
             return Err(StorageError::corrupt(format!(
-                "the journal is damaged at byte {}, and valid records follow",
+                "the journal is damaged at byte {}, and valid records follow (member.journal)",
                 journal.end
             )));
         }
