@@ -434,6 +434,20 @@ bugs! {
     LoginsShareOneQueue = "logins-share-one-queue" [P32],
     /// All large writes of one user enter the log at once, ahead of the writes of others.
     LargeWritesShareOneQueue = "large-writes-share-one-queue" [P32],
+    /// A write beyond its user's limit is rejected instead of waiting for its turn.
+    LoneUserRejectedA = "lone-user-rejected/a" [P35],
+    /// Only 64 password checks may wait for each worker, however short they are.
+    LoneUserRejectedB = "lone-user-rejected/b" [P35],
+    /// A transaction reserves twice the memory that it needs.
+    LoneUserRejectedC = "lone-user-rejected/c" [P35],
+    /// A user without a competitor gets only half of the memory for requests.
+    LoneUserRejectedD = "lone-user-rejected/d" [P35],
+    /// A large event counts towards the limit of a stream once for each watch, so a compaction cancels prompt readers.
+    LoneUserRejectedE = "lone-user-rejected/e" [P35],
+    /// A thousand open streams block all other calls of their connection.
+    LoneUserRejectedF = "lone-user-rejected/f" [P35],
+    /// Enabling auth cancels an anonymous watch, which a client with a password then does not resume.
+    AuthEnableCancelsWatch = "auth-enable-cancels-watch" [P35],
     /// A full token table rejects the logins of root.
     RootLockedOut = "root-locked-out" [P1],
     /// A waiting Lock or Campaign call does not watch the key ahead of its own, and misses its turn.

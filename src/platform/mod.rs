@@ -47,7 +47,10 @@ pub use time::SimClock;
 #[cfg(simulated)]
 #[doc(hidden)]
 pub use self::{
-    cost::{limit_bandwidth, scale_limits, set_connect_time, set_read_cost, set_row_costs},
+    cost::{
+        limit_bandwidth, scale_limits, set_connect_time, set_read_cost, set_row_costs,
+        speed_up_passwords,
+    },
     disk::SimDataFile,
     net::TlsPemData,
     seeded_rng::rekey_generators,

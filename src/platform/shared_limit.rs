@@ -52,7 +52,9 @@ impl<K: Ord> SharedLimit<K> {
     /// Creates a limit of which an owner may take all but an eighth. The usual rule applies only to that rest.
     pub(crate) fn with_reserve(capacity: usize) -> Arc<SharedLimit<K>> {
         let limit = SharedLimit::new(capacity);
-        lock(&limit.0).reserve = capacity / 8;
+        if !planted(Bug::LoneUserRejectedD) {
+            lock(&limit.0).reserve = capacity / 8;
+        }
         limit
     }
 

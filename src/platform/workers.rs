@@ -4,6 +4,7 @@
 //! low-priority threads. A simulation runs each job inline, after a virtual delay that
 //! matches the job's real duration. Other events thus have as much time to race with the job as in reality.
 
+use crate::planted::{Bug, planted};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -55,9 +56,11 @@ impl WorkerPool {
     /// Creates a pool that runs up to `workers` jobs at a time. A value of 0 is treated as 1.
     pub fn new(workers: usize) -> WorkerPool {
         let workers = workers.max(1);
-        let callers = workers
-            .saturating_add(WAITING_MAX)
-            .min(Semaphore::MAX_PERMITS);
+        let waiting = match planted(Bug::LoneUserRejectedB) {
+            true => 64 * workers,
+            false => WAITING_MAX,
+        };
+        let callers = workers.saturating_add(waiting).min(Semaphore::MAX_PERMITS);
         WorkerPool {
             workers: Arc::new(Semaphore::new(workers.min(Semaphore::MAX_PERMITS))),
             callers: Semaphore::new(callers),
@@ -203,6 +206,7 @@ mod imp {
 #[cfg(simulated)]
 mod imp {
     use super::{ThreadPriority, WorkerPoolError};
+    use crate::platform::cost::password_speedup;
     use crate::platform::random_bytes;
     use std::time::Duration;
 
@@ -223,7 +227,7 @@ mod imp {
     pub(super) async fn simulate_job_time() {
         let random = u64::from(u16::from_le_bytes(random_bytes::<2>()));
         let jitter = Duration::from_micros(random * 40_000 / 65_536);
-        tokio::time::sleep(Duration::from_millis(80) + jitter).await;
+        tokio::time::sleep((Duration::from_millis(80) + jitter) / password_speedup()).await;
     }
 }
 

@@ -9,7 +9,7 @@ use gatehouse_judge::record::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each property, and the situation in which a run counts as having exercised it.
-pub const PROPERTY_SITUATIONS: [(&str, &str); 34] = [
+pub const PROPERTY_SITUATIONS: [(&str, &str); 35] = [
     ("P1", "a log entry of a user was denied"),
     (
         "P2",
@@ -71,6 +71,7 @@ pub const PROPERTY_SITUATIONS: [(&str, &str); 34] = [
     ("P32", "the plan has greedy clients"),
     ("P33", "the plan has ordinary clients"),
     ("P34", "the plan has a sequence"),
+    ("P35", "the plan has a heavy user without a competitor"),
 ];
 
 /// Returns the properties of [`PROPERTY_SITUATIONS`] whose situation occurred.
@@ -100,7 +101,9 @@ pub(super) fn exercised(
     scan.note("P28", checks(ExtraCheck::InvalidRequests));
     scan.note("P30", plan.mirror.is_some());
     scan.note("P31", plan.mirror.is_some());
-    scan.note("P32", plan.greedy.is_some());
+    let is_alone = plan.greedy.as_ref().map(|greedy| greedy.alone);
+    scan.note("P32", is_alone == Some(false));
+    scan.note("P35", is_alone == Some(true));
     scan.note("P33", !plan.clients.is_empty());
     scan.note("P34", plan.checks.iter().any(|check| check.is_sequence()));
     let all = PROPERTY_SITUATIONS.into_iter().map(|(id, _)| id);

@@ -9,6 +9,7 @@ use crate::api::service::Api;
 use crate::api::service::limits::SMALL_REQUEST_BYTES_MAX;
 use crate::api::service::owner::Owner;
 use crate::pb::etcdserverpb as pb;
+use crate::planted::{Bug, planted};
 use crate::platform::{CommonName, ConnectionId, ExtraCall, Share};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -107,7 +108,10 @@ impl CallMemory {
     pub(super) fn add(&self, bytes: usize) -> Result<(), Status> {
         let (memory, size) = &mut *self.lock();
         *size += bytes;
-        memory.reserve_exact(*size)
+        match planted(Bug::LoneUserRejectedC) {
+            true => memory.reserve(*size),
+            false => memory.reserve_exact(*size),
+        }
     }
 
     pub(super) fn bytes(&self) -> usize {

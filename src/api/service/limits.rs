@@ -136,6 +136,9 @@ impl ClientLimits {
         if let Ok(permit) = Arc::clone(&semaphore).try_acquire_many_owned(count) {
             return Ok(permit);
         }
+        if planted(Bug::LoneUserRejectedA) && bytes <= SMALL_WRITE_BYTES_MAX {
+            return Err(NodeError::TooManyRequests);
+        }
         // A large request has reserved its own size already.
         let unreserved = Some(bytes).filter(|bytes| *bytes <= SMALL_REQUEST_BYTES_MAX);
         let memory = WAITING_CALL_BYTES + unreserved.unwrap_or(0);

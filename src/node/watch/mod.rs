@@ -291,7 +291,7 @@ impl WatchRegistry {
                 "beyond its reserve, a stream may grow only within its own and the member's limit"
             );
             let bytes = record.key.len() + record.value.len();
-            if added > 0 && bytes >= SHARED_BYTES_MIN {
+            if added > 0 && bytes >= SHARED_BYTES_MIN && !planted(Bug::LoneUserRejectedE) {
                 added -= shared.as_deref().unwrap_or(&0);
                 let size = shared.unwrap_or_else(|| Arc::new(bytes));
                 stream.newest_shared = Some((at, Arc::downgrade(&size)));

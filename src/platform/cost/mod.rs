@@ -9,11 +9,13 @@ mod link;
 pub(crate) use real::{charge_connect, charge_reads, charge_rows, scaled, wait_for_reads};
 #[cfg(simulated)]
 pub(crate) use simulated::{
-    Socket, charge_connect, charge_reads, charge_rows, scaled, socket, wait_for_reads,
+    Socket, charge_connect, charge_reads, charge_rows, password_speedup, scaled, socket,
+    wait_for_reads,
 };
 #[cfg(simulated)]
 pub use simulated::{
     limit_bandwidth, scale_limits, set_connect_time, set_read_cost, set_row_costs,
+    speed_up_passwords,
 };
 
 #[cfg(not(simulated))]
@@ -55,6 +57,7 @@ mod simulated {
         static ROW_COSTS: RefCell<Vec<Duration>> = RefCell::default();
         static READ_COST: Cell<Duration> = const { Cell::new(Duration::ZERO) };
         static READING_UNTIL: RefCell<BTreeMap<u64, Instant>> = RefCell::default();
+        static PASSWORD_SPEEDUP: Cell<u32> = const { Cell::new(1) };
         static LIMIT_DIVISOR: Cell<usize> = const { Cell::new(1) };
     }
 
@@ -114,6 +117,15 @@ mod simulated {
         if let Some(left) = left.filter(|left| !left.is_zero()) {
             tokio::time::sleep(left).await;
         }
+    }
+
+    /// Divides the time of a password check by `factor`, as a lower bcrypt cost would.
+    pub fn speed_up_passwords(factor: u32) {
+        PASSWORD_SPEEDUP.set(factor.max(1));
+    }
+
+    pub(crate) fn password_speedup() -> u32 {
+        PASSWORD_SPEEDUP.get()
     }
 
     /// Divides the large limits of members that start after this call by `divisor`, so that few calls reach them.

@@ -1,4 +1,4 @@
-//! Generates plans in which greedy clients compete with an ordinary user.
+//! Generates plans in which greedy clients compete with an ordinary user, or have the cluster to themselves.
 
 use super::base::{GeneratedPlanPart, empty_plan, part_rng};
 use super::profile::FuzzProfile;
@@ -21,6 +21,19 @@ const KINDS: [(GreedyKind, u64, u64); 9] = [
     (GreedyKind::UnreadBackups, 3, 2),
 ];
 
+/// The same for clients that are alone. Each load fits into the request timeout and the memory of a simulated member,
+/// also together with one of the first [`LIGHT_LOADS`].
+const LOADS: [(GreedyKind, u64, u64); 7] = [
+    (GreedyKind::Renewals, 4, 400),
+    (GreedyKind::Streams, 1, 1_300),
+    (GreedyKind::Puts, 4, 250),
+    (GreedyKind::LargePuts, 2, 16),
+    (GreedyKind::LargeTxns, 1, 9),
+    (GreedyKind::Logins, 64, 10),
+    (GreedyKind::SharedWatches, 2, 80),
+];
+const LIGHT_LOADS: usize = 1;
+
 pub(super) fn plan(seed: u64) -> Plan {
     let rng = &mut part_rng(FuzzProfile::Greedy, seed, GeneratedPlanPart::Config);
     let cluster = ClusterSpec {
@@ -36,10 +49,18 @@ pub(super) fn plan(seed: u64) -> Plan {
     };
     let rng = &mut part_rng(FuzzProfile::Greedy, seed, GeneratedPlanPart::Clients);
     let clients = (0..rng.between(1, 3)).map(|_| client(cluster.members, rng));
-    let greedy = GreedySpec {
+    let mut greedy = GreedySpec {
         clients: clients.collect(),
         duration_ms: rng.between(3_000, 5_000),
+        alone: rng.chance(0.35),
     };
+    if greedy.alone {
+        greedy.clients = vec![heavy_client(&LOADS, cluster.members, rng)];
+        if rng.chance(0.5) {
+            let light = heavy_client(&LOADS[..LIGHT_LOADS], cluster.members, rng);
+            greedy.clients.push(light);
+        }
+    }
     Plan {
         greedy: Some(greedy),
         ..empty_plan(FuzzProfile::Greedy, seed, cluster, network)
@@ -59,5 +80,17 @@ fn client(members: u64, rng: &mut Rng) -> GreedyClient {
         at_ms: rng.between(0, 1_500),
         connections: rng.between(1, connections),
         count: rng.between(count / 2, count),
+    }
+}
+
+fn heavy_client(loads: &[(GreedyKind, u64, u64)], members: u64, rng: &mut Rng) -> GreedyClient {
+    let (kind, connections, count) = rng.one_of(loads);
+    GreedyClient {
+        kind,
+        token: GreedyToken::Valid,
+        member: rng.between(1, members),
+        at_ms: rng.between(0, 200),
+        connections: rng.between(1, connections),
+        count: rng.between(count * 2 / 3, count),
     }
 }

@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 pub struct GreedySpec {
     /// Time for which the ordinary user makes calls, in milliseconds.
     pub duration_ms: u64,
+    /// Whether there is no ordinary user. Every call of the greedy clients must then succeed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub alone: bool,
     /// The greedy clients.
     #[serde(default)]
     pub clients: Vec<GreedyClient>,
@@ -49,7 +52,7 @@ pub enum GreedyKind {
     LargePuts,
     /// Puts of 1 MB whose last bytes never arrive.
     UnfinishedPuts,
-    /// Logins with a wrong password.
+    /// Logins with a wrong password, or with the right one if the clients are alone.
     Logins,
     /// Watches that resume at the first revision, on one stream for each connection.
     ResumedWatches,
@@ -59,6 +62,13 @@ pub enum GreedyKind {
     UnreadRanges,
     /// Backups that are never read.
     UnreadBackups,
+    /// Transactions of 1 MB. Only for clients that are alone.
+    LargeTxns,
+    /// Watch streams that stay open, and then a put on their connection. Only for clients that are alone.
+    Streams,
+    /// Watches of one key on one stream for each connection, and then a put of 200 kB and a compaction. Only for
+    /// clients that are alone.
+    SharedWatches,
 }
 
 /// The credential of a [`GreedyClient`].

@@ -233,6 +233,12 @@ const PROPERTIES: &[PropertyDescription] = &[
         rule: "every call and every action of an operator has the result that the manual describes",
     },
     PropertyDescription {
+        id: "P35",
+        name: "progress of a heavy user",
+        headline: "a user without a competitor was not served",
+        rule: "a user without a competitor, whose load fits into the request timeout and the memory limit, is served completely",
+    },
+    PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
         headline: "a step of the scenario had an unexpected outcome",

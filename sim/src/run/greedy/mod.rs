@@ -1,8 +1,10 @@
-//! Runs a plan with the section `[greedy]`, and checks that no client starves the others (P32).
+//! Runs a plan with the section `[greedy]`, and checks that no client starves the others (P32), or that
+//! clients without a competitor are served completely (P35).
 //!
 //! The members' large limits are divided by [`LIMIT_DIVISOR`], and their CPU is slow, so that hundreds of requests have
 //! the effect of tens of thousands. The history gets only one call, the starts of the greedy clients and the verdict.
 
+mod alone;
 mod clients;
 mod ordinary;
 mod setup;
@@ -24,6 +26,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const FAIRNESS: &str = "P32";
+const PROGRESS: &str = "P35";
 
 const LIMIT_DIVISOR: usize = 64;
 
@@ -78,12 +81,18 @@ pub(super) async fn run(
     let clients = handle.create_node().name("clients");
     let clients = clients.ip([10, 0, 1, 1].into()).build();
     // The task is never aborted, and a panic would end the whole simulation.
-    let checked = clients.spawn(Arc::clone(&run).check()).await;
+    let (property, checked) = match spec.alone {
+        true => (
+            PROGRESS,
+            clients.spawn(Arc::clone(&run).check_alone()).await,
+        ),
+        false => (FAIRNESS, clients.spawn(Arc::clone(&run).check()).await),
+    };
     run.recorder.add_to_trace(&[madsim::rand::random()]);
     run.recorder.note_time();
     handle.kill(clients.id());
     shut_down(&[&run.members], run.size).await;
-    let violation = |sentence| Verdict::violation(FAIRNESS, sentence, Vec::new());
+    let violation = |sentence| Verdict::violation(property, sentence, Vec::new());
     checked.unwrap_or(Ok(())).map_err(violation)
 }
 

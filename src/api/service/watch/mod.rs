@@ -492,7 +492,7 @@ where
             audit.decided_in(&view.state);
             self.api.audit_end(&audit, Some(&failure.error));
             // etcd's clients give up a cancelled watch. If the stream fails instead, they log in and resume it.
-            if is_anonymous {
+            if is_anonymous && !planted(Bug::AuthEnableCancelsWatch) {
                 self.needs_login = true;
                 return;
             }

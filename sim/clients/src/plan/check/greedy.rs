@@ -1,13 +1,13 @@
 //! Validation of the section `[greedy]`.
 
 use super::value::{CheckResult, invalid, time};
-use crate::plan::Plan;
+use crate::plan::{GreedyKind, GreedyToken, Plan};
 
 const CLIENTS_MAX: usize = 16;
 const CONNECTIONS_MAX: u64 = 64;
 
-/// Maximum number of requests on one connection. A member allows no more concurrent calls.
-const COUNT_MAX: u64 = 1_000;
+/// Maximum number of requests on one connection.
+const COUNT_MAX: u64 = 2_000;
 
 impl Plan {
     pub(super) fn check_greedy(&self) -> CheckResult {
@@ -22,7 +22,33 @@ impl Plan {
         if greedy.clients.len() > CLIENTS_MAX {
             return invalid("greedy", format!("can have at most {CLIENTS_MAX} clients"));
         }
+        let clients = greedy.clients.iter();
+        if clients
+            .filter(|it| it.kind == GreedyKind::SharedWatches)
+            .count()
+            > 1
+        {
+            return invalid("greedy", "can have only one client with shared watches");
+        }
         for (number, client) in (1..).zip(&greedy.clients) {
+            let is_supported = match client.kind {
+                _ if greedy.alone && client.token != GreedyToken::Valid => false,
+                GreedyKind::Renewals
+                | GreedyKind::Puts
+                | GreedyKind::LargePuts
+                | GreedyKind::Logins => true,
+                GreedyKind::LargeTxns | GreedyKind::Streams | GreedyKind::SharedWatches => {
+                    greedy.alone
+                }
+                _ => !greedy.alone,
+            };
+            if !is_supported {
+                let problem = format!(
+                    "cannot have this kind and token with alone = {}",
+                    greedy.alone
+                );
+                return invalid(format!("greedy, client {number}"), problem);
+            }
             for (name, value, min, max) in [
                 ("member", client.member, 1, self.cluster.members),
                 ("at_ms", client.at_ms, 0, greedy.duration_ms),

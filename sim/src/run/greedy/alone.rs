@@ -1,0 +1,162 @@
+//! The greedy clients without a competitor. Each of their calls must succeed (P35).
+
+use super::ordinary::in_time;
+use super::{ADMIN_TIMEOUT, GreedyRun, setup};
+use crate::run::plain_cluster::record_first_put;
+use crate::run::plain_session::{Session, put, watch};
+use futures_util::future::try_join_all;
+use futures_util::stream::{self, StreamExt as _};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::speed_up_passwords;
+use gatehouse_clients::plan::{GreedyClient, GreedyKind};
+use pb::lease_client::LeaseClient;
+use pb::watch_client::WatchClient;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+use tonic::{Code, Status, Streaming};
+
+/// Ratio of the times of a password check at bcrypt's default cost and at cost 6.
+const PASSWORD_SPEEDUP: u32 = 16;
+
+const LARGE_VALUE_BYTES: usize = 200_000;
+const TXN_VALUE_BYTES: usize = 1_000_000;
+
+type WatchStream = Streaming<pb::WatchResponse>;
+
+impl GreedyRun {
+    pub(super) async fn check_alone(self: Arc<Self>) -> Result<(), String> {
+        speed_up_passwords(PASSWORD_SPEEDUP);
+        let session = self.connect(1, None);
+        record_first_put(&self.recorder, session.channel.clone()).await;
+        let user = in_time("set-up call", ADMIN_TIMEOUT, async {
+            let mut anonymous = open_watches(&session, "quiet", 1).await?;
+            setup::prepare(&session, &self.spec).await?;
+            // `docs/behaviours.md`: a watch "without a user fails together with its stream (`Unavailable`) when
+            // authentication is enabled".
+            match anonymous.message().await {
+                Err(status) if status.code() == Code::Unavailable => {}
+                _ => {
+                    return Err(Status::aborted(
+                        "no client would resume its watch after auth is enabled",
+                    ));
+                }
+            }
+            // Only root may compact.
+            session.log_in("root", "root").await
+        });
+        let token = user.await?.token;
+        let loads = self.spec.clients.iter();
+        let served = try_join_all(loads.map(|client| self.run_load(client, token.as_deref())));
+        served.await.map(drop)
+    }
+
+    async fn run_load(&self, client: &GreedyClient, token: Option<&str>) -> Result<(), String> {
+        sleep(Duration::from_millis(client.at_ms)).await;
+        let GreedyClient {
+            kind,
+            member,
+            connections,
+            count,
+            ..
+        } = *client;
+        let requests = serde_json::json!(kind);
+        let load = format!("{count} {requests} on each of {connections} connections to n{member}");
+        self.recorder.fault(format!("a heavy user starts {load}"));
+        let count = usize::try_from(count).expect("a validated plan has a small count");
+        let sessions = Vec::from_iter((0..connections).map(|_| self.connect(member, token)));
+        let served = in_time("call", ADMIN_TIMEOUT, async {
+            if kind == GreedyKind::SharedWatches {
+                return share_watches(&sessions, &self.connect(member, token), count).await;
+            }
+            let calls = sessions
+                .iter()
+                .map(|session| run_connection(session, kind, count));
+            try_join_all(calls).await.map(drop)
+        });
+        let served = served.await;
+        served
+            .map_err(|problem| format!("a user without a competitor started {load}, and {problem}"))
+    }
+}
+
+async fn run_connection(session: &Session, kind: GreedyKind, count: usize) -> Result<(), Status> {
+    match kind {
+        GreedyKind::Renewals => {
+            let mut leases = LeaseClient::new(session.channel.clone());
+            let grant = session.request(pb::LeaseGrantRequest { ttl: 60, id: 0 });
+            let id = leases.lease_grant(grant).await?.into_inner().id;
+            let renewals =
+                session.request(stream::repeat(pb::LeaseKeepAliveRequest { id }).take(count));
+            let mut responses = leases.lease_keep_alive(renewals).await?.into_inner();
+            for _ in 0..count {
+                let renewed = responses.message().await?.filter(|it| it.ttl > 0);
+                renewed.ok_or_else(|| Status::aborted("the lease was not renewed"))?;
+            }
+            Ok(())
+        }
+        GreedyKind::Streams => {
+            let _open = try_join_all((0..count).map(|_| open_watches(session, "quiet", 1))).await?;
+            call(session, GreedyKind::Puts).await
+        }
+        _ => try_join_all((0..count).map(|_| call(session, kind)))
+            .await
+            .map(drop),
+    }
+}
+
+async fn call(session: &Session, kind: GreedyKind) -> Result<(), Status> {
+    match kind {
+        GreedyKind::Logins => session.log_in("greedy", "greedy").await.map(drop),
+        GreedyKind::LargePuts => session.put("greedy", LARGE_VALUE_BYTES).await.map(drop),
+        GreedyKind::LargeTxns => {
+            let put = pb::request_op::Request::RequestPut(put("greedy", TXN_VALUE_BYTES));
+            let txn = pb::TxnRequest {
+                success: vec![pb::RequestOp { request: Some(put) }],
+                ..Default::default()
+            };
+            session.kv().txn(session.request(txn)).await.map(drop)
+        }
+        _ => session.put("greedy", 1).await.map(drop),
+    }
+}
+
+/// Opens `count` watches on each of `sessions`. Each must deliver a large put, although a compaction follows at once.
+async fn share_watches(sessions: &[Session], writer: &Session, count: usize) -> Result<(), Status> {
+    let streams = sessions
+        .iter()
+        .map(|session| open_watches(session, "watched", count));
+    let read = |mut stream: WatchStream| async move {
+        for _ in 0..count {
+            let event = stream.message().await?.filter(|it| !it.events.is_empty());
+            event.ok_or_else(|| Status::aborted("a watch that was read promptly has ended"))?;
+        }
+        Ok(())
+    };
+    let readers = try_join_all(try_join_all(streams).await?.into_iter().map(read));
+    let write = async {
+        writer.put("watched/key", LARGE_VALUE_BYTES).await?;
+        let (revision, physical) = (writer.put("other", 1).await?, false);
+        let compaction = writer.request(pb::CompactionRequest { revision, physical });
+        writer.kv().compact(compaction).await
+    };
+    futures_util::future::try_join(readers, write)
+        .await
+        .map(drop)
+}
+
+/// Opens a stream with `count` watches of `directory`, and waits until all are created.
+async fn open_watches(
+    session: &Session,
+    directory: &str,
+    count: usize,
+) -> Result<WatchStream, Status> {
+    let requests = session.request(stream::repeat(watch(directory, 0)).take(count));
+    let mut watches = WatchClient::new(session.channel.clone());
+    let mut responses = watches.watch(requests).await?.into_inner();
+    for _ in 0..count {
+        let created = responses.message().await?.filter(|it| !it.canceled);
+        created.ok_or_else(|| Status::aborted("a watch was rejected"))?;
+    }
+    Ok(responses)
+}
