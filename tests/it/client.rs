@@ -271,6 +271,27 @@ impl GrpcTestClient {
         Ok(responses)
     }
 
+    /// Sends `creates` on a new watch stream, and returns the stream once all its watches exist.
+    pub(crate) async fn open_watches(
+        &self,
+        creates: Vec<pb::WatchCreateRequest>,
+    ) -> Result<tonic::Streaming<pb::WatchResponse>, Status> {
+        let count = creates.len();
+        let messages = creates.into_iter().map(|create| pb::WatchRequest {
+            request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)),
+        });
+        let request = self.request(tokio_stream::iter(messages.collect::<Vec<_>>()));
+        let mut client = WatchClient::new(self.channel.clone());
+        let mut stream = client.watch(request).await?.into_inner();
+        for _ in 0..count {
+            let response = stream.message().await?.unwrap_or_default();
+            if !response.created || response.canceled {
+                return Err(Status::aborted(response.cancel_reason));
+            }
+        }
+        Ok(stream)
+    }
+
     fn request<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
         self.attach_token(&mut request);

@@ -108,6 +108,53 @@ fn unfinished_anonymous_http_requests_leave_memory_for_users() {
 }
 
 #[test]
+fn calls_beyond_a_thousand_reserve_their_large_headers_and_a_full_connection_is_logged() {
+    let cluster =
+        GatehouseCluster::start_in_memory(&["--bcrypt-cost=4", "--max-concurrent-streams=2000"]);
+    let address = cluster.addresses();
+    for line in [
+        "user add root:pw",
+        "user grant-role root root",
+        "auth enable",
+    ] {
+        EtcdctlRunner::anonymous(&address).run(line);
+    }
+    block_on(async {
+        let client = GrpcTestClient::anonymous(&address);
+        let token = client.login("root", "pw").await.unwrap();
+        let root = client.with_token("token", &token);
+        let open = async |count| {
+            let create = pb::WatchCreateRequest::default;
+            let streams = join_all((0..count).map(|_| root.open_watches(vec![create()]))).await;
+            Vec::from_iter(streams.into_iter().map(Result::unwrap))
+        };
+        let _first = open(1_000).await;
+        // Unfinished requests on other connections use up the 64 MiB for anonymous requests.
+        let unfinished = |bytes: usize| {
+            let mut stream = TcpStream::connect(&address).unwrap();
+            let head = format!(
+                "POST /v3/kv/put HTTP/1.1\r\nHost: m\r\nExpect: 100-continue\r\nContent-Length: {bytes}\r\n\r\n"
+            );
+            send(&mut stream, &head)
+                .contains("100 Continue")
+                .then_some(stream)
+        };
+        let fill = |bytes| Vec::from_iter(std::iter::from_fn(|| unfinished(bytes)));
+        let _held = (fill(1_000_000), fill(40_000));
+        for (bytes, error) in [(5_000, "user name is empty"), (50_000, "too many requests")] {
+            let padded = client.with_token("padding", &"x".repeat(bytes));
+            let status = padded.get("key").await.unwrap_err();
+            assert!(status.message().ends_with(error), "{status}");
+        }
+        let warning = "a connection has reached --max-concurrent-streams";
+        assert!(!cluster.members[0].log().contains(warning));
+        let _others = open(1_000).await;
+        let is_logged = || cluster.members[0].log().contains(warning).then_some(());
+        eventually("the warning", is_logged);
+    });
+}
+
+#[test]
 fn unread_backup_ends_early_if_the_store_grows() {
     let cluster = GatehouseCluster::start_in_memory(&[]);
     let connect = || GrpcTestClient::anonymous(&cluster.addresses());

@@ -6,6 +6,7 @@
 mod administration;
 mod data;
 mod generator;
+mod heavy_loads;
 pub(crate) mod request;
 mod run;
 mod shrink;
@@ -45,7 +46,7 @@ fn random_calls_match_etcd_except_for_documented_differences() {
     };
     let start = Instant::now();
     let mut totals = DifferentialTestTotals::default();
-    for seed in seeds() {
+    for seed in seeds(SEEDS_VARIABLE, SEEDS) {
         run_seed(version, seed, &mut totals);
     }
     let seconds = start.elapsed().as_secs_f64();
@@ -64,13 +65,12 @@ fn random_calls_match_etcd_except_for_documented_differences() {
     }
 }
 
-fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var(SEEDS_VARIABLE) else {
-        return SEEDS;
+/// Returns the seeds in the environment variable `variable`, or else `default`.
+fn seeds(variable: &str, default: Range<u64>) -> Range<u64> {
+    let Ok(text) = std::env::var(variable) else {
+        return default;
     };
-    let (from, to) = text
-        .split_once("..")
-        .expect("GATEHOUSE_DIFFERENTIAL_SEEDS has the form FROM..TO");
+    let (from, to) = text.split_once("..").expect("seeds have the form FROM..TO");
     from.parse().expect("a number")..to.parse().expect("a number")
 }
 
