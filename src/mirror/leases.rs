@@ -30,13 +30,6 @@ const RENEWALS_PER_TTL: u32 = 3;
 /// Longest interval at which the mirror looks at a lease that has ended in one of the clusters.
 const ENDED_POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
-/// Longest TTL, in seconds, for which the mirror counts a lease that expired on time in the source as lag until it has
-/// expired in the destination too. Counting longer leases could keep the lag above zero for hours.
-const AWAITED_TTL_MAX: i64 = 60;
-
-/// Time after a lease's deadline within which its end counts as an expiry on time.
-const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(5);
-
 const CONCURRENT_CALLS: usize = 64;
 
 /// The leases that the mirror looks after in the destination, with the keys that are attached to them.
@@ -62,8 +55,6 @@ struct MirroredLease {
     due: Option<Instant>,
     /// Observation in the source with which the next one is compared.
     reference: Option<LeaseObservation>,
-    /// Latest observation in the source.
-    latest: Option<LeaseObservation>,
     /// Time before which the lease cannot expire in the source.
     valid_until: Option<Instant>,
     /// Whether the lease had already ended in the source when the mirror granted it, so that it has no owner.
@@ -87,8 +78,6 @@ enum DestinationLease {
 struct EndedLease {
     /// The keys that have not been reported as conflicts.
     keys: BTreeSet<Bytes>,
-    /// Whether a client may have deleted the keys in the source, so that the destination is behind while it has them.
-    is_awaited: bool,
     is_renewed: bool,
     due: Option<Instant>,
     /// Observation in the destination with which the next one is compared.
@@ -145,20 +134,26 @@ impl MirroredLeases {
         self.by_id.get(&id).is_some_and(MirroredLease::is_lost)
     }
 
-    /// Returns the number of leases whose keys differ, or may differ, between the clusters.
+    /// Returns the number of leases that have keys in the source, and whose keys may differ between the clusters.
     pub(super) fn behind(&self) -> usize {
         let now = Instant::now();
-        let is_behind = |lease: &&MirroredLease| match lease.in_destination {
+        let is_behind = |(id, lease): &(&i64, &MirroredLease)| match lease.in_destination {
             _ if lease.keys.is_empty() => false,
+            // A client may have deleted some of its keys just before it renewed the lease.
+            _ if self.ended.get(id).is_some_and(|ended| !ended.is_renewed) => true,
             DestinationLease::ValidUntil(time) => time <= now || !lease.missing.is_empty(),
             DestinationLease::Unknown | DestinationLease::Lost => true,
             DestinationLease::Revoked => false,
         };
-        let awaited = self
-            .ended
+        self.by_id.iter().filter(is_behind).count()
+    }
+
+    /// Returns the number of leases that have ended in the source, and whose keys are left to expire in the destination.
+    pub(super) fn expiring(&self) -> usize {
+        self.ended
             .values()
-            .filter(|lease| lease.is_awaited && !lease.is_renewed);
-        self.by_id.values().filter(is_behind).count() + awaited.count()
+            .filter(|lease| !lease.is_renewed)
+            .count()
     }
 
     /// Forgets the observations that later ones would be compared with. Each member measures a TTL by itself, and
@@ -232,15 +227,7 @@ impl MirroredLeases {
 
     /// Records that the source has deleted `key`, which stays in the destination for as long as its lease `id` does.
     pub(super) fn leave_to_expire(&mut self, key: &Bytes, id: i64) {
-        let is_on_time = |seen: LeaseObservation| {
-            let expected = seen.deadline()..seen.deadline() + EXPIRY_DELAY_MAX;
-            seen.granted > AWAITED_TTL_MAX && expected.contains(&Instant::now())
-        };
-        let latest = self.by_id.get(&id).and_then(|lease| lease.latest);
-        let lease = self.ended.entry(id).or_insert_with(|| EndedLease {
-            is_awaited: !latest.is_some_and(is_on_time),
-            ..EndedLease::default()
-        });
+        let lease = self.ended.entry(id).or_default();
         if !lease.is_renewed {
             lease.keys.insert(Bytes::copy_from_slice(key));
         }
@@ -278,7 +265,7 @@ impl MirroredLeases {
             let exact = (term_as_leader == Some(seen.term)).then(|| seen.deadline());
             let witnessed = renewed.map(|before| before + seconds(seen.granted));
             lease.valid_until = lease.valid_until.max(exact).max(witnessed);
-            (lease.latest, lease.is_placeholder) = (Some(seen), false);
+            lease.is_placeholder = false;
             if renewed.is_some() {
                 restored.extend(lease.missing.iter().cloned());
             }
@@ -392,22 +379,5 @@ mod tests {
         leases.retain_keys(&BTreeSet::from([a.clone()]));
         assert!(leases.by_id[&7].keys.is_empty() && leases.with_missing_keys().count() == 0);
         assert_eq!(leases.by_id[&8].keys, BTreeSet::from([a]));
-    }
-
-    #[cfg(not(simulated))]
-    #[test]
-    fn mirror_is_behind_an_ended_lease_unless_a_long_one_expired_on_time() {
-        for (granted_ttl, ttl, behind) in [(3600, 0, 0), (3600, 100, 1), (60, 0, 1)] {
-            let response = crate::pb::etcdserverpb::LeaseTimeToLiveResponse {
-                ttl,
-                granted_ttl,
-                ..Default::default()
-            };
-            let (mut leases, key) = (MirroredLeases::default(), Bytes::from("a"));
-            leases.by_id.entry(7).or_default().latest =
-                LeaseObservation::new(Instant::now(), &response);
-            leases.leave_to_expire(&key, 7);
-            assert_eq!(leases.behind(), behind, "{ttl} of {granted_ttl} s left");
-        }
     }
 }

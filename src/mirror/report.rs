@@ -51,6 +51,8 @@ pub struct MirrorProgress {
     pub changes: u64,
     /// Number of conflicts since the first comparison.
     pub conflicts: u64,
+    /// Number of leases that have ended in the source, and whose keys the destination has until they expire there.
+    pub expiring_leases: usize,
 }
 
 impl fmt::Display for MirrorProgress {
@@ -66,6 +68,9 @@ impl fmt::Display for MirrorProgress {
                 f,
                 "following: {behind} revisions behind, {changes} changes copied"
             )?,
+        }
+        if self.expiring_leases > 0 {
+            write!(f, ", {} leases left to expire", self.expiring_leases)?;
         }
         match self.conflicts {
             0 => Ok(()),

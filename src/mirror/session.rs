@@ -77,6 +77,7 @@ impl MirrorSession<'_, '_> {
     pub(super) fn report_phase(&mut self, phase: MirrorPhase) {
         let stored = self.target.record.conflicts;
         self.state.progress.conflicts = stored.saturating_add(self.state.lease_conflicts);
+        self.state.progress.expiring_leases = self.state.leases.expiring();
         self.state.report_phase(phase);
     }
 }

@@ -112,13 +112,14 @@ impl ProgressReporter {
     }
 }
 
-/// Returns the parts of `progress` whose change is logged at once: the phase, whether the lag is zero, and the number
-/// of conflicts.
+/// Returns the parts of `progress` whose change is logged at once: the phase, whether the lag is zero, whether
+/// leases are left to expire, and the number of conflicts.
 fn summary(progress: MirrorProgress) -> impl PartialEq {
     let is_zero = matches!(progress.phase, MirrorPhase::Following { behind: 0, .. });
     (
         std::mem::discriminant(&progress.phase),
         is_zero,
+        progress.expiring_leases == 0,
         progress.conflicts,
     )
 }

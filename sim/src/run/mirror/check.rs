@@ -216,7 +216,13 @@ impl Checker<'_> {
         for key in &self.keys {
             let allowed = states(source, key, acknowledged, i64::MAX);
             let found = states(destination, key, report.earliest, latest);
-            let is_copied = |state: &KeyState| allowed.contains(state);
+            // `docs/moving.md`: "The keys of a lease that has ended in the old cluster may still be in the new one".
+            let is_left_to_expire = |state: &KeyState| {
+                report.expiring_leases > 0
+                    && allowed.contains(&None)
+                    && self.may_have_ended(lease_of(state), report.reported)
+            };
+            let is_copied = |state: &KeyState| allowed.contains(state) || is_left_to_expire(state);
             if found.iter().any(is_copied) {
                 continue;
             }
@@ -236,6 +242,24 @@ impl Checker<'_> {
             ));
         }
         Ok(())
+    }
+
+    /// Whether `lease` may have been revoked in the source before `time`, or may have had less than a second left.
+    fn may_have_ended(&self, lease: i64, time: Duration) -> bool {
+        let mut valid_until = None;
+        for call in self.calls(false).filter(|call| call.sent < time) {
+            if call.request == ClientRequest::Revoke(lease) {
+                return true;
+            }
+            let renews = [ClientRequest::Grant(lease), ClientRequest::Renew(lease)];
+            if let Some((at, _)) = call.acknowledged.filter(|_| renews.contains(&call.request)) {
+                if valid_until.is_some_and(|until| until <= at) {
+                    return true;
+                }
+                valid_until = Some(call.sent + call.ttl.saturating_sub(Duration::from_secs(1)));
+            }
+        }
+        valid_until.is_some_and(|until| until <= time)
     }
 
     /// Checks that a client has done something in the destination that the reported conflict at `key` protects.

@@ -68,7 +68,10 @@ impl Client {
                 .context
                 .with_history(MirrorSide::Destination, has_begun)
         {
-            let wait = timeout(end.saturating_sub(now()), self.context.wait_for_zero_lag());
+            let wait = timeout(
+                end.saturating_sub(now()),
+                self.context.wait_for_zero_lag(usize::MAX),
+            );
             if wait.await.is_err() {
                 return;
             }

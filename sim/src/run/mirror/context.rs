@@ -71,17 +71,16 @@ impl MirrorContext {
         }
     }
 
-    /// Waits until the mirror reports `0 revisions behind` from a measurement that begins after this call. Returns
-    /// early if the mirror has exited.
-    pub(super) async fn wait_for_zero_lag(&self) {
+    /// Waits until the mirror reports `0 revisions behind` from a measurement that begins after this call, with at
+    /// most `expiring_max` leases left to expire. Returns early if the mirror has exited.
+    pub(super) async fn wait_for_zero_lag(&self, expiring_max: usize) {
         let start = now();
         let is_reported = || {
             let evidence = self.evidence();
             evidence.exit.is_some()
-                || evidence
-                    .zeros
-                    .last()
-                    .is_some_and(|zero| zero.measured > start)
+                || evidence.zeros.last().is_some_and(|zero| {
+                    zero.measured > start && zero.expiring_leases <= expiring_max
+                })
         };
         while !is_reported() {
             sleep(RETRY_PAUSE).await;

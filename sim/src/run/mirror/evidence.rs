@@ -57,6 +57,7 @@ pub(super) struct ZeroLagReport {
     pub(super) measured: Duration,
     pub(super) reported: Duration,
     pub(super) conflicts: u64,
+    pub(super) expiring_leases: usize,
     /// A revision that the destination had reached when the mirror reported.
     pub(super) earliest: i64,
     /// The destination's revision in a read after the report, once that read has returned.

@@ -151,7 +151,7 @@ async fn catch_up(context: Arc<MirrorContext>) {
     sleep(Duration::from_secs(ttls.max().unwrap_or(0))).await;
     let revision = context.revision(MirrorSide::Source).await;
     context.evidence().source_reads.push((now(), revision));
-    context.wait_for_zero_lag().await;
+    context.wait_for_zero_lag(0).await;
 }
 
 /// Waits until the recorded histories reach the clusters' current revisions.

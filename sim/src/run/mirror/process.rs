@@ -108,6 +108,7 @@ fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
             measured: now().saturating_sub(measured.elapsed()).max(previous.time),
             reported: now(),
             conflicts: progress.conflicts,
+            expiring_leases: progress.expiring_leases,
             earliest,
             latest: None,
         });
