@@ -310,7 +310,14 @@ impl MirrorSession<'_, '_> {
             _ if is_restore => Decision::Copy,
             // A client may have revoked the lease.
             Some(id) if id == kv.lease => Decision::AwaitRenewal(id),
-            _ if is_new => Decision::Copy,
+            _ if is_new
+                || self
+                    .state
+                    .leases
+                    .is_put_while_missing(&kv.key, kv.mod_revision) =>
+            {
+                Decision::Copy
+            }
             // What looks like an expiry may be a moved client's deletion, or may hide one that has been compacted.
             _ if kv.lease != 0 && (has_expired || !self.had_lease_that_exists(kv).await?) => {
                 Decision::AwaitRenewal(kv.lease)

@@ -222,6 +222,7 @@ impl MirrorSession<'_, '_> {
         let measured = Instant::now();
         self.target.read(&[]).await?;
         let newest = source_header(self.from, self.settings).await?.revision;
+        self.state.leases.note_source_revision(newest);
         // Writes outside the mirrored range raise the revision without an event.
         if follower.is_idle
             && newest > self.copied.max(follower.unchanged_until)

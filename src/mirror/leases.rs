@@ -7,7 +7,7 @@
 //! - If a lease may have expired in the source, the mirror does not delete its keys. It stops renewing the lease, and
 //!   the keys expire in the destination unless a client renews it there.
 //! - If a lease has ended in the destination, the mirror copies its keys again only after a client has renewed it in
-//!   the source.
+//!   the source, or has put the key there with another lease.
 
 use super::error::MirrorError;
 use super::lease_observation::{LeaseObservation, seconds};
@@ -39,6 +39,8 @@ pub(super) struct MirroredLeases {
     keys: BTreeMap<Bytes, i64>,
     by_id: BTreeMap<i64, MirroredLease>,
     ended: BTreeMap<i64, EndedLease>,
+    /// For each missing key, a revision that the source had when the key was already missing.
+    missing_since: BTreeMap<Bytes, i64>,
     /// Whether `keys` matches the source at the stored position. It does not before the first comparison of a process,
     /// and after a write or a grant with an unknown outcome.
     pub(super) complete: bool,
@@ -87,6 +89,7 @@ struct EndedLease {
 impl MirroredLeases {
     /// Records that `key` is attached to lease `id` in the source, or to no lease if `id` is 0.
     pub(super) fn attach(&mut self, key: &Bytes, id: i64) {
+        self.missing_since.remove(key);
         let before = self.keys.remove(key);
         if let Some(lease) = before.and_then(|before| self.by_id.get_mut(&before)) {
             lease.keys.remove(key);
@@ -102,7 +105,9 @@ impl MirroredLeases {
 
     /// Like [`MirroredLeases::attach`], for a key that the destination lacks.
     pub(super) fn attach_missing(&mut self, key: &Bytes, id: i64) {
+        let since = self.missing_since.remove_entry(key);
         self.attach(key, id);
+        self.missing_since.extend(since);
         let lease = self.by_id.entry(id).or_default();
         if lease.missing.is_empty() {
             (lease.reference, lease.due) = (None, None);
@@ -121,6 +126,21 @@ impl MirroredLeases {
     pub(super) fn is_missing(&self, key: &Bytes) -> bool {
         let lease = self.keys.get(key).and_then(|id| self.by_id.get(id));
         lease.is_some_and(|lease| lease.missing.contains(key))
+    }
+
+    /// Records that the source has `revision`, which was read after all missing keys were found to be missing.
+    pub(super) fn note_source_revision(&mut self, revision: i64) {
+        for key in self.by_id.values().flat_map(|lease| &lease.missing) {
+            self.missing_since.entry(key.clone()).or_insert(revision);
+        }
+    }
+
+    /// Whether a put of `key` at `revision` was made while the key was missing. Like a renewal, such a put shows that
+    /// the key's owner has not moved, and so has not deleted the key in the destination.
+    pub(super) fn is_put_while_missing(&self, key: &Bytes, revision: i64) -> bool {
+        self.missing_since
+            .get(key)
+            .is_some_and(|since| revision > *since)
     }
 
     /// Returns the ids of the leases that have missing keys.
@@ -159,6 +179,7 @@ impl MirroredLeases {
     /// Forgets the observations that later ones would be compared with. Each member measures a TTL by itself, and
     /// starts again when it restarts.
     pub(super) fn forget_observations(&mut self) {
+        self.missing_since.clear();
         for lease in self.by_id.values_mut() {
             (lease.reference, lease.due) = (None, None);
         }
