@@ -5,6 +5,7 @@
 use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
 use super::copied_ranges::CopiedRanges;
 use super::error::{MirrorError, unless_compacted};
+use super::leases::{CONCURRENT_CALLS, RENEWAL_CHECK_INTERVAL, observe};
 use super::position::{MirrorPosition, PositionRecord, RestoringLeases};
 use super::session::{MirrorSession, range_request};
 use super::writers::Writer;
@@ -12,6 +13,7 @@ use crate::pb::mvccpb::KeyValue;
 use crate::planted::{Bug, planted};
 use futures_util::future::try_join_all;
 use std::collections::BTreeSet;
+use tokio::time::Instant;
 
 /// Action for one change of the source.
 #[derive(Clone, Copy, PartialEq)]
@@ -61,13 +63,22 @@ impl MirrorSession<'_, '_> {
         self.store_restoring_leases().await?;
         let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
         let deleted = self.state.leases.take_deleted_by_clients();
-        for key in missing.into_iter().chain(deleted).collect::<BTreeSet<_>>() {
-            let found = self.from.get(&key, self.copied).await?;
-            let change = vec![found.map_or(KeyChange::Delete(key), KeyChange::Put)];
-            if !batch.has_room(&change) {
-                self.restore(batch.take()).await?;
+        let keys = Vec::from_iter(BTreeSet::from_iter(missing.into_iter().chain(deleted)));
+        let mut renewed = Instant::now();
+        for keys in keys.chunks(CONCURRENT_CALLS) {
+            let found =
+                try_join_all(keys.iter().map(|key| self.from.get(key, self.copied))).await?;
+            for (key, found) in keys.iter().zip(found) {
+                let change = vec![found.map_or(KeyChange::Delete(key.clone()), KeyChange::Put)];
+                if !batch.has_room(&change) {
+                    self.restore(batch.take()).await?;
+                    if renewed.elapsed() >= RENEWAL_CHECK_INTERVAL {
+                        self.state.leases.renew([self.from, self.to]).await?;
+                        renewed = Instant::now();
+                    }
+                }
+                batch.add(change);
             }
-            batch.add(change);
         }
         if !batch.is_empty() {
             self.restore(batch.take()).await?;
@@ -145,10 +156,14 @@ impl MirrorSession<'_, '_> {
             // The others existed a moment ago. If one has ended since, the transaction fails.
             leases.retain(|id| !self.needs_listing(*id));
             let was_complete = std::mem::take(&mut self.state.leases.complete);
-            for id in leases {
-                if let Some(revision) = self.state.leases.grant([self.from, self.to], id).await? {
-                    self.deletions.record_grant(id, revision);
-                }
+            let leases = Vec::from_iter(leases);
+            for (id, revision) in self
+                .state
+                .leases
+                .grant([self.from, self.to], leases)
+                .await?
+            {
+                self.deletions.record_grant(id, revision);
             }
             awaited.extend(self.state.leases.with_missing_keys());
             record.restoring = record.restoring.with(awaited);
@@ -171,12 +186,9 @@ impl MirrorSession<'_, '_> {
     /// Stores those of the leases `ids` that need listing and have ended in the destination. Returns whether there were
     /// any, so that a transaction was sent.
     async fn list_ended_leases(&mut self, ids: &BTreeSet<i64>) -> Result<bool, MirrorError> {
-        let mut ended = Vec::new();
-        for &id in ids {
-            if self.needs_listing(id) && self.to.lease(id).await?.is_none() {
-                ended.push(id);
-            }
-        }
+        let ids = Vec::from_iter(ids.iter().copied().filter(|id| self.needs_listing(*id)));
+        let seen = observe(self.to, &ids).await?.into_iter();
+        let ended = Vec::from_iter(seen.filter_map(|(id, seen)| seen.is_none().then_some(id)));
         if ended.is_empty() {
             return Ok(false);
         }

@@ -2,6 +2,7 @@
 
 use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
 use super::error::MirrorError;
+use super::leases::{CONCURRENT_CALLS, RENEWAL_CHECK_INTERVAL, observe};
 use super::pages::RangePager;
 use super::position::{MirrorPosition, revision_fingerprint};
 use super::report::MirrorPhase;
@@ -74,7 +75,7 @@ impl MirrorSession<'_, '_> {
         let (mut source, mut destination) =
             (pager(self.from, position.revision), pager(self.to, 0));
         let mut batch = KeyChangeBatch::new(settings.max_txn_ops);
-        let mut compared = 0;
+        let (mut compared, mut reported) = (0, Instant::now());
         loop {
             let order = match (source.peek().await?, destination.peek().await?) {
                 (None, None) => break,
@@ -82,6 +83,9 @@ impl MirrorSession<'_, '_> {
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,
             };
+            if order.is_lt() {
+                self.look_up_leases(&source, &mut leases).await?;
+            }
             let kv = order.is_le().then(|| source.advance()).flatten();
             let found = order.is_ge().then(|| destination.advance()).flatten();
             if let Some(change) = self.difference(kv, found, &mut leases).await? {
@@ -93,9 +97,10 @@ impl MirrorSession<'_, '_> {
                 batch.add(change);
             }
             compared += 1;
-            if compared % KEYS_PER_REPORT == 0 {
+            if compared % KEYS_PER_REPORT == 0 || reported.elapsed() >= RENEWAL_CHECK_INTERVAL {
                 self.report_phase(MirrorPhase::Copying(compared));
                 self.state.leases.renew([self.from, self.to]).await?;
+                reported = Instant::now();
             }
         }
         if position.unfinished || !batch.is_empty() {
@@ -153,6 +158,39 @@ impl MirrorSession<'_, '_> {
         Ok(None)
     }
 
+    /// Prepares [`Self::may_have_ended`] for the next key of `source`, which the destination lacks. The following keys are
+    /// probably missing too, so their leases are looked up at the same time.
+    async fn look_up_leases(
+        &self,
+        source: &RangePager<'_>,
+        leases: &mut ComparedLeases,
+    ) -> Result<(), MirrorError> {
+        let is_unknown = |kv: &&KeyValue| {
+            kv.lease != 0
+                && kv.mod_revision <= self.copied_revision(&kv.key)
+                && !leases.valid_until.contains_key(&kv.lease)
+        };
+        if source.fetched().next().filter(is_unknown).is_none() {
+            return Ok(());
+        }
+        let next = source.fetched().take(CONCURRENT_CALLS).filter(is_unknown);
+        let ids = Vec::from_iter(BTreeSet::from_iter(next.map(|kv| kv.lease)));
+        self.observe_leases(&ids, leases).await
+    }
+
+    async fn observe_leases(
+        &self,
+        ids: &[i64],
+        leases: &mut ComparedLeases,
+    ) -> Result<(), MirrorError> {
+        for (id, seen) in observe(self.to, ids).await? {
+            // The margin allows for a follower that overestimates the remaining TTL.
+            let until = seen.map(|seen| seen.sent + seen.remaining / 2);
+            leases.valid_until.insert(id, until);
+        }
+        Ok(())
+    }
+
     /// Whether lease `id` may have ended in the destination since its keys were copied.
     async fn may_have_ended(
         &self,
@@ -166,13 +204,7 @@ impl MirrorSession<'_, '_> {
         if let Some(until) = known.filter(|until| until.is_none_or(|time| Instant::now() < time)) {
             return Ok(until.is_none());
         }
-        // The margin allows for a follower that overestimates the remaining TTL.
-        let until = self
-            .to
-            .lease(id)
-            .await?
-            .map(|seen| seen.sent + seen.remaining / 2);
-        leases.valid_until.insert(id, until);
-        Ok(until.is_none())
+        self.observe_leases(&[id], leases).await?;
+        Ok(leases.valid_until[&id].is_none())
     }
 }

@@ -27,10 +27,13 @@ const FALLBACK_TTL: i64 = 10;
 /// Number of times that the mirror renews a lease during one TTL period of that lease.
 const RENEWALS_PER_TTL: u32 = 3;
 
+/// Time after which a long step of the mirror pauses to renew the leases that are due.
+pub(super) const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Longest interval at which the mirror looks at a lease that has ended in one of the clusters.
 const ENDED_POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
-const CONCURRENT_CALLS: usize = 64;
+pub(super) const CONCURRENT_CALLS: usize = 64;
 
 /// The leases that the mirror looks after in the destination, with the keys that are attached to them.
 #[derive(Default)]
@@ -194,33 +197,38 @@ impl MirroredLeases {
         lease.map_or(!self.complete, |lease| !lease.is_valid_in_destination())
     }
 
-    /// Grants lease `id` in the destination with the TTL that it has in the source, and returns the destination's
-    /// revision at the grant. Returns `None` if the lease exists there.
+    /// Grants the leases `ids` in the destination with the TTLs that they have in the source. Returns the id of each
+    /// lease that did not exist there, with the destination's revision at its grant.
     pub(super) async fn grant(
         &mut self,
         [from, to]: [&ClusterClient; 2],
-        id: i64,
-    ) -> Result<Option<i64>, MirrorError> {
-        self.note_own_renewal(id);
-        let lease = self.by_id.entry(id).or_default();
-        let now = Instant::now();
-        if lease.is_valid_in_destination() {
-            return Ok(None);
+        mut ids: Vec<i64>,
+    ) -> Result<Vec<(i64, i64)>, MirrorError> {
+        ids.iter().for_each(|id| self.note_own_renewal(*id));
+        ids.retain(|id| !self.by_id.entry(*id).or_default().is_valid_in_destination());
+        let mut granted = Vec::new();
+        for ids in ids.chunks(CONCURRENT_CALLS) {
+            let now = Instant::now();
+            let grant = |id: i64| async move {
+                let seen = from.lease(id).await?;
+                let ttl = seen.map_or(FALLBACK_TTL, |seen| seen.granted);
+                Ok::<_, MirrorError>((id, seen, ttl, to.grant(id, ttl).await?))
+            };
+            for (id, seen, ttl, revision) in try_join_all(ids.iter().copied().map(grant)).await? {
+                let lease = self.by_id.entry(id).or_default();
+                // The remaining TTL of an existing lease is unknown, so it is renewed at the next opportunity.
+                lease.due = None;
+                let Some(revision) = revision else { continue };
+                lease.missing = lease.keys.clone();
+                lease.in_destination = DestinationLease::ValidUntil(now + seconds(ttl));
+                (lease.reference, lease.is_placeholder) = (None, seen.is_none());
+                // No client can have moved with this lease yet, so its owner has renewed it recently. The margin allows
+                // for a follower that overestimates the remaining TTL.
+                lease.valid_until = seen.map(|seen| seen.sent + seen.remaining / 2);
+                granted.push((id, revision));
+            }
         }
-        let seen = from.lease(id).await?;
-        let ttl = seen.map_or(FALLBACK_TTL, |seen| seen.granted);
-        let Some(revision) = to.grant(id, ttl).await? else {
-            // The remaining TTL of an existing lease is unknown, so it is renewed at the next opportunity.
-            lease.due = None;
-            return Ok(None);
-        };
-        lease.missing = lease.keys.clone();
-        lease.in_destination = DestinationLease::ValidUntil(now + seconds(ttl));
-        (lease.reference, lease.due, lease.is_placeholder) = (None, None, seen.is_none());
-        // No client can have moved with this lease yet, so its owner has renewed it recently. The margin allows for a
-        // follower that overestimates the remaining TTL.
-        lease.valid_until = seen.map(|seen| seen.sent + seen.remaining / 2);
-        Ok(Some(revision))
+        Ok(granted)
     }
 
     /// Keeps the mirror's next grant or renewal of lease `id` from being mistaken for a client's.
@@ -374,7 +382,7 @@ fn next_poll(seen: LeaseObservation) -> Instant {
     seen.sent + (seconds(seen.granted) / (2 * RENEWALS_PER_TTL)).min(ENDED_POLL_INTERVAL_MAX)
 }
 
-async fn observe(
+pub(super) async fn observe(
     cluster: &ClusterClient,
     ids: &[i64],
 ) -> Result<Vec<(i64, Option<LeaseObservation>)>, MirrorError> {

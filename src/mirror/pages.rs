@@ -62,6 +62,11 @@ impl<'a> RangePager<'a> {
         Ok(self.page.front())
     }
 
+    /// Returns the keys that have been fetched but not consumed.
+    pub(super) fn fetched(&self) -> impl Iterator<Item = &mvccpb::KeyValue> {
+        self.page.iter()
+    }
+
     /// Consumes and returns the key that was last peeked.
     pub(super) fn advance(&mut self) -> Option<mvccpb::KeyValue> {
         self.page.pop_front()
