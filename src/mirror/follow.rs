@@ -18,8 +18,8 @@ use tokio::time::{Instant, sleep_until};
 /// Interval between two polls. In each poll, the mirror renews the leases that are due and measures its lag.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time that the mirror has to copy a measured revision before it reports a lag. Without it, steady writes of clients
-/// that have not moved yet would keep the lag above zero.
+/// Time that the mirror has to copy a measured revision before it reports a lag, in addition to the duration of the
+/// measurement. Without it, steady writes of clients that have not moved yet would keep the lag above zero.
 const CATCH_UP_TIME: Duration = Duration::from_millis(250);
 
 /// Pause after a read of the whole mirrored range, as a multiple of its duration. It limits the load on a cluster.
@@ -52,6 +52,16 @@ impl ScanSchedule {
     }
 }
 
+/// A measurement of the lag.
+#[derive(Clone, Copy)]
+struct Measurement {
+    began: Instant,
+    /// The source's revision after `began`.
+    newest: i64,
+    /// Time at which the mirror reports the lag even if it is not zero.
+    due: Instant,
+}
+
 /// State of the watch on the source and of the polls.
 struct Follower<'a> {
     watch: OpenWatch<'a>,
@@ -62,12 +72,14 @@ struct Follower<'a> {
     position: MirrorPosition,
     /// Whether the mirror has applied all events that have arrived.
     is_idle: bool,
+    /// Whether a progress notification proves that all earlier events have arrived. Older releases of etcd send it ahead
+    /// of them.
+    trusts_progress: bool,
     /// A source revision at which the mirrored keys are the same as at the last copied one, or 0.
     unchanged_until: i64,
     /// A destination revision, and a source revision that was current afterwards but has not been copied yet.
     unsettled: Option<(i64, i64)>,
-    /// The time of a measurement that has not been reported yet, and the source's revision after that time.
-    unreported: Option<(Instant, i64)>,
+    unreported: Option<Measurement>,
     source_scans: ScanSchedule,
     destination_scans: ScanSchedule,
     /// Number of intervals that the record of writers had after it was last shrunk.
@@ -88,6 +100,7 @@ impl MirrorSession<'_, '_> {
             ..Default::default()
         };
         let mut follower = Follower {
+            trusts_progress: self.from.has_ordered_progress().await,
             watch: self.from.watch(create).await?,
             received: BTreeMap::new(),
             batch: KeyChangeBatch::new(self.settings.max_txn_ops),
@@ -114,11 +127,11 @@ impl MirrorSession<'_, '_> {
         loop {
             if Instant::now() >= next_poll {
                 self.flush(&mut follower).await?;
-                self.report_lag(&mut follower);
+                self.report_lag(&mut follower).await?;
                 self.poll(&mut follower).await?;
                 next_poll = Instant::now() + POLL_INTERVAL;
             }
-            self.report_lag(&mut follower);
+            self.report_lag(&mut follower).await?;
             if let Some((revision, changes)) = follower.received.pop_first() {
                 self.add_revision(&mut follower, revision, changes).await?;
                 continue;
@@ -129,7 +142,7 @@ impl MirrorSession<'_, '_> {
                 None => {
                     self.flush(&mut follower).await?;
                     follower.is_idle = true;
-                    let wake_up = self.report_lag(&mut follower).unwrap_or(next_poll);
+                    let wake_up = self.report_lag(&mut follower).await?.unwrap_or(next_poll);
                     tokio::select! {
                         biased;
                         response = follower.watch.next() => response?,
@@ -140,10 +153,13 @@ impl MirrorSession<'_, '_> {
             if response.canceled {
                 return Err(MirrorError::Compacted);
             } else if response.events.is_empty() && !response.created {
-                // Older releases of etcd send a progress notification ahead of earlier events, so it proves nothing
-                // by itself.
-                let notified = response.header.unwrap_or_default().revision;
-                self.copied = self.copied.max(follower.unchanged_until.min(notified));
+                let mut notified = response.header.unwrap_or_default().revision;
+                if follower.trusts_progress {
+                    self.flush(&mut follower).await?;
+                } else {
+                    notified = notified.min(follower.unchanged_until);
+                }
+                self.copied = self.copied.max(notified);
             }
             follower.received = by_revision(response.events, &self.settings.position_key);
         }
@@ -224,16 +240,9 @@ impl MirrorSession<'_, '_> {
         let newest = source_header(self.from, self.settings).await?.revision;
         self.state.leases.note_source_revision(newest);
         // Writes outside the mirrored range raise the revision without an event.
-        if follower.is_idle
-            && newest > self.copied.max(follower.unchanged_until)
-            && measured >= follower.source_scans.next
+        if follower.unchanged_until > self.copied
+            || follower.trusts_progress && newest > self.copied
         {
-            if self.is_unchanged_until(newest).await? {
-                follower.unchanged_until = newest;
-            }
-            follower.source_scans.finish(measured);
-        }
-        if follower.unchanged_until > self.copied {
             follower.watch.request_progress();
         }
         for (destination, source) in [
@@ -250,23 +259,48 @@ impl MirrorSession<'_, '_> {
                 follower.unsettled.get_or_insert((destination, source));
             }
         }
-        follower.unreported = Some((measured, newest));
+        follower.unreported = Some(Measurement {
+            began: measured,
+            newest,
+            due: Instant::now() + POLL_INTERVAL.min(CATCH_UP_TIME + measured.elapsed()),
+        });
         Ok(())
     }
 
-    /// Reports the latest measurement once its revision has been copied or [`CATCH_UP_TIME`] has passed. Until then,
-    /// returns the end of that time.
-    fn report_lag(&mut self, follower: &mut Follower<'_>) -> Option<Instant> {
-        let (measured, newest) = follower.unreported?;
+    /// Reports the latest measurement once its revision has been copied or it is due. Until then, returns the time at
+    /// which it is due.
+    async fn report_lag(
+        &mut self,
+        follower: &mut Follower<'_>,
+    ) -> Result<Option<Instant>, MirrorError> {
+        let Some(Measurement { began, newest, due }) = follower.unreported else {
+            return Ok(None);
+        };
         let copied = self.copied.max(follower.unchanged_until);
-        let revisions = (newest - copied.max(follower.planted_confirmed)).max(0);
-        if revisions > 0 && Instant::now() < measured + CATCH_UP_TIME {
-            return Some(measured + CATCH_UP_TIME);
+        let mut revisions = (newest - copied.max(follower.planted_confirmed)).max(0);
+        let now = Instant::now();
+        if revisions > 0 && now < due {
+            return Ok(Some(due));
+        }
+        // Reading the whole range is the last resort, because it makes etcd load every value.
+        if revisions > 0
+            && !follower.trusts_progress
+            && follower.is_idle
+            && now >= follower.source_scans.next
+        {
+            if self.is_unchanged_until(newest).await? {
+                (follower.unchanged_until, revisions) = (newest, 0);
+                follower.watch.request_progress();
+            }
+            follower.source_scans.finish(now);
         }
         follower.unreported = None;
         let behind = revisions + i64::try_from(self.state.leases.behind()).unwrap_or(i64::MAX);
-        self.report_phase(MirrorPhase::Following { behind, measured });
-        None
+        self.report_phase(MirrorPhase::Following {
+            behind,
+            measured: began,
+        });
+        Ok(None)
     }
 
     /// Whether the source has the same mirrored keys at revision `newest` as at the last copied revision.

@@ -147,11 +147,21 @@ impl ClusterClient {
 
     /// Returns the raft term if the member is the leader. Returns `None` if it is not, or if the user may not ask.
     pub(super) async fn term_as_leader(&self) -> Option<u64> {
+        let status = self.status().await?;
+        (status.header?.member_id == status.leader).then_some(status.raft_term)
+    }
+
+    /// Whether the member is known to send a progress notification only after all earlier events.
+    pub(super) async fn has_ordered_progress(&self) -> bool {
+        let status = self.status().await;
+        status.is_some_and(|status| orders_progress(&status.version))
+    }
+
+    async fn status(&self) -> Option<pb::StatusResponse> {
         let response = self.call_member(pb::StatusRequest {}, |channel, request| async move {
             MaintenanceClient::new(channel).status(request).await
         });
-        let status = response.await.ok()?;
-        (status.header?.member_id == status.leader).then_some(status.raft_term)
+        response.await.ok()
     }
 
     pub(super) async fn txn(&self, txn: pb::TxnRequest) -> Result<pb::TxnResponse, MirrorError> {
@@ -319,6 +329,17 @@ impl OpenWatch<'_> {
     }
 }
 
+/// Whether the etcd release `version` never lets a progress notification overtake events.
+fn orders_progress(version: &str) -> bool {
+    let numbers: Result<Vec<u32>, _> = version.split('.').map(str::parse).collect();
+    match numbers.as_deref() {
+        Ok([3, 4, patch]) => *patch >= 31,
+        Ok([3, 5, patch]) => *patch >= 13,
+        Ok([major, minor, _]) => (*major, *minor) >= (3, 6),
+        _ => false,
+    }
+}
+
 fn client_tls(trust: ClientTlsFiles) -> Result<ClientTls, TlsError> {
     let ClientTlsFiles {
         authority,
@@ -332,5 +353,16 @@ fn client_tls(trust: ClientTlsFiles) -> Result<ClientTls, TlsError> {
             authority: Some(authority),
             rules: TlsVersionsAndCipherSuites::default(),
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn progress_notifications_are_trusted_only_from_fixed_releases() {
+        let fixed = ["3.4.31", "3.5.13", "3.6.0", "4.0.0"];
+        let others = ["3.3.99", "3.4.30", "3.5.12", "3.6.0-alpha.0", ""];
+        assert_eq!(fixed.map(super::orders_progress), [true; 4]);
+        assert_eq!(others.map(super::orders_progress), [false; 5]);
     }
 }

@@ -668,3 +668,41 @@ fn mirror_reports_zero_lag_while_clients_keep_writing() {
     assert!(writers.iter().all(|writer| !writer.is_finished()));
     is_done.store(true, Ordering::Relaxed);
 }
+
+/// Debian's etcd is too old for the mirror to trust its progress notifications.
+#[test]
+fn writes_outside_the_prefix_cause_no_lag_and_no_scan_of_a_recent_source() {
+    let old = EtcdVersion::installed().map(|_| EtcdCluster::start());
+    let recent = GatehouseCluster::start(1, &[]);
+    for from in old
+        .iter()
+        .map(EtcdCluster::address)
+        .chain([recent.addresses()])
+    {
+        let new = GatehouseCluster::start(1, &[]);
+        let source = GrpcTestClient::anonymous(&from);
+        block_on(source.set("app/key", "v")).unwrap();
+        let mirror = MirrorProcess::start(&from, &new.addresses(), &["--prefix=app/"]);
+        mirror.wait_for_zero_lag();
+        let ranges = || {
+            let page = crate::http::client::http_request(&from, "GET /metrics", &[], "").body;
+            let is_ranges =
+                |line: &&str| line.starts_with("grpc_server_started_total{grpc_method=\"Range\"");
+            let line = page.lines().find(is_ranges).unwrap();
+            line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()
+        };
+        let (start, before) = (std::time::Instant::now(), ranges());
+        while start.elapsed().as_secs() < 4 {
+            block_on(GrpcTestClient::anonymous(&from).set("outside", "v")).unwrap();
+            std::thread::sleep(std::time::Duration::from_millis(50));
+        }
+        // Each poll reads the source's revision.
+        let reads = ranges() - before;
+        assert!(
+            from != recent.addresses() || reads <= start.elapsed().as_secs() + 2,
+            "{reads}"
+        );
+        std::thread::sleep(std::time::Duration::from_secs(2));
+        mirror.wait_for_zero_lag();
+    }
+}
