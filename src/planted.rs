@@ -416,6 +416,12 @@ bugs! {
     MirrorForgetsProgressB = "mirror-forgets-progress/b" [P31],
     /// The mirror copies both changes of a key that one transaction has written and then deleted.
     MirrorCopiesReplacedChange = "mirror-copies-replaced-change" [P30],
+    /// The mirror counts the leases that are left to expire as lag, so steadily expiring keys keep it above zero.
+    MirrorNeverReadyA = "mirror-never-ready/a" [P36],
+    /// Only a renewal makes the mirror copy an expired key again, although its owner takes a new lease for each put.
+    MirrorNeverReadyB = "mirror-never-ready/b" [P36],
+    /// The mirror grants one lease at a time, and falls behind clients that take many.
+    MirrorNeverReadyC = "mirror-never-ready/c" [P36],
     /// A write without credentials becomes a log entry, and is denied only there.
     AnonymousWritesProposed = "anonymous-writes-proposed" [P32],
     /// A keep-alive stream queues all its renewals at once, before its client is identified.

@@ -143,7 +143,7 @@ impl MirroredLeases {
     pub(super) fn is_put_while_missing(&self, key: &Bytes, revision: i64) -> bool {
         self.missing_since
             .get(key)
-            .is_some_and(|since| revision > *since)
+            .is_some_and(|since| revision > *since && !planted(Bug::MirrorNeverReadyB))
     }
 
     /// Returns the ids of the leases that have missing keys.
@@ -168,7 +168,8 @@ impl MirroredLeases {
             DestinationLease::Unknown | DestinationLease::Lost => true,
             DestinationLease::Revoked => false,
         };
-        self.by_id.iter().filter(is_behind).count()
+        let planted_lag = usize::from(planted(Bug::MirrorNeverReadyA)) * self.expiring();
+        self.by_id.iter().filter(is_behind).count() + planted_lag
     }
 
     /// Returns the number of leases that have ended in the source, and whose keys are left to expire in the destination.
@@ -207,7 +208,11 @@ impl MirroredLeases {
         ids.iter().for_each(|id| self.note_own_renewal(*id));
         ids.retain(|id| !self.by_id.entry(*id).or_default().is_valid_in_destination());
         let mut granted = Vec::new();
-        for ids in ids.chunks(CONCURRENT_CALLS) {
+        let at_once = match planted(Bug::MirrorNeverReadyC) {
+            true => 1,
+            false => CONCURRENT_CALLS,
+        };
+        for ids in ids.chunks(at_once) {
             let now = Instant::now();
             let grant = |id: i64| async move {
                 let seen = from.lease(id).await?;

@@ -9,7 +9,7 @@ use gatehouse_judge::record::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each property, and the situation in which a run counts as having exercised it.
-pub const PROPERTY_SITUATIONS: [(&str, &str); 35] = [
+pub const PROPERTY_SITUATIONS: [(&str, &str); 36] = [
     ("P1", "a log entry of a user was denied"),
     (
         "P2",
@@ -72,6 +72,7 @@ pub const PROPERTY_SITUATIONS: [(&str, &str); 35] = [
     ("P33", "the plan has ordinary clients"),
     ("P34", "the plan has a sequence"),
     ("P35", "the plan has a heavy user without a competitor"),
+    ("P36", "the mirror's clients work long after its last fault"),
 ];
 
 /// Returns the properties of [`PROPERTY_SITUATIONS`] whose situation occurred.
@@ -101,6 +102,12 @@ pub(super) fn exercised(
     scan.note("P28", checks(ExtraCheck::InvalidRequests));
     scan.note("P30", plan.mirror.is_some());
     scan.note("P31", plan.mirror.is_some());
+    scan.note(
+        "P36",
+        plan.mirror
+            .as_ref()
+            .is_some_and(super::mirror::has_calm_period),
+    );
     let is_alone = plan.greedy.as_ref().map(|greedy| greedy.alone);
     scan.note("P32", is_alone == Some(false));
     scan.note("P35", is_alone == Some(true));

@@ -21,13 +21,13 @@ pub(super) fn plan(seed: u64) -> Plan {
         ..ClusterSpec::default()
     };
     let high = rng.one_of(&[3, 10, 40]);
-    let network = NetworkSpec {
+    let mut network = NetworkSpec {
         latency_ms: RandomRange { low: 1, high },
         ..NetworkSpec::default()
     };
     let duration_ms = rng.between(6_000, 14_000);
     let faults = faults(duration_ms, &mut rng_of(GeneratedPlanPart::Faults));
-    let mirror = MirrorSpec {
+    let mut mirror = MirrorSpec {
         prefix: rng.chance(0.5),
         overwrite: rng.chance(0.5),
         max_txn_ops: rng.one_of(&[2, 3, 128, 128]),
@@ -39,9 +39,35 @@ pub(super) fn plan(seed: u64) -> Plan {
         ),
         faults,
     };
+    // `docs/moving.md`: "Each change of the same key needs a transaction of its own". On the slowest network, the other
+    // clients change their few keys faster than that, so they must not work for longer than P36 allows a lag.
+    if high > 10 && mirror.faults.is_empty() {
+        mirror.duration_ms = duration_ms.min(10_000);
+    }
+    if rng.chance(0.25) && high <= 10 {
+        mirror.clients.push(lease_per_put_client(1_500, rng));
+        let last_end = mirror.faults.iter().map(|it| it.at_ms + it.for_ms).max();
+        mirror.duration_ms = last_end.map_or(20_000, |end| end + 40_000);
+    } else if high > 10 && rng.chance(0.1) {
+        network.latency_ms = RandomRange { low: 20, high: 30 };
+        mirror.clients = (0..6).map(|_| lease_per_put_client(20, rng)).collect();
+        (mirror.faults, mirror.max_txn_ops, mirror.duration_ms) = (Vec::new(), 128, 14_000);
+    }
     Plan {
         mirror: Some(mirror),
         ..empty_plan(FuzzProfile::Mirror, seed, cluster, network)
+    }
+}
+
+fn lease_per_put_client(high: u64, rng: &mut Rng) -> MovingClient {
+    MovingClient {
+        pause_ms: RandomRange { low: 0, high },
+        move_ms: None,
+        hasty: false,
+        lease_s: Some(rng.between(3, 6)),
+        only_renews: false,
+        renews_in_source: false,
+        lease_per_put: true,
     }
 }
 
@@ -63,7 +89,9 @@ fn clients(duration_ms: u64, faults: &[MirrorFault], rng: &mut Rng) -> Vec<Movin
             hasty,
             lease_s: Some(rng.between(2, 6)).filter(|_| rng.chance(0.6)),
             only_renews: rng.chance(0.2),
+            // `docs/moving.md`: "no lease of its keys may be renewed in the old cluster any more".
             renews_in_source: false,
+            lease_per_put: false,
         }
     };
     (0..count).map(client).collect()

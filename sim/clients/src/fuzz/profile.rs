@@ -126,7 +126,7 @@ impl FuzzProfile {
             | Bug::LimitsNotShared
             | Bug::LoginsShareOneQueue
             | Bug::LargeWritesShareOneQueue => FuzzProfile::Greedy,
-            _ if matches!(bug.properties(), ["P30" | "P31"]) => FuzzProfile::Mirror,
+            _ if matches!(bug.properties(), ["P30" | "P31" | "P36"]) => FuzzProfile::Mirror,
             _ if bug.properties() == ["P35"] => FuzzProfile::Greedy,
             // Only sequences show these bugs.
             _ if bug.properties() == ["P34"] => FuzzProfile::Disk,

@@ -58,6 +58,9 @@ pub struct MovingClient {
     /// Whether the client's lease is still renewed in the source after the move, as by a client that shares it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub renews_in_source: bool,
+    /// Whether the client only makes puts, each with a new lease that it never renews. Needs `lease_s`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lease_per_put: bool,
 }
 
 /// A fault or a compaction in a run of the mirror.

@@ -239,6 +239,12 @@ const PROPERTIES: &[PropertyDescription] = &[
         rule: "a user without a competitor, whose load fits into the request timeout and the memory limit, is served completely",
     },
     PropertyDescription {
+        id: "P36",
+        name: "progress of the mirror",
+        headline: "the mirror gave no signal to switch while clients kept working",
+        rule: "while clients work and no fault is active, the mirror keeps reporting `0 revisions behind`",
+    },
+    PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
         headline: "a step of the scenario had an unexpected outcome",

@@ -327,7 +327,8 @@ impl Checker<'_> {
 }
 
 fn events_of<'e>(history: &'e ClusterHistory, key: &str) -> impl Iterator<Item = &'e KeyEvent> {
-    history.events.iter().filter(move |event| event.key == key)
+    let positions = history.by_key.get(key).into_iter().flatten();
+    positions.map(|at| &history.events[*at])
 }
 
 /// Returns the states that `key` had from revision `first` to revision `last`.

@@ -82,7 +82,7 @@ impl Client {
 
     async fn work(&mut self, spec: &MovingClient, until: Duration) {
         let writes = !spec.only_renews || self.side == MirrorSide::Source;
-        let mut next_call = now();
+        let (mut next_call, mut next_refresh) = (now(), now());
         while now() < until {
             if let Some((id, _)) = self.lease.filter(|(_, due)| *due <= now()) {
                 self.lease = Some((id, now() + self.ttl / 3));
@@ -93,7 +93,13 @@ impl Client {
                 self.call(ClientRequest::Renew(id)).await;
                 self.side = side;
             } else if next_call <= now() {
-                if writes {
+                if writes && spec.lease_per_put {
+                    let refreshes = next_refresh <= now();
+                    if refreshes {
+                        next_refresh = now() + self.ttl / 3;
+                    }
+                    self.put_with_new_lease(refreshes).await;
+                } else if writes {
                     self.random_call().await;
                 }
                 let pause = self.rng.between(spec.pause_ms.low, spec.pause_ms.high);
@@ -101,6 +107,19 @@ impl Client {
             }
             let due = self.lease.map_or(until, |(_, due)| due);
             sleep(next_call.min(due).min(until).saturating_sub(now())).await;
+        }
+    }
+
+    /// Puts a new key, which later expires, or `refreshes` the one key that the client keeps alive by such puts.
+    async fn put_with_new_lease(&mut self, refreshes: bool) {
+        self.created += 1;
+        let id = (self.number * 1_000_000 + self.created).cast_signed();
+        if self.call(ClientRequest::Grant(id)).await {
+            let name = if refreshes { 0 } else { self.created };
+            let key = format!("{PREFIX}{}/session{name}", self.number);
+            let value = format!("{}-{}", self.side.name(), self.created);
+            self.call(ClientRequest::Write(vec![(key, Some((value, id)))]))
+                .await;
         }
     }
 

@@ -23,11 +23,19 @@ pub(super) struct KeyEvent {
 #[derive(Default)]
 pub(super) struct ClusterHistory {
     pub(super) events: Vec<KeyEvent>,
+    /// The positions of each key's events in `events`.
+    pub(super) by_key: BTreeMap<String, Vec<usize>>,
     /// Highest revision for which a compaction has been requested.
     pub(super) compacted: i64,
 }
 
 impl ClusterHistory {
+    pub(super) fn push(&mut self, event: KeyEvent) {
+        let positions = self.by_key.entry(event.key.clone()).or_default();
+        positions.push(self.events.len());
+        self.events.push(event);
+    }
+
     pub(super) fn revision(&self) -> i64 {
         self.events.last().map_or(1, |event| event.revision)
     }

@@ -2,7 +2,7 @@
 //! move from one to the other.
 //!
 //! The history file describes one cluster, so it gets only one call, the faults, the mirror's output and the verdict.
-//! The checks (P30, P31) read the separate [`evidence`], which `replay --verbose` prints.
+//! The checks (P30, P31, P36) read the separate [`evidence`], which `replay --verbose` prints.
 
 mod check;
 mod client;
@@ -10,7 +10,10 @@ mod context;
 mod evidence;
 mod faults;
 mod process;
+mod progress;
 mod watcher;
+
+pub(super) use progress::has_calm_period;
 
 use super::plain_cluster::{record_first_put, shut_down, start_members};
 use super::recorder::HistoryRecorder;
@@ -54,6 +57,7 @@ pub(super) async fn run(
     // The tasks are never aborted, and a panic would end the whole simulation.
     let _ = clients.spawn(prepare(Arc::clone(&context), seed)).await;
     let mirror = process::boot(&context, &clients);
+    let start = now();
     run_clients_and_faults(&context, &clients, mirror, seed).await;
     let caught_up = timeout(
         CATCH_UP_LIMIT,
@@ -73,6 +77,7 @@ pub(super) async fn run(
     .await;
     let evidence = context.evidence();
     check::check(&evidence)?;
+    progress::check(&evidence, spec, start)?;
     let sentence = match (&evidence.exit, caught_up) {
         (Some(reason), _) => format!("the mirror exited: {reason}"),
         (None, Err(_)) => {

@@ -53,7 +53,7 @@ async fn watch(context: &MirrorContext, side: MirrorSide, channel: Channel) -> R
                 event.revision,
                 event.key
             );
-            context.with_history(side, |history| history.events.push(event));
+            context.with_history(side, |history| history.push(event));
         }
     }
     Ok(())

@@ -28,6 +28,9 @@ impl Plan {
             span(&field("pause_ms"), client.pause_ms)?;
             time(&field("pause_ms"), client.pause_ms.high)?;
             time(&field("move_ms"), client.move_ms.unwrap_or(1))?;
+            if client.lease_per_put && client.lease_s.is_none() {
+                return invalid(field("lease_per_put"), "needs lease_s");
+            }
             if !(1..=LEASE_S_MAX).contains(&client.lease_s.unwrap_or(1)) {
                 return invalid(field("lease_s"), format!("must be 1 to {LEASE_S_MAX}"));
             }
