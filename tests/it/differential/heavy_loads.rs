@@ -10,6 +10,7 @@ use crate::harness::{GatehouseCluster, scratch_dir};
 use crate::rng::Rng;
 use futures_util::future::{try_join, try_join_all};
 use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::{Channel, ChannelOptions};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 use tonic::Status;
@@ -114,7 +115,14 @@ impl Load {
                 assert_eq!(EtcdctlRunner::anonymous(address).run(line).code, 0);
             }
         }
-        let connect = || GrpcTestClient::anonymous(address).with_timeout(LOAD_TIMEOUT);
+        // The answer to a ping can wait behind the load for longer than the client's default timeout.
+        let options = ChannelOptions {
+            connect_timeout: LOAD_TIMEOUT,
+            keepalive: None,
+        };
+        let connect = || {
+            GrpcTestClient::from_channel(Channel::new(address, options)).with_timeout(LOAD_TIMEOUT)
+        };
         block_on(async {
             let token = match self.has_user {
                 true => Some(connect().login("root", "pw").await.unwrap()),
