@@ -7,7 +7,7 @@
 //! - If a lease may have expired in the source, the mirror does not delete its keys. It stops renewing the lease, and
 //!   the keys expire in the destination unless a client renews it there.
 //! - If a lease has ended in the destination, the mirror copies its keys again only after a client has renewed it in
-//!   the source.
+//!   the source, or has put the key there with another lease.
 
 use super::error::MirrorError;
 use super::lease_observation::{LeaseObservation, seconds};
@@ -27,17 +27,13 @@ const FALLBACK_TTL: i64 = 10;
 /// Number of times that the mirror renews a lease during one TTL period of that lease.
 const RENEWALS_PER_TTL: u32 = 3;
 
+/// Time after which a long step of the mirror pauses to renew the leases that are due.
+pub(super) const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Longest interval at which the mirror looks at a lease that has ended in one of the clusters.
 const ENDED_POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
-/// Longest TTL, in seconds, for which the mirror counts a lease that expired on time in the source as lag until it has
-/// expired in the destination too. Counting longer leases could keep the lag above zero for hours.
-const AWAITED_TTL_MAX: i64 = 60;
-
-/// Time after a lease's deadline within which its end counts as an expiry on time.
-const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(5);
-
-const CONCURRENT_CALLS: usize = 64;
+pub(super) const CONCURRENT_CALLS: usize = 64;
 
 /// The leases that the mirror looks after in the destination, with the keys that are attached to them.
 #[derive(Default)]
@@ -46,6 +42,8 @@ pub(super) struct MirroredLeases {
     keys: BTreeMap<Bytes, i64>,
     by_id: BTreeMap<i64, MirroredLease>,
     ended: BTreeMap<i64, EndedLease>,
+    /// For each missing key, a revision that the source had when the key was already missing.
+    missing_since: BTreeMap<Bytes, i64>,
     /// Whether `keys` matches the source at the stored position. It does not before the first comparison of a process,
     /// and after a write or a grant with an unknown outcome.
     pub(super) complete: bool,
@@ -62,8 +60,6 @@ struct MirroredLease {
     due: Option<Instant>,
     /// Observation in the source with which the next one is compared.
     reference: Option<LeaseObservation>,
-    /// Latest observation in the source.
-    latest: Option<LeaseObservation>,
     /// Time before which the lease cannot expire in the source.
     valid_until: Option<Instant>,
     /// Whether the lease had already ended in the source when the mirror granted it, so that it has no owner.
@@ -87,8 +83,6 @@ enum DestinationLease {
 struct EndedLease {
     /// The keys that have not been reported as conflicts.
     keys: BTreeSet<Bytes>,
-    /// Whether a client may have deleted the keys in the source, so that the destination is behind while it has them.
-    is_awaited: bool,
     is_renewed: bool,
     due: Option<Instant>,
     /// Observation in the destination with which the next one is compared.
@@ -98,6 +92,7 @@ struct EndedLease {
 impl MirroredLeases {
     /// Records that `key` is attached to lease `id` in the source, or to no lease if `id` is 0.
     pub(super) fn attach(&mut self, key: &Bytes, id: i64) {
+        self.missing_since.remove(key);
         let before = self.keys.remove(key);
         if let Some(lease) = before.and_then(|before| self.by_id.get_mut(&before)) {
             lease.keys.remove(key);
@@ -113,7 +108,9 @@ impl MirroredLeases {
 
     /// Like [`MirroredLeases::attach`], for a key that the destination lacks.
     pub(super) fn attach_missing(&mut self, key: &Bytes, id: i64) {
+        let since = self.missing_since.remove_entry(key);
         self.attach(key, id);
+        self.missing_since.extend(since);
         let lease = self.by_id.entry(id).or_default();
         if lease.missing.is_empty() {
             (lease.reference, lease.due) = (None, None);
@@ -134,6 +131,21 @@ impl MirroredLeases {
         lease.is_some_and(|lease| lease.missing.contains(key))
     }
 
+    /// Records that the source has `revision`, which was read after all missing keys were found to be missing.
+    pub(super) fn note_source_revision(&mut self, revision: i64) {
+        for key in self.by_id.values().flat_map(|lease| &lease.missing) {
+            self.missing_since.entry(key.clone()).or_insert(revision);
+        }
+    }
+
+    /// Whether a put of `key` at `revision` was made while the key was missing. Like a renewal, such a put shows that
+    /// the key's owner has not moved, and so has not deleted the key in the destination.
+    pub(super) fn is_put_while_missing(&self, key: &Bytes, revision: i64) -> bool {
+        self.missing_since
+            .get(key)
+            .is_some_and(|since| revision > *since && !planted(Bug::MirrorNeverReadyB))
+    }
+
     /// Returns the ids of the leases that have missing keys.
     pub(super) fn with_missing_keys(&self) -> impl Iterator<Item = i64> {
         let leases = self.by_id.iter();
@@ -145,25 +157,33 @@ impl MirroredLeases {
         self.by_id.get(&id).is_some_and(MirroredLease::is_lost)
     }
 
-    /// Returns the number of leases whose keys differ, or may differ, between the clusters.
+    /// Returns the number of leases that have keys in the source, and whose keys may differ between the clusters.
     pub(super) fn behind(&self) -> usize {
         let now = Instant::now();
-        let is_behind = |lease: &&MirroredLease| match lease.in_destination {
+        let is_behind = |(id, lease): &(&i64, &MirroredLease)| match lease.in_destination {
             _ if lease.keys.is_empty() => false,
+            // A client may have deleted some of its keys just before it renewed the lease.
+            _ if self.ended.get(id).is_some_and(|ended| !ended.is_renewed) => true,
             DestinationLease::ValidUntil(time) => time <= now || !lease.missing.is_empty(),
             DestinationLease::Unknown | DestinationLease::Lost => true,
             DestinationLease::Revoked => false,
         };
-        let awaited = self
-            .ended
+        let planted_lag = usize::from(planted(Bug::MirrorNeverReadyA)) * self.expiring();
+        self.by_id.iter().filter(is_behind).count() + planted_lag
+    }
+
+    /// Returns the number of leases that have ended in the source, and whose keys are left to expire in the destination.
+    pub(super) fn expiring(&self) -> usize {
+        self.ended
             .values()
-            .filter(|lease| lease.is_awaited && !lease.is_renewed);
-        self.by_id.values().filter(is_behind).count() + awaited.count()
+            .filter(|lease| !lease.is_renewed)
+            .count()
     }
 
     /// Forgets the observations that later ones would be compared with. Each member measures a TTL by itself, and
     /// starts again when it restarts.
     pub(super) fn forget_observations(&mut self) {
+        self.missing_since.clear();
         for lease in self.by_id.values_mut() {
             (lease.reference, lease.due) = (None, None);
         }
@@ -178,33 +198,42 @@ impl MirroredLeases {
         lease.map_or(!self.complete, |lease| !lease.is_valid_in_destination())
     }
 
-    /// Grants lease `id` in the destination with the TTL that it has in the source, and returns the destination's
-    /// revision at the grant. Returns `None` if the lease exists there.
+    /// Grants the leases `ids` in the destination with the TTLs that they have in the source. Returns the id of each
+    /// lease that did not exist there, with the destination's revision at its grant.
     pub(super) async fn grant(
         &mut self,
         [from, to]: [&ClusterClient; 2],
-        id: i64,
-    ) -> Result<Option<i64>, MirrorError> {
-        self.note_own_renewal(id);
-        let lease = self.by_id.entry(id).or_default();
-        let now = Instant::now();
-        if lease.is_valid_in_destination() {
-            return Ok(None);
-        }
-        let seen = from.lease(id).await?;
-        let ttl = seen.map_or(FALLBACK_TTL, |seen| seen.granted);
-        let Some(revision) = to.grant(id, ttl).await? else {
-            // The remaining TTL of an existing lease is unknown, so it is renewed at the next opportunity.
-            lease.due = None;
-            return Ok(None);
+        mut ids: Vec<i64>,
+    ) -> Result<Vec<(i64, i64)>, MirrorError> {
+        ids.iter().for_each(|id| self.note_own_renewal(*id));
+        ids.retain(|id| !self.by_id.entry(*id).or_default().is_valid_in_destination());
+        let mut granted = Vec::new();
+        let at_once = match planted(Bug::MirrorNeverReadyC) {
+            true => 1,
+            false => CONCURRENT_CALLS,
         };
-        lease.missing = lease.keys.clone();
-        lease.in_destination = DestinationLease::ValidUntil(now + seconds(ttl));
-        (lease.reference, lease.due, lease.is_placeholder) = (None, None, seen.is_none());
-        // No client can have moved with this lease yet, so its owner has renewed it recently. The margin allows for a
-        // follower that overestimates the remaining TTL.
-        lease.valid_until = seen.map(|seen| seen.sent + seen.remaining / 2);
-        Ok(Some(revision))
+        for ids in ids.chunks(at_once) {
+            let now = Instant::now();
+            let grant = |id: i64| async move {
+                let seen = from.lease(id).await?;
+                let ttl = seen.map_or(FALLBACK_TTL, |seen| seen.granted);
+                Ok::<_, MirrorError>((id, seen, ttl, to.grant(id, ttl).await?))
+            };
+            for (id, seen, ttl, revision) in try_join_all(ids.iter().copied().map(grant)).await? {
+                let lease = self.by_id.entry(id).or_default();
+                // The remaining TTL of an existing lease is unknown, so it is renewed at the next opportunity.
+                lease.due = None;
+                let Some(revision) = revision else { continue };
+                lease.missing = lease.keys.clone();
+                lease.in_destination = DestinationLease::ValidUntil(now + seconds(ttl));
+                (lease.reference, lease.is_placeholder) = (None, seen.is_none());
+                // No client can have moved with this lease yet, so its owner has renewed it recently. The margin allows
+                // for a follower that overestimates the remaining TTL.
+                lease.valid_until = seen.map(|seen| seen.sent + seen.remaining / 2);
+                granted.push((id, revision));
+            }
+        }
+        Ok(granted)
     }
 
     /// Keeps the mirror's next grant or renewal of lease `id` from being mistaken for a client's.
@@ -232,15 +261,7 @@ impl MirroredLeases {
 
     /// Records that the source has deleted `key`, which stays in the destination for as long as its lease `id` does.
     pub(super) fn leave_to_expire(&mut self, key: &Bytes, id: i64) {
-        let is_on_time = |seen: LeaseObservation| {
-            let expected = seen.deadline()..seen.deadline() + EXPIRY_DELAY_MAX;
-            seen.granted > AWAITED_TTL_MAX && expected.contains(&Instant::now())
-        };
-        let latest = self.by_id.get(&id).and_then(|lease| lease.latest);
-        let lease = self.ended.entry(id).or_insert_with(|| EndedLease {
-            is_awaited: !latest.is_some_and(is_on_time),
-            ..EndedLease::default()
-        });
+        let lease = self.ended.entry(id).or_default();
         if !lease.is_renewed {
             lease.keys.insert(Bytes::copy_from_slice(key));
         }
@@ -278,7 +299,7 @@ impl MirroredLeases {
             let exact = (term_as_leader == Some(seen.term)).then(|| seen.deadline());
             let witnessed = renewed.map(|before| before + seconds(seen.granted));
             lease.valid_until = lease.valid_until.max(exact).max(witnessed);
-            (lease.latest, lease.is_placeholder) = (Some(seen), false);
+            lease.is_placeholder = false;
             if renewed.is_some() {
                 restored.extend(lease.missing.iter().cloned());
             }
@@ -366,7 +387,7 @@ fn next_poll(seen: LeaseObservation) -> Instant {
     seen.sent + (seconds(seen.granted) / (2 * RENEWALS_PER_TTL)).min(ENDED_POLL_INTERVAL_MAX)
 }
 
-async fn observe(
+pub(super) async fn observe(
     cluster: &ClusterClient,
     ids: &[i64],
 ) -> Result<Vec<(i64, Option<LeaseObservation>)>, MirrorError> {
@@ -392,22 +413,5 @@ mod tests {
         leases.retain_keys(&BTreeSet::from([a.clone()]));
         assert!(leases.by_id[&7].keys.is_empty() && leases.with_missing_keys().count() == 0);
         assert_eq!(leases.by_id[&8].keys, BTreeSet::from([a]));
-    }
-
-    #[cfg(not(simulated))]
-    #[test]
-    fn mirror_is_behind_an_ended_lease_unless_a_long_one_expired_on_time() {
-        for (granted_ttl, ttl, behind) in [(3600, 0, 0), (3600, 100, 1), (60, 0, 1)] {
-            let response = crate::pb::etcdserverpb::LeaseTimeToLiveResponse {
-                ttl,
-                granted_ttl,
-                ..Default::default()
-            };
-            let (mut leases, key) = (MirroredLeases::default(), Bytes::from("a"));
-            leases.by_id.entry(7).or_default().latest =
-                LeaseObservation::new(Instant::now(), &response);
-            leases.leave_to_expire(&key, 7);
-            assert_eq!(leases.behind(), behind, "{ttl} of {granted_ttl} s left");
-        }
     }
 }

@@ -47,7 +47,10 @@ pub use time::SimClock;
 #[cfg(simulated)]
 #[doc(hidden)]
 pub use self::{
-    cost::{limit_bandwidth, scale_limits, set_connect_time, set_read_cost, set_row_costs},
+    cost::{
+        limit_bandwidth, scale_limits, set_connect_time, set_read_cost, set_row_costs,
+        speed_up_passwords,
+    },
     disk::SimDataFile,
     net::TlsPemData,
     seeded_rng::rekey_generators,
@@ -95,13 +98,12 @@ pub(crate) use cost::{charge_reads, charge_rows, scaled, wait_for_reads};
 pub(crate) use disk::{AppendFile, DataFile, OverlayFile, ReplacedFileSpace};
 pub(crate) use hangup::HangupSignal;
 pub(crate) use memory::{drop_in_background, release_memory};
-pub(crate) use net::{ClientAddress, ConnectionId, ConnectionLimit};
+pub(crate) use net::{ClientAddress, ConnectionId, ConnectionLimit, ExtraCall};
 pub(crate) use net::{bind_unix, within_deadline};
 pub(crate) use shared_limit::{OwnerSemaphores, Share, SharedLimit};
 #[cfg(all(test, simulated))]
 pub(crate) use tests::simulate;
 pub(crate) use time::SingleTimerSleep;
-pub(crate) use workers::WAITING_PER_WORKER_MAX;
 
 #[doc(hidden)]
 pub use crate::deprecated::platform::*;

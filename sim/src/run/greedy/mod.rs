@@ -1,8 +1,10 @@
-//! Runs a plan with the section `[greedy]`, and checks that no client starves the others (P32).
+//! Runs a plan with the section `[greedy]`, and checks that no client starves the others (P32), or that
+//! clients without a competitor are served completely (P35).
 //!
 //! The members' large limits are divided by [`LIMIT_DIVISOR`], and their CPU is slow, so that hundreds of requests have
 //! the effect of tens of thousands. The history gets only one call, the starts of the greedy clients and the verdict.
 
+mod alone;
 mod clients;
 mod ordinary;
 mod setup;
@@ -24,6 +26,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const FAIRNESS: &str = "P32";
+const PROGRESS: &str = "P35";
 
 const LIMIT_DIVISOR: usize = 64;
 
@@ -38,9 +41,6 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// `docs/server.md`: a backup ends "if its client does not read for 60 s".
 const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Bytes of events that a simulated member queues for all streams. Each stream may exceed it by one event.
-const QUEUED_EVENT_BYTES_MAX: usize = 4 << 10;
 
 struct GreedyRun {
     spec: GreedySpec,
@@ -81,12 +81,18 @@ pub(super) async fn run(
     let clients = handle.create_node().name("clients");
     let clients = clients.ip([10, 0, 1, 1].into()).build();
     // The task is never aborted, and a panic would end the whole simulation.
-    let checked = clients.spawn(Arc::clone(&run).check()).await;
+    let (property, checked) = match spec.alone {
+        true => (
+            PROGRESS,
+            clients.spawn(Arc::clone(&run).check_alone()).await,
+        ),
+        false => (FAIRNESS, clients.spawn(Arc::clone(&run).check()).await),
+    };
     run.recorder.add_to_trace(&[madsim::rand::random()]);
     run.recorder.note_time();
     handle.kill(clients.id());
     shut_down(&[&run.members], run.size).await;
-    let violation = |sentence| Verdict::violation(FAIRNESS, sentence, Vec::new());
+    let violation = |sentence| Verdict::violation(property, sentence, Vec::new());
     checked.unwrap_or(Ok(())).map_err(violation)
 }
 
@@ -205,12 +211,13 @@ impl GreedyRun {
                 .find_map(|line| line.strip_prefix(name)?.trim().parse::<usize>().ok());
             value.ok_or_else(|| format!("n{member} did not report {name}"))
         };
-        let queued = gauge("etcd_debugging_mvcc_pending_events_total")? * WATCHED_VALUE_BYTES;
-        let limit = QUEUED_EVENT_BYTES_MAX
-            + gauge("etcd_debugging_mvcc_watch_stream_total")? * WATCHED_VALUE_BYTES;
-        if queued > limit {
+        // One event exceeds the limit of a simulated stream, so the watches of a stream can hold only the one that they
+        // share.
+        let queued = gauge("etcd_debugging_mvcc_pending_events_total")?;
+        let watches = gauge("etcd_debugging_mvcc_watcher_total")?;
+        if queued > watches {
             return Err(format!(
-                "n{member} has queued {queued} bytes of events, above its limit of {limit}"
+                "n{member} has queued {queued} events of {WATCHED_VALUE_BYTES} bytes for {watches} watches, above its limit"
             ));
         }
         Ok(())

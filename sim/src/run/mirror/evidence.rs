@@ -23,11 +23,19 @@ pub(super) struct KeyEvent {
 #[derive(Default)]
 pub(super) struct ClusterHistory {
     pub(super) events: Vec<KeyEvent>,
+    /// The positions of each key's events in `events`.
+    pub(super) by_key: BTreeMap<String, Vec<usize>>,
     /// Highest revision for which a compaction has been requested.
     pub(super) compacted: i64,
 }
 
 impl ClusterHistory {
+    pub(super) fn push(&mut self, event: KeyEvent) {
+        let positions = self.by_key.entry(event.key.clone()).or_default();
+        positions.push(self.events.len());
+        self.events.push(event);
+    }
+
     pub(super) fn revision(&self) -> i64 {
         self.events.last().map_or(1, |event| event.revision)
     }
@@ -57,6 +65,7 @@ pub(super) struct ZeroLagReport {
     pub(super) measured: Duration,
     pub(super) reported: Duration,
     pub(super) conflicts: u64,
+    pub(super) expiring_leases: usize,
     /// A revision that the destination had reached when the mirror reported.
     pub(super) earliest: i64,
     /// The destination's revision in a read after the report, once that read has returned.
