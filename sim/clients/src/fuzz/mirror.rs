@@ -39,11 +39,6 @@ pub(super) fn plan(seed: u64) -> Plan {
         ),
         faults,
     };
-    // `docs/moving.md`: "Each change of the same key needs a transaction of its own". On the slowest network, the other
-    // clients change their few keys faster than that, so they must not work for longer than P36 allows a lag.
-    if high > 10 && mirror.faults.is_empty() {
-        mirror.duration_ms = duration_ms.min(10_000);
-    }
     if rng.chance(0.25) && high <= 10 {
         mirror.clients.push(lease_per_put_client(1_500, rng));
         let last_end = mirror.faults.iter().map(|it| it.at_ms + it.for_ms).max();
