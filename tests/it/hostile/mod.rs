@@ -197,14 +197,16 @@ async fn send(
 /// Whether `status` is an error that a bad request may legitimately cause.
 ///
 /// An `Internal` error counts only if it reports that the request could not be decoded. Any other `Internal` error
-/// indicates a bug in the member. An `Unavailable` error or a timeout does not count either, because it indicates that
+/// indicates a bug in the member. A timeout and most `Unavailable` errors do not count either, because they indicate that
 /// the member is down.
 fn is_client_error(status: &Status) -> bool {
     match status.code() {
         Code::Internal => status.message().contains("decode"),
         // An empty message means that the path names no method, so the request reached no service.
         Code::Unimplemented => !status.message().is_empty(),
-        Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::DataLoss => false,
+        // Another request has enabled auth while this one was waiting without a user.
+        Code::Unavailable => status.message().contains("authentication was enabled"),
+        Code::DeadlineExceeded | Code::Cancelled | Code::DataLoss => false,
         _ => true,
     }
 }
