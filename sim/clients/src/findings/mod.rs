@@ -257,6 +257,15 @@ impl FindingTable {
         })
     }
 
+    /// Notes in the triage of `signature` that a baseline lacks this finding.
+    pub fn mark_as_new(&mut self, signature: &str) {
+        let row = self.rows.get_mut(signature);
+        if let Some(triage) = row.and_then(|row| row.triage.as_mut()) {
+            "new: not in the baseline".clone_into(&mut triage.label);
+            triage.advice.insert_str(0, "not in the baseline; ");
+        }
+    }
+
     /// Stores the files and commands that reproduce `failure`. If a shrunk plan is already stored for this cause, only a
     /// smaller shrunk plan or a more severe failure replaces it. Returns the reproduction that is not kept.
     pub fn set_reproduction(

@@ -159,13 +159,12 @@ impl<'a> BaselineComparison<'a> {
         shrinks: bool,
         is_interrupted: &dyn Fn() -> bool,
     ) -> Result<(), CommandError> {
-        let note = format!("trying {signature} on the baseline with more seeds");
-        report.warn(&note, ExitStatus::Success);
         let mut failed = run(&spec.plan, spec.seed, &spec.options);
         let bare = signature.split(' ').next().unwrap_or_default();
         failed.focus_on(bare);
         // These findings do not name a cause, so a smaller plan can fail on every etcd, for a reason of its own.
         if shrinks && bare != STUCK && !covers(PLAN, bare) {
+            report.warn(&format!("shrinking {signature}"), ExitStatus::Success);
             let is_timed_out = after(LONGEST);
             let should_stop = || is_timed_out() || is_interrupted();
             match shrink_and_save(&spec.plan, &failed, self.args, &should_stop)? {
@@ -184,6 +183,9 @@ impl<'a> BaselineComparison<'a> {
                 }
             }
         }
+        let note =
+            format!("trying {signature} with {SEEDS_MIN} to {SEEDS_MAX} seeds on each build");
+        report.warn(&note, ExitStatus::Success);
         let try_seeds = |spec: &RunSpec, seeds, wanted| {
             count_failures(
                 spec,
@@ -208,6 +210,7 @@ impl<'a> BaselineComparison<'a> {
             self.outcome.untried.push(signature);
         } else {
             self.outcome.exit = self.outcome.exit.worse(ExitStatus::of(failed.verdict.kind));
+            report.findings.mark_as_new(bare);
             self.outcome.new.push(NewFinding {
                 signature,
                 seeds,

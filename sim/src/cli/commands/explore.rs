@@ -237,7 +237,7 @@ fn print_result(
         (OutputFormat::Text, None) => print_bound(out, output, command.shard)?,
     }
     let mut omitted = output.omitted.iter();
-    omitted.try_for_each(|part| writeln!(out, "{}: all runs without {part}", output.scenario))
+    omitted.try_for_each(|part| writeln!(out, "{}: left out of all runs: {part}", output.scenario))
 }
 
 fn print_failure(

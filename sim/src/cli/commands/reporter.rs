@@ -164,7 +164,12 @@ impl<'r, W: Write> RunReporter<'r, W> {
             let is_new = self.findings.count(failure, plan, self.runs);
             is_known &= !is_new;
             if is_new && self.expects_full_coverage && self.args.format == OutputFormat::Text {
-                let note = format!("new finding {} in {} {}", failure.signature, plan.0, plan.1);
+                // With a baseline, only the comparison can tell whether a finding is new.
+                let new = self.args.baseline.as_ref().map_or("new ", |_| "");
+                let note = format!(
+                    "{new}finding {} in {} {}",
+                    failure.signature, plan.0, plan.1
+                );
                 self.warn(&note, ExitStatus::Success);
             }
             if let Some(history) = history.filter(|_| self.findings.needs_reproduction(failure)) {
@@ -209,7 +214,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
             for ((scenario, part), runs) in &self.omitted {
                 writeln!(
                     self.out,
-                    "{scenario}: {} without {part}",
+                    "{scenario}: left out of {}: {part}",
                     counted(*runs, "run")
                 )?;
             }
