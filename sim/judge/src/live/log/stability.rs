@@ -22,6 +22,9 @@ pub(in crate::live) struct Stability {
     pub(in crate::live) election_us: u64,
     /// Time in which a stable cluster must answer a call or deliver an event.
     pub(in crate::live) response_us: u64,
+    /// The time at which the faults were healed, unless one began or ended then. That is when the last call of a plan
+    /// ends, and it counts as a disturbance, which cannot have affected the call.
+    healed_us: Option<u64>,
 }
 
 impl Stability {
@@ -78,13 +81,14 @@ impl Stability {
             service: periods.prolonged(|_, to| after_faults(to, RECOVERY_US)),
             election_us,
             response_us,
+            healed_us: healed_us(history),
         }
     }
 
     /// Returns whether the cluster had to serve from `from_us` until `call` ended.
     pub(in crate::live) fn had_to_serve(&self, from_us: u64, call: &Call<'_>) -> bool {
-        // The end of a plan's last call heals the faults, which counts as a disturbance even if there are none.
-        (self.service).is_stable_between(from_us, call.ended_us.saturating_sub(1))
+        let to_us = call.ended_us - u64::from(self.healed_us == Some(call.ended_us));
+        self.service.is_stable_between(from_us, to_us)
     }
 
     /// Returns the time by which something that began at `from_us` must have reached its receiver. Returns `None` if the
@@ -101,4 +105,12 @@ impl Stability {
             false => self.delivered_by(call.ended_us).unwrap_or(u64::MAX),
         }
     }
+}
+
+fn healed_us(history: &History) -> Option<u64> {
+    let mut events = history.events.iter();
+    let healed = events.find(|event| event.what == HistoryEventKind::Healed)?;
+    let mut at_once = history.events.iter().filter(|it| it.at_us == healed.at_us);
+    let has_fault = at_once.any(|event| matches!(event.what, HistoryEventKind::Fault { .. }));
+    Some(healed.at_us).filter(|at_us| *at_us > 0 && !has_fault)
 }

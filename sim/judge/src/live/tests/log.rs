@@ -361,6 +361,16 @@ fn call_may_time_out_only_near_a_fault() {
 }
 
 #[test]
+fn stream_may_end_in_the_same_microsecond_as_its_member() {
+    let mut cluster = Cluster::new();
+    let call = cluster.send(&json!({"do": "watch", "key": "a", "for_ms": 3_000}));
+    let what = "kill n1".to_owned();
+    cluster.wait(1).push(HistoryEventKind::Fault { what });
+    cluster.now_us -= 100;
+    cluster.answer(call, &json!({"watched": {}})).finds("");
+}
+
+#[test]
 fn watch_delivers_exactly_the_events_from_its_start() {
     let event =
         |revision, value: Option<&str>| json!({"revision": revision, "key": "a", "value": value});
