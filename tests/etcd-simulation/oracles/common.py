@@ -10,13 +10,15 @@ from typing import Any
 HERE = pathlib.Path(__file__).resolve().parent
 SIM = pathlib.Path(os.environ.get("SIM", HERE.parents[2] / "target/debug/gatehouse-sim")).resolve()
 NEWEST = "3.7.4"
+# The exit codes of a verdict: ok, violation, stuck, undecided, and undecided on a checkout.
+EXIT_CODES = 0, 1, 3, 5, 125
 Json = dict[str, Any]
 
 
 def sim(directory: pathlib.Path, *arguments: Any) -> tuple[int, list[Json]]:
     """Returns the exit code and the lines of JSON of a command that may find violations."""
     done = subprocess.run([SIM, *map(str, arguments), "--format", "json"], cwd=directory, capture_output=True, text=True)
-    if done.returncode not in (0, 1, 3, 5):
+    if done.returncode not in EXIT_CODES:
         raise RuntimeError(f"{arguments} exited with {done.returncode}: {done.stderr}")
     return done.returncode, [json.loads(line) for line in done.stdout.splitlines()]
 
