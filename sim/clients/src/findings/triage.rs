@@ -105,7 +105,7 @@ impl Triage {
     }
 }
 
-/// What to do about a finding that no published bug explains.
+/// The advice for a finding without a matching advisory.
 struct NextStep {
     label: String,
     advice: String,

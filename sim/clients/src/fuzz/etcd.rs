@@ -1,13 +1,13 @@
 //! Generates plans for etcd in the simulator.
 
-use super::base::{GeneratedPlanPart, empty_plan, liveness, part_rng};
+use super::base::{GeneratedPlanPart, part_rng};
 use super::broad::broad_plan;
 use super::etcd_support::{remove_range_stream, remove_unsupported};
 use super::faults::schedule;
 use super::focused::FeatureUnderTest::{AccessSweep, LeaseSweep, WatchSweep};
 use super::profile::FuzzProfile;
 use super::{focused, whole_api};
-use crate::plan::{ClusterSpec, NetworkSpec, Plan, RandomRange};
+use crate::plan::{Plan, RandomRange};
 use gatehouse_judge::record::Op;
 
 /// The profiles that have plans for etcd.
@@ -37,15 +37,7 @@ pub fn etcd_plan(profile: FuzzProfile, seed: u64) -> Plan {
 /// them with JWTs. The others are focused on one topic.
 pub fn etcd_plan_with_range_stream(profile: FuzzProfile, seed: u64) -> Plan {
     let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Focus);
-    let base = Plan {
-        liveness: Some(liveness()),
-        ..empty_plan(
-            profile,
-            seed,
-            ClusterSpec::default(),
-            NetworkSpec::default(),
-        )
-    };
+    let base = focused::empty(profile, seed);
     let mut plan = match (profile, seed % 16) {
         (FuzzProfile::Default, 8) => broad_plan(FuzzProfile::Jwt, seed),
         (FuzzProfile::Default, 2 | 6 | 10 | 14) => short_plan(seed),

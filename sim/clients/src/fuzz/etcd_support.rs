@@ -20,14 +20,18 @@ pub struct RemovedPlanParts {
 
 /// Removes from `plan` all that some release of etcd cannot run, and the expectations that were written for Gatehouse.
 pub fn adapt_to_etcd(plan: &mut Plan) -> RemovedPlanParts {
-    let removed = remove_unsupported(plan);
+    let (features, windows) = (unsupported_on_etcd(plan), plan.windows.len());
+    let steps = remove_unsupported(plan);
     remove_range_stream(plan);
-    removed
+    RemovedPlanParts {
+        features,
+        steps,
+        windows,
+    }
 }
 
-/// Like [`adapt_to_etcd`], but keeps RangeStream.
-pub(super) fn remove_unsupported(plan: &mut Plan) -> RemovedPlanParts {
-    let (features, windows) = (unsupported_on_etcd(plan), plan.windows.len());
+/// Like [`adapt_to_etcd`], but keeps RangeStream. Returns the number of removed steps.
+pub(super) fn remove_unsupported(plan: &mut Plan) -> usize {
     adapt_scenario_to_etcd(plan);
     let steps = plan.replace_steps(|step| unsupported_step(step).is_some());
     let cluster = plan.cluster.clone();
@@ -57,11 +61,7 @@ pub(super) fn remove_unsupported(plan: &mut Plan) -> RemovedPlanParts {
     plan.tuning.clear();
     plan.greedy = None;
     (plan.bug, plan.mirror, plan.network.bandwidth_kbit) = (None, None, None);
-    RemovedPlanParts {
-        features,
-        steps,
-        windows,
-    }
+    steps
 }
 
 /// Names the parts of `plan` that concern the inside of Gatehouse, and have no meaning for etcd.

@@ -2,6 +2,7 @@
 //! scenario). While the faults happen, clients make many calls of that topic, using all request options. A focused plan
 //! is cheaper to run than a broad one, and reaches states that need several steps in the right order.
 
+use super::base::{empty_plan, liveness};
 use super::choices::WeightedChoices;
 use super::faults::nemesis::Nemesis;
 use super::focused_builder::SingleFeaturePlanBuilder;
@@ -11,7 +12,7 @@ use super::topics::{
     auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers, running_backups,
     stale_reads, sweeps, token_lifetime, tokens, watches,
 };
-use crate::plan::{Plan, RandomRange};
+use crate::plan::{ClusterSpec, NetworkSpec, Plan, RandomRange};
 use crate::rng::Rng;
 
 /// The feature that the clients of a focused plan exercise, such as leases or watches. A focused plan is a short
@@ -51,6 +52,19 @@ const TOPIC_WEIGHTS: [(u64, FeatureUnderTest); 9] = [
 /// Probability that a focused plan (a short generated test plan with one workload) uses JWTs instead of simple tokens.
 /// This value applies only to the `default` fuzzing profile.
 const JWT_SHARE: f64 = 0.3;
+
+/// Returns the empty plan that the other functions of this module fill.
+pub(super) fn empty(profile: FuzzProfile, seed: u64) -> Plan {
+    Plan {
+        liveness: Some(liveness()),
+        ..empty_plan(
+            profile,
+            seed,
+            ClusterSpec::default(),
+            NetworkSpec::default(),
+        )
+    }
+}
 
 /// Fills an empty plan with one random workload and one random fault scenario.
 pub(super) fn plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {

@@ -131,15 +131,7 @@ fn v3_plan(profile: FuzzProfile, seed: u64) -> Plan {
         );
         return plan;
     }
-    let base_plan = Plan {
-        liveness: Some(liveness()),
-        ..empty_plan(
-            profile,
-            seed,
-            ClusterSpec::default(),
-            NetworkSpec::default(),
-        )
-    };
+    let base_plan = focused::empty(profile, seed);
     let roles_rng = &mut part_rng(profile, seed, GeneratedPlanPart::MaintenanceRoles);
     if roles_rng.chance(MAINTENANCE_ROLES_SHARE) {
         return focused::maintenance_roles_plan(profile, base_plan, roles_rng);

@@ -64,8 +64,7 @@ pub(super) fn plan(mut plan: Plan, liveness: LivenessCheck, rng: &mut Rng) -> Pl
     let cluster = &mut plan.cluster;
     cluster.heartbeat_ms = cluster.heartbeat_ms.max(cluster.election_ms / 10);
     let timeout_ms = Some(plan.request_timeout_ms());
-    let steps = plan.clients.iter_mut().flat_map(|client| &mut client.steps);
-    for step in plan.setup.iter_mut().chain(steps) {
+    for step in plan.steps_mut() {
         step.when.timeout_ms = timeout_ms;
     }
     plan

@@ -68,8 +68,7 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
     let forger = new_client("forger", builder.random_member(rng), forgeries(rng));
     let plan = &mut builder.plan;
     plan.clients.extend([idle, forger]);
-    let steps = plan.clients.iter_mut().flat_map(|client| &mut client.steps);
-    for step in plan.setup.iter_mut().chain(steps) {
+    for step in plan.steps_mut() {
         step.when.timeout_ms = Some(CALL_TIMEOUT_MS);
     }
 }
