@@ -6,9 +6,11 @@
 //! A *schedule* is an ascending list of the delay points at which to delay, or to crash a member. Each such step changes
 //! what happens after it, so the points that can extend a schedule are known only once that schedule has run. The search
 //! therefore runs all schedules with one step, then all with two, and so on. The first failure has the fewest steps.
+//!
+//! On etcd, a last round tries single stalls inside a member. They are too many to be combined with each other.
 
-use crate::run::{FinishedRun, RunOptions, RunSpec, run_each};
-use gatehouse_clients::plan::{Plan, ScheduledCrash};
+use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
+use gatehouse_clients::plan::{Plan, RandomRange, ScheduledCrash, Stall};
 use gatehouse_judge::verdict::VerdictKind;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -19,6 +21,13 @@ use std::sync::Arc;
 pub type Schedule = Vec<u64>;
 
 const MEMBER_SHIFT: u32 = 48;
+
+/// In the place of a member, these mark a step whose number is that of a stall point.
+const STALL: u64 = 0x100;
+const STALL_AND_CRASH: u64 = 0x101;
+
+/// Number of passes of one site by one member that are tried.
+const STALL_PASSES: u64 = 3;
 
 /// The largest numbers of delays and of crashes in one schedule.
 #[derive(Clone, Copy)]
@@ -60,6 +69,8 @@ pub struct DelaySearchResult {
     /// Number of delay points in the run that has no delays injected. A delay point is one opportunity for a delay,
     /// such as the sending of a raft message.
     pub delay_points: u64,
+    /// Number of points at which a member of etcd can stall. It is 0 if the search ended before it tried them.
+    pub stall_points: usize,
     /// Whether the search tried all its combinations of delays, and every run passed. This is false if a run failed or
     /// the search was stopped early.
     pub is_complete: bool,
@@ -98,35 +109,14 @@ pub fn explore_with_crash(
     let mut result = DelaySearchResult {
         passed: 0,
         delay_points: 0,
+        stall_points: 0,
         is_complete: false,
         failing: None,
     };
     let mut schedules = vec![Schedule::new()];
     for delays in 0..=delays_max + usize::from(may_crash) {
-        let (mut passed, mut to_run) = (Vec::new(), Vec::new());
-        for schedule in schedules {
-            match monitor.recorded(&schedule) {
-                Some(points) => passed.push((schedule, points)),
-                None => to_run.push(schedule),
-            }
-        }
-        monitor.begin(delays, to_run.len());
-        let (mut pending, mut flow) = (to_run.iter(), ControlFlow::Continue(()));
-        let work = |number: usize| spec(base, &to_run[number]);
-        run_each(to_run.len(), work, jobs, |run: FinishedRun| {
-            let schedule = pending
-                .next()
-                .expect("`run_each` yields one result per run, in order");
-            flow = if run.verdict.kind == VerdictKind::Ok {
-                passed.push((schedule.clone(), run.notes.delay_points));
-                monitor.passed(schedule, run.notes.delay_points)
-            } else {
-                result.failing = Some(Plan::clone(&spec(base, schedule).plan));
-                ControlFlow::Break(())
-            };
-            flow
-        });
-        result.passed += passed.len();
+        let spec = |schedule: &Schedule| spec(base, schedule);
+        let (mut passed, flow) = run_round((delays, schedules), &spec, jobs, monitor, &mut result);
         if let [(_, points)] = passed[..]
             && delays == 0
         {
@@ -144,8 +134,97 @@ pub fn explore_with_crash(
             .filter(|schedule| monitor.covers(decode(schedule[0]).0))
             .collect();
     }
+    if base.options.etcd.is_some() {
+        let points = stall_points(base);
+        result.stall_points = points.len();
+        let kinds = [
+            (delays_max > 0).then_some(STALL),
+            may_crash.then_some(STALL_AND_CRASH),
+        ];
+        let numbers = (0..points.len() as u64).filter(|number| monitor.covers(*number));
+        let kinds = kinds.into_iter().flatten();
+        let schedules = kinds.flat_map(|kind| {
+            numbers
+                .clone()
+                .map(move |number| vec![kind << MEMBER_SHIFT | number])
+        });
+        let round = (delays_max + usize::from(may_crash) + 1, schedules.collect());
+        let spec = |schedule: &Schedule| {
+            let (number, kind) = decode(schedule[0]);
+            let mut stall = points[usize::try_from(number).expect("it is an index")].clone();
+            stall.crash = kind == STALL_AND_CRASH;
+            spec_with_stall(base, stall)
+        };
+        if run_round(round, &spec, jobs, monitor, &mut result)
+            .1
+            .is_break()
+        {
+            return result;
+        }
+    }
     result.is_complete = true;
     result
+}
+
+/// Runs `schedules` until one fails. Returns those that passed, each with the number of delay points in its run.
+fn run_round(
+    (round, schedules): (usize, Vec<Schedule>),
+    spec: &(dyn Fn(&Schedule) -> RunSpec + Sync),
+    jobs: usize,
+    monitor: &mut impl DelaySearchCallbacks,
+    result: &mut DelaySearchResult,
+) -> (Vec<(Schedule, u64)>, ControlFlow<()>) {
+    let (mut passed, mut to_run) = (Vec::new(), Vec::new());
+    for schedule in schedules {
+        match monitor.recorded(&schedule) {
+            Some(points) => passed.push((schedule, points)),
+            None => to_run.push(schedule),
+        }
+    }
+    monitor.begin(round, to_run.len());
+    let (mut pending, mut flow) = (to_run.iter(), ControlFlow::Continue(()));
+    let work = |number: usize| spec(&to_run[number]);
+    run_each(to_run.len(), work, jobs, |run: FinishedRun| {
+        let schedule = pending
+            .next()
+            .expect("`run_each` yields one result per run, in order");
+        flow = if run.verdict.kind == VerdictKind::Ok {
+            passed.push((schedule.clone(), run.notes.delay_points));
+            monitor.passed(schedule, run.notes.delay_points)
+        } else {
+            result.failing = Some(Plan::clone(&spec(schedule).plan));
+            ControlFlow::Break(())
+        };
+        flow
+    });
+    result.passed += passed.len();
+    (passed, flow)
+}
+
+/// Returns one stall for each of the first passes of each site that a member of etcd reaches during the race.
+fn stall_points(base: &RunSpec) -> Vec<Stall> {
+    let race = &base.plan.race;
+    let mut all = Stall::new(RandomRange::default());
+    (all.from, all.until, all.times) = (race.from.clone(), race.until.clone(), STALL_PASSES);
+    let listing = spec_with_stall(base, all.clone());
+    let mut passes = run(&listing.plan, listing.seed, &listing.options)
+        .notes
+        .stalls;
+    passes.retain(|pass| pass.section == base.plan.stalls.len());
+    passes.sort_by_key(|pass| pass.pass);
+    (all.ms.low, all.ms.high, all.times) = (race.delay_ms, race.delay_ms, 1);
+    let stalls = passes.into_iter().map(|pass| {
+        let mut stall = all.clone();
+        (stall.member, stall.site, stall.skip) = (Some(pass.member), pass.site, pass.pass);
+        stall
+    });
+    stalls.collect()
+}
+
+fn spec_with_stall(base: &RunSpec, stall: Stall) -> RunSpec {
+    let mut spec = spec(base, &Schedule::new());
+    Arc::make_mut(&mut spec.plan).stalls.push(stall);
+    spec
 }
 
 /// Returns the delay point of a schedule's step, and the member that crashes there, or 0 for a delay.

@@ -65,6 +65,12 @@ impl PlanStepProgressByLabel {
         matches!(self.progress(label), Some(PlanStepProgress::Returned(_)))
     }
 
+    /// Whether the step `from` has been sent and the step `until` has not finished. `None` sets no bound.
+    pub fn is_between(&self, from: Option<&str>, until: Option<&str>) -> bool {
+        from.is_none_or(|label| self.is_sent(label))
+            && !until.is_some_and(|label| self.has_returned(label))
+    }
+
     fn progress(&self, label: &str) -> Option<PlanStepProgress> {
         Some(self.0.get(label)?.watched().get())
     }

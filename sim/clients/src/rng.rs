@@ -47,6 +47,8 @@ pub enum RngPurpose {
     ExtraChecks,
     /// Random numbers that decide the flags and steps of a sequence.
     Sequence,
+    /// Random numbers that decide one stall of etcd. The `u64` identifies its site and its pass.
+    Stall(u64),
 }
 
 impl RngPurpose {
@@ -61,6 +63,7 @@ impl RngPurpose {
             RngPurpose::KeyFormats => 0x666f_726d,
             RngPurpose::ExtraChecks => 0x6368_6563_6b73,
             RngPurpose::Sequence => 0x7365_7175,
+            RngPurpose::Stall(site) => mix(0x0073_7461_6c6c ^ mix(site)),
             RngPurpose::Links => 0x006c_696e_6b73,
             RngPurpose::Messages => 0x006d_6573_7361_6765,
             RngPurpose::Disk(member) => mix(0x6469_736b ^ mix(member)),

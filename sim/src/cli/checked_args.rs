@@ -185,7 +185,13 @@ impl ValidatedArgs {
     /// Returns a message if the plan cannot run on that server.
     pub(crate) fn adapted(&self, plan: &Arc<Plan>) -> Result<Arc<Plan>, String> {
         match self.etcd {
-            None => Ok(Arc::clone(plan)),
+            None => match fuzz::etcd_only_parts(plan).join(" and ") {
+                parts if parts.is_empty() => Ok(Arc::clone(plan)),
+                parts => Err(format!(
+                    "{} needs --etcd, because it has {parts}",
+                    plan.name
+                )),
+            },
             Some(_) => etcd::adapted(plan, self.etcd.iter().chain(&self.baseline)).map(Arc::new),
         }
     }

@@ -12,6 +12,9 @@ const SERVER_MODULE: &str = "go.etcd.io/etcd/server/v3";
 
 const RANGE_STREAM_METHOD: &[u8] = b"/etcdserverpb.KV/RangeStream";
 
+/// etcd 3.5 has only this name for the flag, 3.6 also has it without the prefix, and 3.7 has only that.
+const EXPERIMENTAL_FLAG: &[u8] = b"experimental-compaction-batch-limit";
+
 /// The oldest minor release of etcd 3 that has [`SERVER_MODULE`].
 const OLDEST_MINOR: u64 = 5;
 
@@ -43,6 +46,7 @@ pub(super) struct EtcdBinary {
     pub(super) go: String,
     pub(super) is_checkout: bool,
     pub(super) has_range_stream: bool,
+    pub(super) has_experimental_flags: bool,
 }
 
 /// Builds `source`, a version or the path of a checkout, unless `cache` has the build already.
@@ -112,6 +116,7 @@ pub(super) fn build(
         is_checkout: checkout.is_some(),
         // A checkout has no release that would tell.
         has_range_stream: memchr::memmem::find(&binary, RANGE_STREAM_METHOD).is_some(),
+        has_experimental_flags: memchr::memmem::find(&binary, EXPERIMENTAL_FLAG).is_some(),
     })
 }
 

@@ -13,5 +13,5 @@ mod program;
 pub(crate) mod wal;
 
 pub use error::EtcdBuildError;
+pub(crate) use program::RunDirectory;
 pub use program::{Etcd, EtcdSettings};
-pub(crate) use program::{RunDirectory, flag_name};

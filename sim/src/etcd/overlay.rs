@@ -19,6 +19,10 @@ enum Edit {
 
 use Edit::{After, Replace};
 
+/// The hook that `go/stalls.go` sets, and its call.
+const HOOK: &str = "var SimHook func()";
+const CALL_HOOK: &str = "if SimHook != nil { SimHook() }";
+
 /// Edits by file, below `GOROOT/src`.
 #[rustfmt::skip]
 const EDITS: &[(&str, &[Edit])] = &[
@@ -48,7 +52,17 @@ const EDITS: &[(&str, &[Edit])] = &[
         After("func Fsync(", "return nil"),
         After("func Fdatasync(", "return nil"),
         After("func Fallocate(", "return ENOTSUP"),
+        After("func Fsync(", CALL_HOOK),
+        After("func Fdatasync(", CALL_HOOK),
+        After("import ", HOOK),
     ]),
+    ("sync/mutex.go", &[After(")", HOOK), After("func (m *Mutex) Lock(", CALL_HOOK)]),
+    ("sync/rwmutex.go", &[
+        After("func (rw *RWMutex) Lock(", CALL_HOOK),
+        After("func (rw *RWMutex) RLock(", CALL_HOOK),
+    ]),
+    // Without garbage collection, every allocation touches new memory. Huge pages save most of the page faults.
+    ("runtime/mheap.go", &[After("sysMap(unsafe.Pointer(v), nBase-v,", "sysHugePage(unsafe.Pointer(v), nBase-v)")]),
     // No run may reach or depend on the host's network.
     ("syscall/syscall_unix.go", &[After("func Socket(", "return -1, EAFNOSUPPORT")]),
     ("net/dial.go", &[
@@ -79,9 +93,11 @@ const LIBRARY_FILES: [(&str, &str); 3] = [
 ];
 
 /// Files of the main package.
-const MAIN_FILES: [(&str, &str); 2] = [
+const MAIN_FILES: [(&str, &str); 4] = [
     ("main.go", include_str!("go/main.go")),
     ("gatehouse_network.go", include_str!("go/network.go")),
+    ("gatehouse_stalls.go", include_str!("go/stalls.go")),
+    ("gatehouse_variables.go", include_str!("go/variables.go")),
 ];
 
 /// Contents of the files that replace or add to those on the disk, by the path at which Go sees them.

@@ -3,6 +3,9 @@
 //! A frame is a kind (one letter), a number (8 bytes), a length (4 bytes) and that many bytes, in little-endian order.
 //! For a step, the simulator sends its [`Input`] frames and then `T` with the time. The process runs until all its
 //! goroutines are blocked. It then sends its [`Output`] frames, and `I` with the time of its next timer.
+//!
+//! While stalls are enabled, the process can interrupt a step with `Q` and the name of a site. It waits for 8 bytes that
+//! encode a [`StallDecision`].
 
 use super::log;
 use super::program::Etcd;
@@ -41,7 +44,7 @@ const HOST_ERRORS: [&str; 5] = [
 
 const HEADER_BYTES: usize = 13;
 
-/// An event on the network of a process. The number identifies a connection.
+/// An event for a process. The number identifies a connection.
 pub(crate) enum Input {
     /// `A`: a connection has arrived, with its local and its remote address.
     Accepted(u64, SocketAddr, SocketAddr),
@@ -51,6 +54,17 @@ pub(crate) enum Input {
     Received(u64, Vec<u8>),
     /// `C`: the other end has closed the connection, or a dial has failed.
     Closed(u64),
+    /// `E`: whether the process must ask for a [`StallDecision`] at each site from now on.
+    EnableStalls(bool),
+}
+
+/// The simulator's answer to a goroutine that is about to take a lock or to sync a file.
+#[derive(Debug, PartialEq)]
+pub(crate) enum StallDecision {
+    /// Go on after this time, which may be zero.
+    Sleep(Duration),
+    /// Go on, and do not ask about this site again.
+    Never,
 }
 
 /// An action of a process. The number identifies a connection.
@@ -65,8 +79,16 @@ pub(crate) enum Output {
     Close(u64),
     /// `S`
     Status(RaftStatus),
-    /// `P`: the commit index and the applied index have changed to these.
-    Progress(u64, u64),
+    /// `P` after a change, or `p` in every step during a stall.
+    Progress(LogProgress),
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct LogProgress {
+    pub(crate) committed: u64,
+    pub(crate) applied: u64,
+    /// During a stall, `applied` is only a lower bound, and the write-ahead log can lag behind both indices.
+    pub(crate) is_stalled: bool,
 }
 
 /// A member's role and its view of the membership, in raft IDs.
@@ -150,8 +172,14 @@ impl EtcdProcess {
         })
     }
 
-    /// Delivers `inputs` at the time of `clock`, and blocks the thread until the process is idle.
-    pub(crate) fn step(&mut self, inputs: Vec<Input>, clock: &Clock) -> Result<Step, Exit> {
+    /// Delivers `inputs` at the time of `clock`, and blocks the thread until the process is idle. `decide` gets the
+    /// name of each site that the process asks about.
+    pub(crate) fn step(
+        &mut self,
+        inputs: Vec<Input>,
+        clock: &Clock,
+        decide: &mut dyn FnMut(&str) -> StallDecision,
+    ) -> Result<Step, Exit> {
         let mut frames = Vec::new();
         for input in inputs {
             let (kind, number, data) = match input {
@@ -161,6 +189,7 @@ impl EtcdProcess {
                 Input::Opened(number, local) => (b'O', number, local.to_string().into_bytes()),
                 Input::Received(number, data) => (b'W', number, data),
                 Input::Closed(number) => (b'C', number, Vec::new()),
+                Input::EnableStalls(is_enabled) => (b'E', is_enabled.into(), Vec::new()),
             };
             add_frame(&mut frames, kind, number, &data);
         }
@@ -171,12 +200,12 @@ impl EtcdProcess {
             elapsed,
             &clock.unix_nanos().to_le_bytes(),
         );
-        let step = (self.socket.get_mut().write_all(&frames)).and_then(|()| self.read_step());
+        let step = (self.socket.get_mut().write_all(&frames)).and_then(|()| self.read_step(decide));
         self.pass_on_log();
         step.map_err(|_| self.exit())
     }
 
-    fn read_step(&mut self) -> io::Result<Step> {
+    fn read_step(&mut self, decide: &mut dyn FnMut(&str) -> StallDecision) -> io::Result<Step> {
         let (mut outputs, mut hash) = (Vec::new(), Xxh3Default::new());
         loop {
             let mut header = [0; HEADER_BYTES];
@@ -185,6 +214,16 @@ impl EtcdProcess {
             let number = u64::from_le_bytes(number);
             let mut data = vec![0; u32::from_le_bytes([a, b, c, d]) as usize];
             self.read_exact(&mut data)?;
+            if kind == b'Q' {
+                let answer = match decide(&String::from_utf8_lossy(&data)) {
+                    StallDecision::Sleep(length) => {
+                        u64::try_from(length.as_nanos()).expect("a validated stall is short")
+                    }
+                    StallDecision::Never => u64::MAX,
+                };
+                self.socket.get_mut().write_all(&answer.to_le_bytes())?;
+                continue;
+            }
             hash.update(&header);
             hash.update(&data);
             let text = || String::from_utf8_lossy(&data).into_owned();
@@ -194,8 +233,12 @@ impl EtcdProcess {
                 b'W' => Output::Write(number, data),
                 b'C' => Output::Close(number),
                 b'S' => Output::Status(serde_json::from_slice(&data)?),
-                b'P' if let Some(applied) = data.first_chunk() => {
-                    Output::Progress(number, u64::from_le_bytes(*applied))
+                b'P' | b'p' if let Some(applied) = data.first_chunk() => {
+                    Output::Progress(LogProgress {
+                        committed: number,
+                        applied: u64::from_le_bytes(*applied),
+                        is_stalled: kind == b'p',
+                    })
                 }
                 b'I' => {
                     return Ok(Step {

@@ -3,8 +3,10 @@
 use super::build::{EtcdBinary, build};
 use super::error::EtcdBuildError;
 use gatehouse_clients::findings::{CRASH, STUCK};
+use gatehouse_clients::plan::EtcdLimit;
 use gatehouse_judge::live::{covers, is_known_signature};
 use gatehouse_judge::record::SimulatedEtcd;
+use std::collections::BTreeMap;
 use std::fs::DirBuilder;
 use std::io;
 use std::os::fd::AsRawFd as _;
@@ -114,6 +116,36 @@ impl Etcd {
         self.binary.has_range_stream
     }
 
+    /// Whether the user has given the flag `name`, with or without the prefix `experimental-`.
+    pub(crate) fn has_user_flag(&self, name: &str) -> bool {
+        let mut names = self.settings.flags.iter().map(|flag| flag_name(flag));
+        names.any(|given| given.trim_start_matches("experimental-") == name)
+    }
+
+    /// Passes `limits` to a member. A flag of the user takes precedence.
+    pub(crate) fn set_limits(&self, limits: &BTreeMap<EtcdLimit, u64>, command: &mut Command) {
+        for (limit, value) in limits {
+            match limit {
+                EtcdLimit::BackendBatch => command.arg(format!("--backend-batch-limit={value}")),
+                EtcdLimit::BackendBatchMs => {
+                    command.arg(format!("--backend-batch-interval={value}ms"))
+                }
+                // etcd 3.6 rejects the two names of this flag together.
+                EtcdLimit::CompactionBatch if self.has_user_flag("compaction-batch-limit") => {
+                    continue;
+                }
+                EtcdLimit::CompactionBatch if self.binary.has_experimental_flags => {
+                    command.arg(format!("--experimental-compaction-batch-limit={value}"))
+                }
+                EtcdLimit::CompactionBatch => {
+                    command.arg(format!("--compaction-batch-limit={value}"))
+                }
+                EtcdLimit::WatchBuffer => command.env("GATEHOUSE_WATCH_BUFFER", value.to_string()),
+                other => unreachable!("{other:?} has no flag"),
+            };
+        }
+    }
+
     /// Returns the election timeout in milliseconds, if one of the user's flags sets it.
     pub(crate) fn election_ms(&self) -> Option<u64> {
         let mut flags = self.settings.flags.iter();
@@ -177,7 +209,7 @@ fn command(binary: &EtcdBinary) -> Command {
 }
 
 /// Returns the name of a flag such as `--name=n1`.
-pub(crate) fn flag_name(flag: &str) -> &str {
+fn flag_name(flag: &str) -> &str {
     let flag = flag.trim_start_matches('-');
     flag.split_once('=').map_or(flag, |(name, _)| name)
 }

@@ -11,12 +11,14 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Kills and restarts a member after a delay.
+pub(crate) type CrashTrigger = Box<dyn Fn(u64, Duration) + Send>;
+
 pub(super) struct DelayInjectionContext {
     pub(super) plan: Arc<Plan>,
     pub(super) labels: PlanStepProgressByLabel,
     pub(super) recorder: HistoryRecorder,
-    /// Begins the crash of a member.
-    pub(super) crash: Box<dyn Fn(u64)>,
+    pub(super) crash: CrashTrigger,
 }
 
 thread_local! {
@@ -62,12 +64,7 @@ fn pass_in(
         ..
     } = context;
     let race = &plan.race;
-    let is_in_race = race.from.as_ref().is_none_or(|label| labels.is_sent(label))
-        && !race
-            .until
-            .as_ref()
-            .is_some_and(|label| labels.has_returned(label));
-    if !is_in_race {
+    if !labels.is_between(race.from.as_deref(), race.until.as_deref()) {
         return Duration::ZERO;
     }
     let is_delayed = recorder.count_delay_point(&plan.variation.delays);
@@ -76,7 +73,7 @@ fn pass_in(
         .crash
         .filter(|crash| crash.member <= plan.cluster.members + plan.cluster.spares);
     if let Some(crash) = crash.filter(|crash| recorder.note_crash_if_due(*crash)) {
-        (context.crash)(crash.member);
+        (context.crash)(crash.member, Duration::ZERO);
     }
     if !is_delayed {
         return Duration::ZERO;

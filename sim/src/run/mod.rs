@@ -304,7 +304,7 @@ fn header(
     header.rules = etcd.map(|_| RuleSet::Etcd);
     header.timing = etcd.map(|etcd| etcd_verdict::timing(plan, etcd));
     header.omitted = etcd.map_or_else(Vec::new, |_| etcd_verdict::omitted_parts(plan));
-    (header.omitted).extend(faults::never_happened(plan, &notes.injected_faults));
+    (header.omitted).extend(faults::never_happened(plan, notes));
     header
 }
 
@@ -491,6 +491,7 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
     let (pending, mut all_over) = tokio::sync::mpsc::channel(1);
     let mut faults = faults::start(context, &pending);
     drop(pending);
+    faults::stalls::start(context);
     faults.extend(faults::key_rotation::start(context));
     let machine = context.cluster.clients();
     let planned = context.plan.clients.iter().enumerate();
@@ -523,6 +524,7 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
         fault.abort();
     }
     delay_points::stop();
+    faults::stalls::finish(context).await;
 }
 
 fn judgement(verdict: Verdict) -> Judgement {

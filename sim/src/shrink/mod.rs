@@ -101,6 +101,8 @@ pub fn shrink(
     };
     if !is_out_of_time() {
         minimiser.use_brief_check_if_sufficient();
+        let named = simplification::with_named_stalls(&minimiser.plan, &minimiser.run.notes.stalls);
+        minimiser.adopt_first_failing(&[named], 0, 1);
     }
     for seeds in SEEDS_PER_PHASE {
         while minimiser.try_all_reductions(seeds) {}

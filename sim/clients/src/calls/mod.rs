@@ -96,6 +96,8 @@ pub struct RecordingClient {
     /// The history records each concurrent call under its own client name (`a`, `a#2` and so on). This is therefore
     /// also the number of names used so far.
     max_concurrent_calls: u64,
+    /// Time for which the client leaves the stream of a new watch unread.
+    pub(crate) unread: Duration,
 }
 
 impl RecordingClient {
@@ -115,6 +117,7 @@ impl RecordingClient {
             channels: BTreeMap::new(),
             election_revisions: ElectionLeaderKeyCreateRevisions::default(),
             max_concurrent_calls: 1,
+            unread: Duration::ZERO,
         };
         client.record_certificate(&client.name);
         client
@@ -281,6 +284,7 @@ impl RecordingClient {
             number,
             token: call.token,
             timeout: call.timeout,
+            unread: self.unread,
             environment: &*self.environment,
         }
     }
@@ -303,6 +307,7 @@ struct CallContext<'c> {
     timeout: Duration,
     /// The environment of the run. It maps the plan's password placeholders to actual passwords, and the plan's member
     /// numbers to raft IDs.
+    unread: Duration,
     environment: &'c dyn ClientEnvironment,
 }
 

@@ -11,7 +11,7 @@ use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::{Code, Response, Status, Streaming};
 
 /// Watch IDs of two optional duplicates of the watch under test, which share its stream. The first duplicate is created
@@ -46,7 +46,7 @@ impl CallContext<'_> {
         let (_is_open, closed) = oneshot::channel::<()>();
         let mut request = self.request(requests(create, options, listening).take_until(closed));
         request.set_timeout(self.timeout.saturating_add(listening));
-        let mut watches = self.watches.clone();
+        let mut watches = self.watches.clone().max_decoding_message_size(usize::MAX);
         let opened = async {
             let mut responses = watches.watch(request).await?.into_inner();
             if options.twin {
@@ -62,9 +62,12 @@ impl CallContext<'_> {
             return Err(parse_cancel_reason(&created.cancel_reason));
         }
         let mut reply = reply::header(created.header.as_ref());
+        if !self.unread.is_zero() {
+            sleep(self.unread).await;
+        }
         // A timeout here means that the watch was still open and the client closed it.
         let collected = timeout(
-            listening,
+            listening.saturating_sub(self.unread),
             collect_events(&mut responses, options, &mut reply),
         )
         .await;

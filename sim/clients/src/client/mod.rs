@@ -7,6 +7,7 @@
 mod forgery;
 mod resume;
 mod retry;
+mod revisions;
 
 use crate::calls::{CallParams, CallTransport, CompletedCall, RecordingClient};
 use crate::environment::ClientEnvironment;
@@ -16,6 +17,7 @@ use crate::token::ClientToken;
 use gatehouse_judge::record::{Op, Outcome};
 use gatehouse_judge::words;
 use retry::{RetryDecision, retry_decision};
+use revisions::{SeenRevisions, with_revision};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,6 +62,7 @@ struct ClientRunner {
     /// Revision at which the client's next watch starts if that watch step sets `resume`. It is one more than the last
     /// revision that the previous watch received.
     resume_at: Option<i64>,
+    revisions: SeenRevisions,
 }
 
 /// Runs all steps of one client. `planned` is the client's index in `plan.clients`. `name` is the client's name in the
@@ -80,6 +83,7 @@ pub async fn run(
         rng: Rng::new(environment.seed(), RngPurpose::Client(number)),
         sessions: BTreeMap::new(),
         resume_at: None,
+        revisions: SeenRevisions::default(),
         environment,
     };
     for step in &planned.steps {
@@ -211,11 +215,13 @@ impl ClientRunner {
             })
         };
         let timeout = Duration::from_millis(when.timeout_ms.unwrap_or(TIMEOUT_MS));
-        let resumed = self.resume_at.filter(|_| when.resume);
-        let resumed = resumed.map(|revision| resume::starting_at(&step.op, revision));
+        let relative = when.at_revision.map(|it| self.revisions.resolve(it));
+        let revision = self.resume_at.filter(|_| when.resume).or(relative);
+        let resolved = revision.map(|revision| with_revision(&step.op, revision));
+        self.caller.unread = Duration::from_millis(when.unread_ms.unwrap_or(0));
         let call = CallParams {
             member,
-            op: resumed.as_ref().unwrap_or(&step.op),
+            op: resolved.as_ref().unwrap_or(&step.op),
             token,
             timeout,
         };
@@ -234,6 +240,8 @@ impl ClientRunner {
         };
         if let Some(count) = when.in_flight {
             let mut all = self.caller.call_many(transport, call, count).await;
+            all.iter()
+                .for_each(|it| self.revisions.observe(call.op, &it.outcome));
             let unmet = all.iter().position(|completed| {
                 when.expect
                     .is_some_and(|expected| !expected.met_by(&completed.outcome))
@@ -241,6 +249,7 @@ impl ClientRunner {
             return all.swap_remove(unmet.unwrap_or(all.len() - 1));
         }
         let completed = self.caller.call_over(transport, call).await;
+        self.revisions.observe(call.op, &completed.outcome);
         self.resume_at = resume::next_revision(call.op, &completed.outcome).or(self.resume_at);
         if login {
             let session = self.sessions.entry(name.to_owned()).or_default();
@@ -309,6 +318,7 @@ pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), Setup
         rng: Rng::new(environment.seed(), RngPurpose::Client(0)),
         sessions: BTreeMap::new(),
         resume_at: None,
+        revisions: SeenRevisions::default(),
         environment: Arc::clone(&environment),
     };
     for step in &plan.setup {

@@ -3,14 +3,6 @@
 
 use gatehouse_judge::record::{Op, Outcome};
 
-pub(super) fn starting_at(op: &Op, revision: i64) -> Op {
-    let mut op = op.clone();
-    if let Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. } = &mut op {
-        *start_revision = revision;
-    }
-    op
-}
-
 /// Returns the revision at which to resume the watch `op`, or `None` if `op` is not a watch or the watch was not
 /// created.
 pub(super) fn next_revision(op: &Op, outcome: &Outcome) -> Option<i64> {

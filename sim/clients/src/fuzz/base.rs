@@ -49,6 +49,7 @@ pub(super) enum GeneratedPlanPart {
     ExtraChecks = 73,
     Tuning = 74,
     CertificateNames = 75,
+    Stalls = 76,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {
@@ -84,6 +85,8 @@ pub(super) fn empty_plan(
         clients: Vec::new(),
         faults: Vec::new(),
         windows: Vec::new(),
+        stalls: Vec::new(),
+        etcd: BTreeMap::new(),
         cluster,
         network,
     }

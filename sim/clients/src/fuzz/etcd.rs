@@ -3,10 +3,11 @@
 use super::base::{GeneratedPlanPart, part_rng};
 use super::broad::broad_plan;
 use super::etcd_support::{remove_range_stream, remove_unsupported};
-use super::faults::schedule;
+use super::faults::{at_steps, schedule};
 use super::focused::FeatureUnderTest::{AccessSweep, LeaseSweep, WatchSweep};
 use super::profile::FuzzProfile;
-use super::{focused, whole_api};
+use super::topics::jwt;
+use super::{etcd_storage, focused, whole_api};
 use crate::plan::{Plan, RandomRange};
 use gatehouse_judge::record::Op;
 
@@ -23,6 +24,9 @@ const SHORT_FAULT_DIVISOR: u64 = 2;
 /// each member of etcd expires a token within one second.
 const TOKEN_LIFETIME_DIVISOR: u64 = 4;
 
+/// Share of the plans about auth that have stalls. Like any fault, a stall suspends the checks of deadlines.
+const STALL_SHARE: f64 = 0.3;
+
 /// Generates the plan for any release of etcd from `seed`. `profile` is one of [`ETCD_PROFILES`]. The result passes
 /// [`Plan::check`].
 pub fn etcd_plan(profile: FuzzProfile, seed: u64) -> Plan {
@@ -33,12 +37,14 @@ pub fn etcd_plan(profile: FuzzProfile, seed: u64) -> Plan {
 
 /// Like [`etcd_plan`], for a release that has RangeStream.
 ///
-/// In the default profile, a quarter of the plans are short and call the whole v3 API, and an eighth are broad, half of
-/// them with JWTs. The others are focused on one topic.
+/// In the default profile, three plans in five test storage and watches. Of the rest, a quarter are short and call the
+/// whole v3 API, and an eighth are broad, half of them with JWTs. The others are focused on one topic.
 pub fn etcd_plan_with_range_stream(profile: FuzzProfile, seed: u64) -> Plan {
     let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Focus);
     let base = focused::empty(profile, seed);
+    let is_about_storage = profile == FuzzProfile::Default && (seed % 5).is_multiple_of(2);
     let mut plan = match (profile, seed % 16) {
+        _ if is_about_storage => etcd_storage::plan(base, rng),
         (FuzzProfile::Default, 8) => broad_plan(FuzzProfile::Jwt, seed),
         (FuzzProfile::Default, 2 | 6 | 10 | 14) => short_plan(seed),
         (_, 4 | 12) => focused::plan_about(Some(AccessSweep), profile, base, rng),
@@ -63,6 +69,14 @@ pub fn etcd_plan_with_range_stream(profile: FuzzProfile, seed: u64) -> Plan {
     if let Some(jwt) = &mut plan.cluster.signed_tokens {
         // etcd 3.5 lacks this method.
         jwt.method = jwt.method.replace("EdDSA", "ES256");
+        if rng.chance(0.3) {
+            jwt::add_issuer(&mut plan, rng);
+        }
+    }
+    let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Stalls);
+    if !is_about_storage && rng.chance(STALL_SHARE) {
+        at_steps::add_stall(&mut plan, None, rng);
+        at_steps::add_stall(&mut plan, None, rng);
     }
     plan
 }

@@ -83,6 +83,19 @@ pub fn gatehouse_only_parts(plan: &Plan) -> Vec<String> {
         .collect()
 }
 
+/// Names the parts of `plan` that run only on etcd.
+pub fn etcd_only_parts(plan: &Plan) -> Vec<&'static str> {
+    let has_unread_watch = plan
+        .located_steps()
+        .any(|(_, step)| step.when.unread_ms.is_some());
+    let parts = [
+        (!plan.stalls.is_empty()).then_some("[[stall]]"),
+        (!plan.etcd.is_empty()).then_some("[etcd]"),
+        has_unread_watch.then_some("unread_ms"),
+    ];
+    parts.into_iter().flatten().collect()
+}
+
 /// Removes from a scenario of Gatehouse its [`gatehouse_only_parts`] and its expectations, and names them.
 pub fn adapt_scenario_to_etcd(plan: &mut Plan) -> Vec<String> {
     let mut removed = gatehouse_only_parts(plan);

@@ -9,8 +9,8 @@ use super::focused_builder::SingleFeaturePlanBuilder;
 use super::initial_state::InitialKeysAndPermissions;
 use super::profile::FuzzProfile;
 use super::topics::{
-    auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers, running_backups,
-    stale_reads, sweeps, token_lifetime, tokens, watches,
+    auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers, revisions,
+    running_backups, stale_reads, sweeps, token_lifetime, tokens, watches,
 };
 use crate::plan::{ClusterSpec, NetworkSpec, Plan, RandomRange};
 use crate::rng::Rng;
@@ -35,6 +35,10 @@ pub(super) enum FeatureUnderTest {
     AccessSweep,
     WatchSweep,
     LeaseSweep,
+    Revisions,
+    SlowWatcher,
+    ReadsAfterWrites,
+    WritesAfterRevocations,
 }
 
 const TOPIC_WEIGHTS: [(u64, FeatureUnderTest); 9] = [
@@ -96,13 +100,37 @@ pub(super) fn token_lifetime_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rn
 pub(super) fn plan_about(
     topic: Option<FeatureUnderTest>,
     profile: FuzzProfile,
-    mut plan: Plan,
+    plan: Plan,
     rng: &mut Rng,
 ) -> Plan {
     let uses_jwt =
         profile == FuzzProfile::Jwt || profile == FuzzProfile::Default && rng.chance(JWT_SHARE);
     let topic = topic.unwrap_or_else(|| WeightedChoices::all_of(&TOPIC_WEIGHTS).choose(rng));
     let nemesis = nemesis_for(topic, profile, rng);
+    let mut builder = combine(topic, nemesis, plan, rng);
+    pollers::add_focused(&mut builder, rng);
+    if builder.plan.cluster.members > 1
+        && matches!(
+            topic,
+            FeatureUnderTest::Auth | FeatureUnderTest::StaleReads | FeatureUnderTest::Tokens
+        )
+    {
+        stale_reads::add_dependent_calls(&mut builder, rng);
+    }
+    let mut plan = builder.plan;
+    if uses_jwt && topic != FeatureUnderTest::TokenLifetime {
+        jwt::add_focused(&mut plan, rng);
+    }
+    plan
+}
+
+/// Adds a set-up that enables auth, the faults of `nemesis` and the workload of `topic` to an empty plan.
+pub(super) fn combine(
+    topic: FeatureUnderTest,
+    nemesis: Nemesis,
+    mut plan: Plan,
+    rng: &mut Rng,
+) -> SingleFeaturePlanBuilder {
     let mut initial_state = InitialKeysAndPermissions::generate(rng);
     initial_state.auth_on = true;
     plan.setup = initial_state.setup();
@@ -126,21 +154,16 @@ pub(super) fn plan_about(
         FeatureUnderTest::AccessSweep => sweeps::add_access(&mut builder, rng),
         FeatureUnderTest::WatchSweep => sweeps::add_watches(&mut builder, rng),
         FeatureUnderTest::LeaseSweep => sweeps::add_leases(&mut builder, rng),
+        FeatureUnderTest::Revisions => revisions::add_focused(&mut builder, rng),
+        FeatureUnderTest::SlowWatcher => revisions::add_slow_watcher(&mut builder, rng),
+        FeatureUnderTest::ReadsAfterWrites => {
+            stale_reads::add_reads_after_writes(&mut builder, rng)
+        }
+        FeatureUnderTest::WritesAfterRevocations => {
+            stale_reads::add_writes_after_revocations(&mut builder, rng)
+        }
     }
-    pollers::add_focused(&mut builder, rng);
-    if builder.plan.cluster.members > 1
-        && matches!(
-            topic,
-            FeatureUnderTest::Auth | FeatureUnderTest::StaleReads | FeatureUnderTest::Tokens
-        )
-    {
-        stale_reads::add_dependent_calls(&mut builder, rng);
-    }
-    let mut plan = builder.plan;
-    if uses_jwt && topic != FeatureUnderTest::TokenLifetime {
-        jwt::add_focused(&mut plan, rng);
-    }
-    plan
+    builder
 }
 
 fn nemesis_for(topic: FeatureUnderTest, profile: FuzzProfile, rng: &mut Rng) -> Nemesis {

@@ -130,6 +130,8 @@ pub fn omitted_on_cluster(plan: &Plan, cluster_use: SharedOrDisposableCluster) -
         (!plan.windows.is_empty(), "the delay windows"),
         (!plan.tuning.is_empty(), "the tuning values"),
         (!plan.checks.is_empty(), "the extra checks"),
+        (!plan.stalls.is_empty(), "the stalls"),
+        (!plan.etcd.is_empty(), "the section [etcd]"),
     ];
     let sections = sections.into_iter().filter(|(is_omitted, _)| *is_omitted);
     steps
@@ -221,6 +223,8 @@ fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
     plan.expect = RunExpectations::default();
     plan.windows.clear();
     plan.tuning.clear();
+    plan.stalls.clear();
+    plan.etcd.clear();
     plan.checks.clear();
     let kept = plan.steps_mut().map(|step| adapt_step(step, &is_supported));
     let mut kept = kept.collect::<Vec<bool>>().into_iter();
@@ -233,7 +237,9 @@ fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
 fn adapt_step(step: &mut PlanStep, is_supported: &impl Fn(&PlanStep) -> bool) -> bool {
     step.when.expect = None;
     (step.when.in_flight, step.when.json) = (None, false);
-    is_supported(step) || make_checkable(&mut step.op) && step.when.issue.is_none()
+    // A relative revision can lie before the plan's first one.
+    step.when.at_revision.is_none()
+        && (is_supported(step) || make_checkable(&mut step.op) && step.when.issue.is_none())
 }
 
 /// Tries to make `op` checkable on a real cluster, where the checker sees only requests and responses. It removes the

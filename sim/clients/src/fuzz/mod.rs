@@ -17,6 +17,7 @@ mod clients;
 mod config;
 mod costs;
 mod etcd;
+mod etcd_storage;
 mod etcd_support;
 mod extra_checks;
 mod faults;
@@ -40,7 +41,7 @@ mod tests;
 
 pub use etcd::{ETCD_PROFILES, etcd_plan, etcd_plan_with_range_stream};
 pub use etcd_support::{
-    RemovedPlanParts, adapt_scenario_to_etcd, adapt_to_etcd, gatehouse_only_parts,
+    RemovedPlanParts, adapt_scenario_to_etcd, adapt_to_etcd, etcd_only_parts, gatehouse_only_parts,
     range_stream_step, remove_range_stream, unsupported_on_etcd,
 };
 pub use live::{

@@ -26,6 +26,14 @@ pub(super) fn plain_put(key: &str, value: &str) -> Op {
     }
 }
 
+pub(super) fn plain_delete(key: &str) -> Op {
+    Op::Delete {
+        key: key.into(),
+        range_end: "".into(),
+        prev_kv: false,
+    }
+}
+
 pub(super) fn serializable_get(key: &str) -> Op {
     Op::Get {
         key: key.into(),

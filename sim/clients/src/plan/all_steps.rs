@@ -56,6 +56,7 @@ impl Plan {
             }
             count += 1;
             (step.when.issue, step.when.resume) = (None, false);
+            (step.when.at_revision, step.when.unread_ms) = (None, None);
             step.op = Op::Get {
                 key: "a".into(),
                 range_end: "".into(),

@@ -245,7 +245,7 @@ pub enum DiskOperation {
     Sync,
 }
 
-fn one() -> u64 {
+pub(super) fn one() -> u64 {
     1
 }
 
@@ -253,7 +253,7 @@ fn one() -> u64 {
     clippy::trivially_copy_pass_by_ref,
     reason = "serde passes a reference"
 )]
-fn is_one(count: &u64) -> bool {
+pub(super) fn is_one(count: &u64) -> bool {
     *count == 1
 }
 

@@ -122,7 +122,7 @@ pub struct ExternalJwt {
     /// Applies only if `provider` is set.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub wrong_audience: bool,
-    /// Defect of the JWT. Applies only if `provider` is set.
+    /// Defect of the JWT. Without `provider`, it can only be a missing claim, which is the user.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flaw: Option<ProviderTokenFlaw>,
 }

@@ -9,6 +9,7 @@ mod all_steps;
 mod audit;
 mod check;
 mod cost;
+mod etcd;
 mod expected_bug;
 mod extra_check;
 mod fault;
@@ -27,6 +28,7 @@ mod write;
 pub use audit::AuditLevel;
 pub use check::{MEMBERS_MAX, PlanError};
 pub use cost::{NetworkAndDiskLoadEstimate, may_delete_many_keys};
+pub use etcd::{EtcdLimit, InjectedStall, Stall};
 pub use expected_bug::ExpectedBug;
 pub use extra_check::ExtraCheck;
 pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
@@ -36,7 +38,10 @@ pub use jwt::{
 };
 pub use mirror::{MirrorFault, MirrorFaultKind, MirrorSide, MirrorSpec, MovingClient};
 pub use read::{PlanReadError, read};
-pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS, TokenForgery};
+pub use step::{
+    DEFAULT_SESSION, ExpectedOutcome, PlanStep, RelativeRevision, StepOptions, TIMEOUT_MS,
+    TokenForgery,
+};
 pub use suggestions::{bug_names, no_such_bug};
 pub use variation::{DelayExplorationSettings, RngReseedPoint, RunVariation, ScheduledCrash};
 pub use write::text;
@@ -126,6 +131,12 @@ pub struct Plan {
     /// The delays that the simulator injects at named points in the server (delay windows).
     #[serde(default, rename = "window", skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<DelayWindow>,
+    /// The stalls and crashes inside the members of etcd.
+    #[serde(default, rename = "stall", skip_serializing_if = "Vec::is_empty")]
+    pub stalls: Vec<Stall>,
+    /// The limits of etcd that differ from their defaults.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub etcd: BTreeMap<EtcdLimit, u64>,
 }
 
 fn default_limit_ms() -> u64 {

@@ -85,6 +85,25 @@ pub struct StepOptions {
     /// attributes the forged token to the rejected login, so the checker knows that the cluster never issued it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub forge_token: Option<TokenForgery>,
+    /// Replaces the revision of a compaction, of a read or of the reads in a transaction, or the start of a watch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at_revision: Option<RelativeRevision>,
+    /// Time after the creation of a watch in which the client does not read its stream, in milliseconds. The watch's
+    /// `for_ms` includes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unread_ms: Option<u64>,
+}
+
+/// A revision as an offset from one that the client has seen. Unlike a number, it keeps its meaning if writes fail or
+/// are removed from the plan. The result is at least 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum RelativeRevision {
+    /// Offset from the highest revision in the headers of the client's responses.
+    Latest(i64),
+    /// Offset from the revision of the client's last compaction that was not rejected.
+    Compacted(i64),
 }
 
 /// A way to turn a simple token, `<letters>.<index>`, into one that no login has issued.
@@ -109,7 +128,7 @@ pub enum TokenForgery {
 }
 
 /// Names of all fields of [`StepOptions`]. A test checks that this list is complete.
-const OPTION_FIELDS: [&str; 16] = [
+const OPTION_FIELDS: [&str; 18] = [
     "after_ms",
     "label",
     "wait_for",
@@ -126,6 +145,8 @@ const OPTION_FIELDS: [&str; 16] = [
     "resume",
     "json",
     "forge_token",
+    "at_revision",
+    "unread_ms",
 ];
 
 /// The outcome that a scenario expects of a step.
@@ -278,6 +299,8 @@ mod tests {
             resume: true,
             json: true,
             forge_token: Some(TokenForgery::FutureIndex),
+            at_revision: Some(RelativeRevision::Latest(-1)),
+            unread_ms: Some(6),
         }
     }
 

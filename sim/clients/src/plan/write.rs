@@ -16,7 +16,7 @@ pub fn text(plan: &Plan) -> String {
         _ => Vec::new(),
     };
     let (setup, clients) = (take("setup"), take("client"));
-    let (faults, windows) = (take("fault"), take("window"));
+    let (faults, windows, stalls) = (take("fault"), take("window"), take("stall"));
     let mut text = String::new();
     for name in LEADING_FIELDS {
         if let Some(value) = table.remove(name) {
@@ -36,7 +36,11 @@ pub fn text(plan: &Plan) -> String {
     for client in &clients {
         write_section(&mut text, "[[client]]", client);
     }
-    for (name, all) in [("[[fault]]", &faults), ("[[window]]", &windows)] {
+    for (name, all) in [
+        ("[[fault]]", &faults),
+        ("[[window]]", &windows),
+        ("[[stall]]", &stalls),
+    ] {
         for one in all {
             write_section(&mut text, name, one);
         }

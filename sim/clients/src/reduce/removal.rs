@@ -20,11 +20,14 @@ pub enum ShrinkablePlanSection {
     Steps,
     /// The set-up steps.
     Setup,
+    /// The stalls of etcd.
+    Stalls,
 }
 
 /// The lists in a plan from which the minimiser removes elements, in the order in which it tries them. A list comes
 /// earlier if removing one of its elements shortens the run more.
-pub const SECTIONS: [ShrinkablePlanSection; 5] = [
+pub const SECTIONS: [ShrinkablePlanSection; 6] = [
+    ShrinkablePlanSection::Stalls,
     ShrinkablePlanSection::Clients,
     ShrinkablePlanSection::Faults,
     ShrinkablePlanSection::Windows,
@@ -44,6 +47,7 @@ impl ShrinkablePlanSection {
                 plan.clients.iter().map(|client| client.steps.len()).sum()
             }
             ShrinkablePlanSection::Setup => plan.setup.len(),
+            ShrinkablePlanSection::Stalls => plan.stalls.len(),
         }
     }
 
@@ -63,6 +67,7 @@ impl ShrinkablePlanSection {
             ShrinkablePlanSection::Windows => remove_range(&mut plan.windows, removed),
             ShrinkablePlanSection::Clients => remove_range(&mut plan.clients, removed),
             ShrinkablePlanSection::Setup => remove_range(&mut plan.setup, removed),
+            ShrinkablePlanSection::Stalls => remove_range(&mut plan.stalls, removed),
             ShrinkablePlanSection::Steps => {
                 let mut number = 0;
                 for client in &mut plan.clients {
@@ -89,7 +94,7 @@ fn remove_range<T>(list: &mut Vec<T>, removed: &Range<usize>) {
 
 /// Repairs the references to steps that were removed from `plan`. Steps and faults refer to a step by its label.
 ///
-/// - A step or fault that waited for a removed step no longer waits for it.
+/// - A step, fault or stall that waited for a removed step no longer waits for it.
 /// - A step that used the auth token of a removed step is removed too.
 fn remove_dangling_references(plan: &mut Plan) {
     loop {
@@ -112,12 +117,11 @@ fn remove_dangling_references(plan: &mut Plan) {
                 after += usize::from(when.label.is_some());
             }
         }
-        for fault in &mut plan.faults {
-            for wait in [&mut fault.when.wait_for, &mut fault.when.wait_for_start] {
-                if is_dangling(wait) {
-                    *wait = None;
-                }
-            }
+        let faults = plan.faults.iter_mut().map(|fault| &mut fault.when);
+        let waits = faults.flat_map(|when| [&mut when.wait_for, &mut when.wait_for_start]);
+        let bounds = (plan.stalls.iter_mut()).flat_map(|stall| [&mut stall.from, &mut stall.until]);
+        for label in waits.chain(bounds).filter(|label| is_dangling(label)) {
+            *label = None;
         }
         after += plan
             .setup

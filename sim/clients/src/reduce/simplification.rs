@@ -3,15 +3,18 @@
 
 use crate::plan::{
     ClientSpec, ClusterSpec, DelayExplorationSettings, Fault, GreedyClient, GreedySpec,
-    NetworkSpec, Plan, PlanStep, RandomRange, RunVariation, SimpleTokenConfig,
+    InjectedStall, NetworkSpec, Plan, PlanStep, RandomRange, RunVariation, SimpleTokenConfig,
+    Stall,
 };
 use gatehouse_judge::record::Op;
+use std::collections::BTreeSet;
 
 /// Function that returns candidate plans, each of which differs from the given plan by one simplification.
 pub type PlanSimplifier = fn(&Plan) -> Vec<Plan>;
 
 /// All functions that simplify a plan, in the order in which the minimiser tries them.
-pub const SIMPLIFIERS: [PlanSimplifier; 6] = [
+pub const SIMPLIFIERS: [PlanSimplifier; 7] = [
+    simplify_stalls,
     simplify_tuning,
     simplify_settings,
     halve_all_times,
@@ -35,11 +38,52 @@ fn with_each_change(plan: &Plan, changes: &[&dyn Fn(&mut Plan)]) -> Vec<Plan> {
     changes.iter().map(change).collect()
 }
 
-/// Returns copies of `plan` that lack all tuning values, or one of them.
+/// Returns `plan` with one section for each site and member that has stalled in its run, so that each can be removed
+/// alone. The same seed gives the same stalls.
+pub fn with_named_stalls(plan: &Plan, injected: &[InjectedStall]) -> Plan {
+    let sites = injected.iter().map(|it| (it.section, it.member, &it.site));
+    let stalls = BTreeSet::from_iter(sites)
+        .into_iter()
+        .map(|(section, member, site)| Stall {
+            member: Some(member),
+            site: site.clone(),
+            share: 1.0,
+            ..plan.stalls[section].clone()
+        });
+    Plan {
+        stalls: stalls.collect(),
+        ..plan.clone()
+    }
+}
+
+fn simplify_stalls(plan: &Plan) -> Vec<Plan> {
+    let changes: [fn(&mut Stall); 6] = [
+        |stall| stall.crash = false,
+        |stall| stall.times = 1,
+        |stall| stall.times /= 2,
+        |stall| (stall.skip, stall.times) = (stall.skip + stall.times / 2, stall.times.div_ceil(2)),
+        |stall| stall.skip = 0,
+        Stall::remove_lines,
+    ];
+    let of_section = |at: usize| {
+        changes.map(|change| {
+            let mut plan = plan.clone();
+            change(&mut plan.stalls[at]);
+            plan
+        })
+    };
+    (0..plan.stalls.len()).flat_map(of_section).collect()
+}
+
+/// Returns copies of `plan` that lack all tuning values, one of them, or one of etcd's limits.
 fn simplify_tuning(plan: &Plan) -> Vec<Plan> {
     let mut plans = with_each_change(plan, &[&|plan| plan.tuning.clear()]);
     for name in plan.tuning.keys() {
         let remove = |plan: &mut Plan| plan.tuning.retain(|other, _| other != name);
+        plans.extend(with_each_change(plan, &[&remove]));
+    }
+    for limit in plan.etcd.keys() {
+        let remove = |plan: &mut Plan| plan.etcd.retain(|other, _| other != limit);
         plans.extend(with_each_change(plan, &[&remove]));
     }
     plans
@@ -198,6 +242,7 @@ fn simplify_steps(plan: &Plan) -> Vec<Plan> {
             with_change(&|step| step.when.after_ms = step.when.after_ms.map(half)),
             with_change(&|step| step.when.timeout_ms = None),
             with_change(&|step| step.when.member = None),
+            with_change(&|step| step.when.unread_ms = None),
             with_change(&|step| step.when.label = None),
         ]);
         for op in simpler_ops(&plan.clients[client].steps[at].op) {

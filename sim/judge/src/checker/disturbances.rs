@@ -1,7 +1,7 @@
 //! Finds the periods in which the cluster was stable: no fault was active, there was a leader, and no member had just
 //! restarted or changed its role. Timing guarantees apply only in these periods.
 
-use crate::record::{Event, History, HistoryEventKind};
+use crate::record::{Event, History, HistoryEventKind, StallFault};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Time limit for one action of a fault-free cluster, in microseconds. An action is, for example, committing a log
@@ -285,6 +285,9 @@ fn injected_delay_us(what: &HistoryEventKind) -> Option<u64> {
     let HistoryEventKind::Fault { what } = what else {
         return None;
     };
+    if let Some(stall) = StallFault::parse(what) {
+        return Some(stall.ms.saturating_mul(1_000));
+    }
     let (_, length) = what.strip_prefix("hold ")?.rsplit_once(" for ")?;
     let ms: u64 = length.strip_suffix(" ms")?.parse().ok()?;
     Some(ms.saturating_mul(1_000))
@@ -388,8 +391,13 @@ mod tests {
 
     #[test]
     fn injected_delay_makes_the_cluster_unstable_for_its_duration() {
-        let held = fault("hold n2 in commit-to-publish for 1500 ms");
-        check(&[held, fault("heal"), fault("heal")], &[true, true, false]);
+        let stall = StallFault::new(2, "mvcc.(*store).Write:78", 1_500, false).to_string();
+        for delay in ["hold n2 in commit-to-publish for 1500 ms", &stall] {
+            check(
+                &[fault(delay), fault("heal"), fault("heal")],
+                &[true, true, false],
+            );
+        }
     }
 
     #[test]

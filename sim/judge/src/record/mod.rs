@@ -18,6 +18,7 @@ mod password;
 mod response;
 mod rule_set;
 mod simulated_etcd;
+mod stall;
 mod v2;
 mod v2_extended;
 
@@ -35,6 +36,7 @@ pub use response::{
 };
 pub use rule_set::RuleSet;
 pub use simulated_etcd::{ClusterTiming, CommittedEntry, SimulatedEtcd};
+pub use stall::StallFault;
 pub use v2::V2Ask;
 pub use v2_extended::{V2ExtendedAsk, V2ExtendedCall};
 

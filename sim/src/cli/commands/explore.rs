@@ -1,7 +1,7 @@
 //! The `explore` command: repeats a run with every way to delay a few of its raft messages and server steps.
 
 use super::reporter::describe_run;
-use super::selection::{SelectedPlanAndSeed, select_run, single_bug};
+use super::selection::{PlanSource, SelectedPlanAndSeed, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::{ExploreArgs, SeedShard};
 use crate::cli::checked_args::ValidatedArgs;
@@ -11,7 +11,7 @@ use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, triage_of};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
-use crate::cli::report_directory::{ReportDirectory, bug_suffix, keep_plan};
+use crate::cli::report_directory::{ReportDirectory, bug_suffix, keep_plan, write_plan};
 use gatehouse_clients::findings::Triage;
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
@@ -19,13 +19,13 @@ use gatehouse_judge::words::seconds;
 use gatehouse_sim::explore::{
     DelaySearchCallbacks, DelaySearchResult, Schedule, explore_with_crash,
 };
-use gatehouse_sim::plan;
+use gatehouse_sim::plan::{self, Plan};
 use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, omitted_parts, run};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::ops::ControlFlow;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 #[derive(Serialize)]
@@ -37,6 +37,7 @@ struct ExploreCommandJsonOutput<'e> {
     crashes: u8,
     delay_ms: u64,
     delay_points: u64,
+    stall_points: usize,
     schedules: usize,
     complete: bool,
     verdict: VerdictKind,
@@ -95,7 +96,7 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let selected = select_run(&command.what, args)?;
+    let mut selected = select_run(&command.what, args)?;
     let spec = selected.spec(args, single_bug(args, "explore")?);
     check_usage(command, &spec)?;
     let mut directory = ReportDirectory::new(args.report.clone())?;
@@ -128,10 +129,8 @@ pub(crate) fn execute(
     monitor.progress.clear();
     monitor.write_result?;
     // The search used the checker's fast mode, so repeat the failing run to get the full explanation.
-    let failed = result
-        .failing
-        .take()
-        .map(|plan| run(&Arc::new(plan), spec.seed, &spec.options));
+    let failing = result.failing.take().map(Arc::new);
+    let failed = (failing.as_ref()).map(|plan| run(plan, spec.seed, &spec.options));
     if failed
         .as_ref()
         .is_some_and(|run| run.verdict.kind == VerdictKind::Ok)
@@ -143,8 +142,8 @@ pub(crate) fn execute(
     }
     let history = failed.as_ref().map(|run| directory.store_if_needed(run));
     let history = history.transpose()?.flatten();
-    if let Some(history) = &history {
-        keep_plan(history, &spec.plan)?;
+    if let Some((history, failing)) = history.as_ref().zip(failing) {
+        store_plan(history, &failing, &mut selected)?;
     }
     let output = ExploreCommandJsonOutput {
         scenario: &spec.plan.name,
@@ -154,6 +153,7 @@ pub(crate) fn execute(
         crashes: command.crashes,
         delay_ms: spec.plan.race.delay_ms,
         delay_points: result.delay_points,
+        stall_points: result.stall_points,
         schedules: result.passed + usize::from(failed.is_some()),
         complete: result.is_complete,
         verdict: verdict(&result, failed.as_ref()),
@@ -171,6 +171,21 @@ pub(crate) fn execute(
         (Some(_), None) if result.is_complete => ExitStatus::Violation,
         _ => ExitStatus::of(output.verdict),
     })
+}
+
+/// Stores the plan of a failing run. The name of a run has its delays but not its stall, so a run with a stall is
+/// replayed from that file.
+fn store_plan(
+    history: &Path,
+    failing: &Plan,
+    selected: &mut SelectedPlanAndSeed,
+) -> Result<(), CommandError> {
+    if failing.stalls == selected.plan.stalls {
+        keep_plan(history, &selected.plan)?;
+    } else {
+        selected.source = PlanSource::File(write_plan(history, failing)?);
+    }
+    Ok(())
 }
 
 fn check_usage(command: &ExploreArgs, spec: &RunSpec) -> Result<(), CommandError> {
@@ -192,7 +207,9 @@ fn check_usage(command: &ExploreArgs, spec: &RunSpec) -> Result<(), CommandError
 fn verdict(result: &DelaySearchResult, failed: Option<&FinishedRun>) -> VerdictKind {
     match failed {
         Some(run) => run.verdict.kind,
-        None if result.is_complete && result.delay_points > 0 => VerdictKind::Ok,
+        None if result.is_complete && (result.delay_points, result.stall_points) != (0, 0) => {
+            VerdictKind::Ok
+        }
         None => VerdictKind::Undecided,
     }
 }
@@ -255,6 +272,9 @@ fn print_failure(
         args,
         true,
     )?;
+    if output.stall_points > 0 {
+        return writeln!(out, "schedule {} fails, with 1 stall", output.schedules);
+    }
     let delays = counted(run.notes.variation.delays.len() as u64, "delay");
     let crash = run.notes.variation.crash.map_or("", |_| " and a crash");
     writeln!(
@@ -293,7 +313,7 @@ fn print_bound(
             "undecided: interrupted after {schedules} schedules; --resume continues the search"
         );
     }
-    if *delay_points == 0 {
+    if output.verdict == VerdictKind::Undecided {
         return writeln!(
             out,
             "undecided: the race has no message or delay window; check the labels in [race]. A plan with [mirror] or \
@@ -313,9 +333,13 @@ fn print_bound(
     } else {
         ""
     };
+    let stalls = match output.stall_points {
+        0 => String::new(),
+        points => format!(", or with 1 stall ({points} stall points)"),
+    };
     writeln!(
         out,
-        "no violation in {schedules}{shard} with up to {delays} of {delay_ms} ms{crash} ({delay_points} delay points)"
+        "no violation in {schedules}{shard} with up to {delays} of {delay_ms} ms{crash} ({delay_points} delay points){stalls}"
     )?;
     match output.bug {
         Some(bug) => writeln!(out, "no schedule found the planted bug: {bug}"),

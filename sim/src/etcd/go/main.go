@@ -41,6 +41,7 @@ func main() {
 	runtime.MemProfileRate = 0
 	runtime.SimStart(seed)
 	installNetwork()
+	setWatchBuffer()
 	receive()
 	go func() {
 		etcdmain.Main(os.Args)
@@ -70,8 +71,12 @@ func removeAfterExit(directory string) {
 }
 
 func send(kind byte, number uint64, data []byte) {
-	outbox = binary.LittleEndian.AppendUint64(append(outbox, kind), number)
-	outbox = append(binary.LittleEndian.AppendUint32(outbox, uint32(len(data))), data...)
+	outbox = appendFrame(outbox, kind, number, data)
+}
+
+func appendFrame(frames []byte, kind byte, number uint64, data []byte) []byte {
+	frames = binary.LittleEndian.AppendUint64(append(frames, kind), number)
+	return append(binary.LittleEndian.AppendUint32(frames, uint32(len(data))), data...)
 }
 
 // Reads the frames of one step.
@@ -86,11 +91,15 @@ func receive() {
 	for {
 		header := read(headerBytes)
 		number, data := binary.LittleEndian.Uint64(header[1:]), read(int(binary.LittleEndian.Uint32(header[9:])))
-		if header[0] == 'T' {
+		switch header[0] {
+		case 'T':
 			runtime.SimSetClock(int64(number), int64(binary.LittleEndian.Uint64(data)))
 			return
+		case 'E':
+			enableStalls(number != 0)
+		default:
+			deliver(header[0], number, data)
 		}
-		deliver(header[0], number, data)
 	}
 }
 
@@ -143,7 +152,11 @@ func reportRaftStatus() {
 	}
 	status.IsLeader = number(basic.FieldByName("SoftState"), "Lead") == status.ID
 	progress := [2]uint64{number(basic.FieldByName("HardState"), "Commit"), number(basic, "Applied")}
-	if status.ID != 0 && progress != reportedProgress {
+	if status.ID != 0 && stalled > 0 {
+		// Raft counts an entry as applied once it has handed it over, and the log may be written in any later step.
+		reportedProgress = [2]uint64{}
+		send('p', progress[0], binary.LittleEndian.AppendUint64(nil, lastAppliedBatch()))
+	} else if status.ID != 0 && progress != reportedProgress {
 		reportedProgress = progress
 		send('P', progress[0], binary.LittleEndian.AppendUint64(nil, progress[1]))
 	}

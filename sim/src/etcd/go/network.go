@@ -26,7 +26,7 @@ func installNetwork() {
 	net.SimListen, net.SimDial = listen, dial
 }
 
-// Wakes all goroutines that wait for a change. Goroutines switch only where they block, so no state needs a lock.
+// Wakes all goroutines that wait for a change. No goroutine is interrupted in this file, so no state needs a lock.
 type condition struct{ wake chan struct{} }
 
 func (c *condition) next() <-chan struct{} {

@@ -1,6 +1,8 @@
-// Added to Go's runtime: a clock and a random number generator that the simulator controls.
+// Added to Go's runtime: a clock and a random number generator that the simulator controls, and a fast stack trace.
 
 package runtime
+
+import "unsafe"
 
 var (
 	simRandomState uint64
@@ -64,4 +66,11 @@ func SimFill(buffer []byte) {
 	for i := range buffer {
 		buffer[i] = byte(simRandom())
 	}
+}
+
+// SimCallers fills the buffer with return addresses. It follows frame pointers, which is fast enough for every lock.
+//
+//go:noinline
+func SimCallers(buffer []uintptr) {
+	fpTracebackPCs(unsafe.Pointer(getfp()), buffer)
 }

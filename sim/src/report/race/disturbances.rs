@@ -3,12 +3,13 @@
 use super::step::{Importance, Participant, RaceStep};
 use super::subjects::{Subjects, annotations, numbers_after};
 use gatehouse_judge::record::{
-    Annotation, AnnotationKind, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind,
+    Annotation, AnnotationKind, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind, StallFault,
 };
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 const FAULTS_MAX: usize = 4;
+const STALLS_MAX: usize = 4;
 const RANDOM_DELAYS_MAX: usize = 2;
 
 /// Time before the race in which a fault is still shown.
@@ -32,7 +33,16 @@ pub(super) fn steps(history: &History, subjects: &Subjects<'_>, span: (u64, u64)
         .map(|member| Participant::Member(*member));
     let (mut steps, mut seen, mut faults) = (Vec::new(), BTreeSet::new(), 0);
     let all = member_events(history, &subjects.members).into_iter().rev();
-    for mut step in all.filter(|step| step.at_us <= span.1 && is_subject(step)) {
+    let (mut stalls, all): (Vec<_>, Vec<_>) =
+        all.partition(|step| step.importance == Importance::Cause);
+    // A stall can do its harm long before a call shows it, and at another member.
+    stalls.retain(|step| step.at_us <= span.1);
+    stalls.sort_by_key(|step| (step.from != blamed, step.label != "crashes"));
+    steps.extend(stalls.into_iter().take(STALLS_MAX));
+    for mut step in all
+        .into_iter()
+        .filter(|step| step.at_us <= span.1 && is_subject(step))
+    {
         let is_origin =
             step.importance == Importance::Decision && (step.from == blamed || step.from.is_none());
         // A reload ends the effect of a damaged key file.
@@ -138,7 +148,8 @@ pub(super) fn last_faults(
     steps
 }
 
-/// Returns all faults and similar events in time order. Those that replace a member's state or keys are decisions.
+/// Returns all faults and similar events in time order. Those that replace a member's state or keys are decisions, and
+/// stalls are causes.
 fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
     let files = annotations(history, AnnotationKind::FileChange);
     let mut steps = Vec::from_iter(
@@ -188,20 +199,16 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
                 format!("n{member} becomes leader in term {term}"),
                 Importance::Disturbance,
             ),
-            HistoryEventKind::Fault { what } if what.starts_with(FORCE_NEW_CLUSTER_FAULT) => {
-                ("new cluster", what.clone(), Importance::Decision)
-            }
             // The member's own event follows.
             HistoryEventKind::Fault { what }
                 if what.starts_with("restart n") && !started.is_empty() =>
             {
                 continue;
             }
-            // The recorder notes what a member itself has done in the same kind of event.
-            HistoryEventKind::Fault { what } if is_action_of_member(what) => {
-                ("event", what.clone(), Importance::Disturbance)
+            HistoryEventKind::Fault { what } => {
+                let (label, importance) = classify_fault(what);
+                (label, what.clone(), importance)
             }
-            HistoryEventKind::Fault { what } => ("fault", what.clone(), Importance::Disturbance),
             _ => continue,
         };
         steps.push(RaceStep {
@@ -222,6 +229,17 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
     }
     steps.sort_by_key(|step| step.at_us);
     steps
+}
+
+fn classify_fault(what: &str) -> (&'static str, Importance) {
+    match StallFault::parse(what) {
+        Some(stall) if stall.crashes => ("crashes", Importance::Cause),
+        Some(_) => ("stalls", Importance::Cause),
+        None if what.starts_with(FORCE_NEW_CLUSTER_FAULT) => ("new cluster", Importance::Decision),
+        // The recorder notes what a member itself has done in the same kind of event.
+        None if is_action_of_member(what) => ("event", Importance::Disturbance),
+        None => ("fault", Importance::Disturbance),
+    }
 }
 
 /// Returns the label and the text of a start, unless it belongs to the start of the cluster.

@@ -5,7 +5,7 @@ use serde::Serialize;
 /// Importance of a step, highest first. If there are too many steps, the least important ones are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Importance {
-    /// A decision that the verdict blames, or a scheduled delay.
+    /// A decision that the verdict blames, a scheduled delay, or a stall of etcd.
     Cause,
     /// The decision of another call, a proposal from a state that may be outdated, or the last change of where the
     /// blamed member's state came from.

@@ -1,9 +1,12 @@
 //! Runs etcd processes as the members of a simulated cluster.
 
 use super::etcd_network::ProcessNetwork;
-use crate::etcd::process::{EtcdProcess, Exit, ExitKind, Input, Output};
+use super::etcd_stalls::StallInjector;
+use crate::etcd::process::{
+    EtcdProcess, Exit, ExitKind, Input, LogProgress, Output, StallDecision, Step,
+};
 use crate::etcd::wal::WalFollower;
-use crate::etcd::{Etcd, RunDirectory, flag_name};
+use crate::etcd::{Etcd, RunDirectory};
 use crate::run::credentials::jwt_signing_key;
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, peer_url};
 use gatehouse::platform::{Clock, SimClock};
@@ -17,7 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Name of the file with the key that signs JWTs, in the run's directory.
 const KEY_FILE: &str = "jwt.key";
@@ -50,6 +53,8 @@ struct Processes {
     logs: BTreeMap<u64, (WalFollower, u64)>,
     directory: Option<RunDirectory>,
     failure: Option<MemberFailure>,
+    /// Present while members may stall.
+    stalls: Option<StallInjector>,
 }
 
 /// The first unexpected event among the processes of a run.
@@ -80,6 +85,15 @@ impl EtcdMembers {
 
     pub(super) fn is_initial(&self, member: u64) -> bool {
         member <= self.plan.cluster.members
+    }
+
+    pub(crate) fn start_stalls(&self, stalls: StallInjector) {
+        self.state().stalls = Some(stalls);
+    }
+
+    /// Lets no further stall begin, and returns the time at which the last one ends.
+    pub(crate) fn stop_stalls(&self) -> Option<Instant> {
+        Some(self.state().stalls.take()?.end)
     }
 
     /// Kills all processes, removes their files, and returns the first failure.
@@ -145,7 +159,12 @@ impl EtcdMembers {
     }
 
     /// Records the entries that `member` is the first to know as committed, and its applied index.
-    fn record_progress(&self, member: u64, committed: u64, applied: u64) {
+    fn record_progress(&self, member: u64, progress: LogProgress) {
+        let LogProgress {
+            committed,
+            mut applied,
+            is_stalled,
+        } = progress;
         let Processes { logs, failure, .. } = &mut *self.state();
         let Some((wal, recorded)) = logs.get_mut(&member) else {
             return;
@@ -153,6 +172,10 @@ impl EtcdMembers {
         let read =
             wal.catch_up()
                 .and_then(|()| match self.recorder.etcd_committed(wal, committed) {
+                    last if is_stalled => {
+                        applied = applied.min(last);
+                        Ok(())
+                    }
                     last if last < applied => {
                         Err(io::Error::other(format!("it lacks entry {}", last + 1)))
                     }
@@ -236,14 +259,38 @@ impl EtcdMembers {
                 "--auth-token=jwt,sign-method={method},priv-key={KEY_FILE},ttl={ttl}s"
             ));
         }
+        self.etcd.set_limits(&self.plan.etcd, command);
         if cluster.snapshot_count != ClusterSpec::default().snapshot_count {
             command.arg(format!("--snapshot-count={}", cluster.snapshot_count));
             // etcd 3.5 lacks this flag, but only warns about an unknown variable. Setting both is an error.
-            let mut flags = self.etcd.settings.flags.iter();
-            if !flags.any(|flag| flag_name(flag).ends_with("snapshot-catchup-entries")) {
+            if !self.etcd.has_user_flag("snapshot-catchup-entries") {
                 command.env("ETCD_SNAPSHOT_CATCHUP_ENTRIES", "1");
             }
         }
+    }
+
+    /// Gives the member's process one step. Its clock advances by `rate` in a million units of true time.
+    fn step(
+        &self,
+        member: u64,
+        inputs: Vec<Input>,
+        clock: &Clock,
+        rate: u64,
+    ) -> Result<Step, Exit> {
+        let Processes {
+            by_member, stalls, ..
+        } = &mut *self.state();
+        let process = by_member.get_mut(&member);
+        let process = process.expect("a process is removed only when its machine is off");
+        process.step(inputs, clock, &mut |site| match stalls
+            .as_mut()
+            .map(|stalls| stalls.decide(member, site))
+        {
+            Some(StallDecision::Sleep(length)) => {
+                StallDecision::Sleep(scale(length, rate, MILLION))
+            }
+            _ => StallDecision::Never,
+        })
     }
 
     /// Gives the member's process a step for every input and timer, until it ends.
@@ -255,14 +302,14 @@ impl EtcdMembers {
         mut receiver: UnboundedReceiver<Input>,
     ) -> Exit {
         let clock = Clock::simulated(sim_clock.clone());
-        let mut inputs = Vec::new();
+        let (mut inputs, mut may_stall) = (Vec::new(), false);
         loop {
-            let step = self
-                .state()
-                .by_member
-                .get_mut(&member)
-                .map(|process| process.step(inputs, &clock));
-            let step = match step.expect("a process is removed only when its machine is off") {
+            if may_stall != self.state().stalls.is_some() {
+                may_stall = !may_stall;
+                inputs.push(Input::EnableStalls(may_stall));
+            }
+            let rate = MILLION.saturating_add_signed(sim_clock.error().1).max(1);
+            let step = match self.step(member, inputs, &clock, rate) {
                 Ok(step) => step,
                 Err(exit) => return exit,
             };
@@ -273,19 +320,15 @@ impl EtcdMembers {
                     Output::Dial(number, address) => network.dial(number, &address),
                     Output::Write(number, data) => network.write(number, data),
                     Output::Close(number) => network.close(number),
-                    Output::Progress(committed, applied) => {
-                        self.record_progress(member, committed, applied);
-                    }
+                    Output::Progress(progress) => self.record_progress(member, progress),
                     Output::Status(status) => {
                         self.state().joined.insert(member);
                         self.recorder.etcd_status(member, &status);
                     }
                 }
             }
-            let rate = MILLION.saturating_add_signed(sim_clock.error().1).max(1);
             let idle = step.next_timer.saturating_sub(clock.mono()).min(IDLE_MAX);
-            let idle =
-                Duration::from_nanos_u128(idle.as_nanos() * u128::from(MILLION) / u128::from(rate));
+            let idle = scale(idle, MILLION, rate);
             let first = timeout(idle.min(IDLE_MAX), receiver.recv())
                 .await
                 .ok()
@@ -296,4 +339,8 @@ impl EtcdMembers {
                 .collect();
         }
     }
+}
+
+fn scale(time: Duration, factor: u64, divisor: u64) -> Duration {
+    Duration::from_nanos_u128(time.as_nanos() * u128::from(factor) / u128::from(divisor))
 }

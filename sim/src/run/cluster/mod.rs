@@ -6,10 +6,12 @@ mod costs;
 mod disks;
 mod etcd;
 mod etcd_network;
+mod etcd_stalls;
 mod member;
 mod recovery;
 
 pub(crate) use etcd::{EtcdMembers, MemberFailure};
+pub(crate) use etcd_stalls::StallInjector;
 pub(crate) use member::latency_range;
 
 use crate::run::credentials::key_files::SimulatedJwtKeys;

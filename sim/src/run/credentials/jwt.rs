@@ -80,7 +80,8 @@ pub(super) fn try_invalid_keys(method: &str, formats: &mut FormatChooser) -> Res
 /// JWT claims that members check.
 #[derive(Serialize, Deserialize)]
 pub(super) struct JwtClaims {
-    username: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    username: Option<String>,
     revision: u64,
     pub(super) exp: u64,
 }
@@ -91,7 +92,7 @@ pub(super) fn claims(status: AuthStatus, issue: &ExternalJwt) -> JwtClaims {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = now.map_or(0, |now| now.as_secs());
     JwtClaims {
-        username: issue.user.clone(),
+        username: issue.flaw.is_none().then(|| issue.user.clone()),
         revision: status.revision.saturating_add_signed(issue.revision_off),
         exp: now.saturating_add(issue.ttl_s),
     }
@@ -130,10 +131,10 @@ pub(super) fn decode(call: u64, token: &str, forged: bool) -> Option<IssuedJwt> 
     let claims: JwtClaims = serde_json::from_slice(&body).ok()?;
     Some(IssuedJwt {
         call,
-        user: claims.username.into(),
+        user: claims.username.clone().unwrap_or_default().into(),
         revision: claims.revision,
         expires_us: run_time_us(claims.exp)?,
-        forged,
+        forged: forged || claims.username.is_none(),
     })
 }
 

@@ -6,16 +6,17 @@ mod duration;
 pub(super) mod key_rotation;
 mod messages;
 pub(super) mod scheduled_crash;
+pub(super) mod stalls;
 
 use crate::run::cluster::SimulatedCluster;
 use crate::run::context::RunContext;
+use crate::run::recorder::RunDiagnostics;
 use duration::{on_member, wait_for_end};
 use futures_util::future::poll_immediate;
 use gatehouse_clients::plan::{
     Fault, FaultKind, LinkDirection, MemberSelector, MessageFaultRates, Plan, RandomRange,
 };
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,16 +92,21 @@ async fn run_fault(context: Arc<RunContext>, number: usize, seed: u64, pending: 
     drop(pending);
 }
 
-/// Names the faults of `plan` that are not among the `injected` ones.
-pub(super) fn never_happened(plan: &Plan, injected: &BTreeSet<usize>) -> Vec<String> {
+/// Names the faults and stalls of `plan` that its run did not inject.
+pub(super) fn never_happened(plan: &Plan, notes: &RunDiagnostics) -> Vec<String> {
     let faults = plan.faults.iter().enumerate();
-    let missing = faults.filter(|(position, _)| !injected.contains(position));
+    let missing = faults.filter(|(position, _)| !notes.injected_faults.contains(position));
     let names = missing.map(|(position, fault)| {
         let fields = serde_json::to_value(&fault.kind).unwrap_or_default();
         let kind = fields["kind"].as_str().unwrap_or_default();
         format!("fault {} ({kind}), which never happened", position + 1)
     });
-    names.collect()
+    // A section that selects sites at random may select none.
+    let stalls = (0..plan.stalls.len()).filter(|section| {
+        plan.stalls[*section].share >= 1.0 && notes.stalls.iter().all(|it| it.section != *section)
+    });
+    let stalls = stalls.map(|section| format!("stall {}, which never happened", section + 1));
+    names.chain(stalls).collect()
 }
 
 fn random_duration(rng: &mut Rng, span: RandomRange) -> Duration {

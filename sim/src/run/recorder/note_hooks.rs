@@ -3,7 +3,7 @@
 use super::notes::InjectedDelay;
 use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, micros, now_us};
 use gatehouse::window::ServerDelayPoint;
-use gatehouse_clients::plan::{RunVariation, ScheduledCrash};
+use gatehouse_clients::plan::{InjectedStall, RunVariation, ScheduledCrash};
 use gatehouse_judge::record::{Annotation, AnnotationKind};
 use std::time::Duration;
 
@@ -107,6 +107,10 @@ impl HistoryRecorder {
     /// Notes that the plan's fault at position `number` has happened.
     pub(crate) fn note_fault(&self, number: usize) {
         self.record().collector.notes.injected_faults.insert(number);
+    }
+
+    pub(crate) fn note_stall(&self, stall: InjectedStall) {
+        self.record().collector.notes.stalls.push(stall);
     }
 
     /// Adds an annotation about `member` to the history. It does not count for the trace hash.

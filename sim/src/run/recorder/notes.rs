@@ -4,7 +4,7 @@
 
 use gatehouse::state::State;
 use gatehouse_clients::findings::PlanFailure;
-use gatehouse_clients::plan::{RngReseedPoint, RunVariation};
+use gatehouse_clients::plan::{InjectedStall, RngReseedPoint, RunVariation};
 use gatehouse_judge::record::Annotation;
 use gatehouse_judge::verdict::Verdict;
 use madsim::time::TimeHandle;
@@ -34,6 +34,8 @@ pub struct RunDiagnostics {
     pub other_failure: Option<Verdict>,
     /// The faults of the plan that have happened, by their position in it.
     pub(crate) injected_faults: BTreeSet<usize>,
+    /// The stalls of etcd, in the order in which they began.
+    pub stalls: Vec<InjectedStall>,
     /// Ids of the properties whose [situation](crate::run::PROPERTY_SITUATIONS) occurred. Empty for a run on etcd.
     pub exercised: Vec<&'static str>,
 }

@@ -4,17 +4,18 @@ use super::messages;
 use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::config;
 use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
+use crate::fuzz::ops::plain_put;
 use crate::fuzz::profile::FuzzProfile;
-use crate::fuzz::steps::{LEADER, after, set_delay};
+use crate::fuzz::steps::{LEADER, after, repeated, set_delay};
 use crate::fuzz::topics::membership;
-use crate::plan::{FaultKind, LinkDirection, MemberSelector, RandomRange};
+use crate::plan::{FaultKind, LinkDirection, MemberSelector, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse::state::Version;
 use gatehouse_judge::record::Op;
 
 /// The pattern of faults in a focused plan, which is a short generated test plan with one workload. The name comes from
 /// Jepsen, where the nemesis is the part of a test that injects faults.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::fuzz) enum Nemesis {
     /// The plan has no faults and only a single member. It tests only whether the responses are correct.
     None,
@@ -35,6 +36,15 @@ pub(in crate::fuzz) enum Nemesis {
     Join,
     /// The members start with an earlier release, and are upgraded one after the other.
     Upgrade,
+    /// Three members, and no faults apart from those that are added to the finished workload.
+    Healthy,
+    /// A member is cut off while the others restart, and so needs a snapshot. Nothing else truncates the log of etcd 3.5
+    /// far enough.
+    SnapshotAfterRestarts,
+    /// The leader is paused beyond an election, and each direction of its links recovers at its own time.
+    PausedLeader,
+    /// A new member joins a cluster that has been running for a while.
+    LateJoin,
 }
 
 impl Nemesis {
@@ -76,7 +86,10 @@ impl Nemesis {
         builder.plan.windows = config::windows(cluster, rng);
         builder.plan.windows.retain(|window| window.ms.high <= 30);
         match self {
-            Nemesis::None => {}
+            Nemesis::None | Nemesis::Healthy => {}
+            Nemesis::SnapshotAfterRestarts => snapshot_after_restarts(builder, rng),
+            Nemesis::PausedLeader => paused_leader(builder, rng),
+            Nemesis::LateJoin => membership::add_late_join(builder, rng),
             Nemesis::Restarts => restarts(builder, rng),
             Nemesis::Snapshot => snapshot(builder, rng),
             Nemesis::Lag => lag(builder, rng),
@@ -258,6 +271,79 @@ fn elections(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
                     .add_fault(kill, rng.between(10, 40), 10)
                     .wait_for_start = label(number);
             }
+        }
+    }
+}
+
+/// Makes a random member the leader during the set-up. Returns it, followed by the other two.
+fn choose_leader(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) -> [u64; 3] {
+    let to = rng.between(1, 3);
+    let mut step = PlanStep::plain(Op::MoveLeader { to });
+    step.when.member = Some(LEADER);
+    builder.plan.setup.insert(0, step);
+    [to, to % 3 + 1, (to + 1) % 3 + 1]
+}
+
+fn snapshot_after_restarts(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
+    let [leader, follower, lagging] = choose_leader(builder, rng);
+    let (start_ms, restart_ms) = (rng.between(150, 400), rng.between(900, 1_100));
+    (builder.lagging_member, builder.duration_ms) = (Some(lagging), 2_600);
+    let count = rng.between(2, 4);
+    builder.plan.cluster.snapshot_count = count;
+    let writer = builder.add_client("root", MemberSelector::One(leader), Vec::new());
+    let put = plain_put("b", "missed");
+    writer.steps.extend([
+        after(start_ms, start_ms, put.clone()),
+        repeated(put, 2 * count, 40),
+    ]);
+    let (member, direction) = (MemberSelector::One(lagging), LinkDirection::Both);
+    builder.add_fault(
+        FaultKind::CutOff { member, direction },
+        start_ms,
+        restart_ms + 10 - start_ms,
+    );
+    for member in [leader, follower].map(MemberSelector::One) {
+        builder.add_fault(FaultKind::Kill { member }, restart_ms, 20);
+    }
+    // Maintenance calls need no quorum, so they can overlap the installation of the snapshot.
+    if rng.chance(0.4) {
+        let op = rng
+            .pick(&[
+                Op::Defragment {},
+                Op::Defragment {},
+                Op::HashKv {},
+                Op::Snapshot {},
+            ])
+            .cloned();
+        let operator = builder.add_client("root", MemberSelector::One(lagging), Vec::new());
+        operator
+            .steps
+            .push(after(restart_ms, restart_ms, Op::Status {}));
+        operator.steps.extend(op.map(|op| repeated(op, 16, 150)));
+    }
+}
+
+fn paused_leader(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
+    let [leader, followers @ ..] = choose_leader(builder, rng);
+    let (cluster, election_ms) = (&mut builder.plan.cluster, rng.one_of(&[500, 700, 700]));
+    (cluster.heartbeat_ms, cluster.election_ms) = (100, election_ms);
+    builder.plan.network.latency_ms = RandomRange { low: 5, high: 15 };
+    let (at_ms, for_ms) = (rng.between(300, 600), rng.between(2 * election_ms, 2_000));
+    (builder.lagging_member, builder.duration_ms) = (Some(leader), at_ms + for_ms);
+    let member = MemberSelector::One(leader);
+    builder.add_fault(FaultKind::Pause { member }, at_ms, for_ms);
+    for (from, to) in followers
+        .into_iter()
+        .flat_map(|it| [(leader, it), (it, leader)])
+    {
+        if rng.chance(0.9) {
+            let (a, b, direction) = (vec![from], vec![to], LinkDirection::OneWay);
+            let delay = FaultKind::Partition { a, b, direction };
+            builder.add_fault(
+                delay,
+                at_ms - rng.between(0, 40),
+                for_ms + rng.between(40, 300),
+            );
         }
     }
 }

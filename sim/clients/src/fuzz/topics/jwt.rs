@@ -1,9 +1,11 @@
 //! Adapts a generated plan to JWTs. Chooses the signing method, the members that handle logins, and the logins that are
 //! replaced by a JWT that the client signs itself.
 
+use crate::fuzz::ops::plain_get;
+use crate::fuzz::steps::{ANY_MEMBER, after, login_step, new_client};
 use crate::plan::{
     ClientSpec, ClusterSpec, ExternalJwt, Fault, FaultKind, JwtConfig, MemberSelector, Plan,
-    PlanStep, RunExpectations,
+    PlanStep, ProviderTokenFlaw, RunExpectations,
 };
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
@@ -123,4 +125,23 @@ fn limit_clock_jumps(faults: &mut [Fault], rng: &mut Rng) {
             *ms %= JUMP_MS_MAX;
         }
     }
+}
+
+/// Adds a client that signs its own JWTs, of which some are invalid. It logs in first, because AuthStatus needs a token
+/// before etcd 3.7.
+pub(in crate::fuzz) fn add_issuer(plan: &mut Plan, rng: &mut Rng) {
+    let mut steps = Vec::new();
+    for _ in 0..2 {
+        let mut step = after(20, 200, Op::AuthStatus {});
+        replace_login_with_external_token(
+            &mut step,
+            rng.one_of(&["root", "alice"]).to_owned(),
+            rng,
+        );
+        if let Some(issue) = &mut step.when.issue {
+            issue.flaw = rng.chance(0.3).then_some(ProviderTokenFlaw::MissingClaim);
+        }
+        steps.extend([login_step("root"), step, PlanStep::plain(plain_get("a"))]);
+    }
+    plan.clients.push(new_client("issuer", ANY_MEMBER, steps));
 }

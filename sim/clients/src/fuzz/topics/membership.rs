@@ -198,3 +198,26 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
     }
     builder.starting_member = Some(new);
 }
+
+/// Adds a member, and promotes or removes it, with calls at any member. etcd accepts a new member only after the others
+/// have been connected for 5 s.
+pub(in crate::fuzz) fn add_late_join(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
+    let (new, learner, label) = (4, rng.chance(0.8), Some("added".to_owned()));
+    let cluster = &mut builder.plan.cluster;
+    (cluster.spares, cluster.heartbeat_ms, cluster.election_ms) = (1, 200, 1_000);
+    builder.duration_ms = 6_000;
+    let mut steps = vec![after(5_000, 5_200, Op::MemberAdd { new, learner })];
+    steps[0].when.label.clone_from(&label);
+    steps.extend(learner.then(|| after(500, 2_000, Op::MemberPromote { new })));
+    steps.extend(
+        rng.chance(0.3)
+            .then(|| after(0, 500, Op::MemberRemove { old: new })),
+    );
+    let member = MemberSelector::One(rng.between(1, 3));
+    builder
+        .add_client("root", member, Vec::new())
+        .steps
+        .extend(steps);
+    let joins = builder.add_fault(FaultKind::Join { member: new }, rng.between(0, 200), 0);
+    (joins.wait_for, joins.for_ms) = (label, None);
+}

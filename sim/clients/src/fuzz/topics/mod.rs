@@ -20,6 +20,7 @@ pub(super) mod maintenance_roles;
 pub(super) mod membership;
 pub(super) mod pollers;
 pub(super) mod provider_expiry;
+pub(super) mod revisions;
 pub(super) mod running_backups;
 pub(super) mod stale_reads;
 pub(super) mod sweeps;

@@ -5,8 +5,11 @@ use crate::fuzz::calls::mix::WorkloadCallKind::{
 };
 use crate::fuzz::calls::mix::WorkloadGenerator;
 use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
-use crate::fuzz::ops::{add_user, login_as, plain_put, serializable_get};
-use crate::fuzz::steps::{LEADER, after};
+use crate::fuzz::initial_state::ALICES_ROLE;
+use crate::fuzz::ops::{
+    add_user, grant_role, login_as, plain_get, plain_put, revoke_role, serializable_get,
+};
+use crate::fuzz::steps::{LEADER, after, repeated};
 use crate::plan::{MemberRole, MemberSelector, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
@@ -75,5 +78,58 @@ fn generate_round(round: u64, rng: &mut Rng) -> (Vec<Op>, Op) {
         8 => (vec![grant], Op::LeaseTimeToLive { lease, keys: true }),
         9 => (vec![grant], Op::LeaseKeepAlive { lease }),
         _ => (vec![grant], Op::Leases {}),
+    }
+}
+
+/// Adds clients that each write at one member and then read at the lagging one, however long that takes. Some members
+/// also serve reads without a pause.
+pub(in crate::fuzz) fn add_reads_after_writes(
+    builder: &mut SingleFeaturePlanBuilder,
+    rng: &mut Rng,
+) {
+    let (members, duration_ms) = (builder.plan.cluster.members, builder.duration_ms);
+    let lagging = builder.lagging_member.unwrap_or(1);
+    for member in 1..=members {
+        if rng.chance(if member == lagging { 0.2 } else { 0.8 }) {
+            let reader = builder.add_client("root", MemberSelector::One(member), Vec::new());
+            reader.steps.push(repeated(plain_get("a"), 15, 0));
+        }
+    }
+    for number in 0..rng.between(2, 4) {
+        let mut write = after(
+            duration_ms / 2,
+            duration_ms,
+            plain_put("a", &format!("v{number}")),
+        );
+        write.when.member = Some(builder.up_to_date_members());
+        let mut read = PlanStep::plain(plain_get("a"));
+        read.when.timeout_ms = Some(2 * duration_ms);
+        let client = builder.add_client("root", MemberSelector::One(lagging), Vec::new());
+        client.steps.extend([read.clone(), write, read]);
+    }
+}
+
+/// Adds clients that use a key all the time, and an administrator who changes it whenever they have lost their role.
+pub(in crate::fuzz) fn add_writes_after_revocations(
+    builder: &mut SingleFeaturePlanBuilder,
+    rng: &mut Rng,
+) {
+    let mut requests = WorkloadGenerator::new(0.0, rng).requests;
+    let admin = builder.add_client("root", LEADER, Vec::new());
+    for round in 0..3 {
+        admin.steps.extend([
+            after(60, 120, revoke_role("alice", ALICES_ROLE)),
+            PlanStep::plain(plain_put("a", &format!("secret-{round}"))),
+            after(100, 300, plain_put("a", &format!("public-{round}"))),
+            PlanStep::plain(grant_role("alice", ALICES_ROLE)),
+        ]);
+    }
+    for op in [
+        plain_get("a"),
+        requests.single_access("a", "", rng),
+        requests.single_access("a", "b", rng),
+    ] {
+        let user = builder.add_client("alice", builder.random_member(rng), Vec::new());
+        user.steps.push(repeated(op, 12, 100));
     }
 }

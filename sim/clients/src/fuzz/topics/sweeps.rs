@@ -5,7 +5,8 @@ use crate::fuzz::calls::requests::RequestGenerator;
 use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::initial_state::{KEYS, random_grant};
 use crate::fuzz::ops::{
-    add_user, grant_role, login_as, password, plain_get, plain_put, range_get, revoke_role,
+    add_user, grant_role, login_as, password, plain_delete, plain_get, plain_put, range_get,
+    revoke_role,
 };
 use crate::fuzz::steps::{ANY_MEMBER, LEADER, after, login_step, new_client, repeated};
 use crate::plan::{FaultKind, MemberSelector, PlanStep};
@@ -43,6 +44,7 @@ pub(in crate::fuzz) fn add_access(builder: &mut SingleFeaturePlanBuilder, rng: &
         steps.push(in_session(1, call_near(&own, &mut requests, rng)));
         let (user, role) = (name.as_str().into(), name.as_str().into());
         steps.push(in_session(0, Op::UserGet { user }));
+        steps.push(in_session(1, call_of_other_service(round, rng)));
         steps.push(PlanStep::plain(Op::RoleGet { role }));
         // This login races with the change.
         let mut login = after(0, 4, login_as(&name));
@@ -85,6 +87,23 @@ fn change(name: &str, own: &Grant, rng: &mut Rng) -> Vec<Op> {
             };
             vec![grant_to(name, overlapping)]
         }
+    }
+}
+
+/// Returns a call that needs a valid token, but no permission for a key.
+fn call_of_other_service(round: u64, rng: &mut Rng) -> Op {
+    let lease = 20 + round.cast_signed();
+    match rng.between(1, 8) {
+        1 => Op::LeaseGrant { lease, ttl: 60 },
+        2 => Op::LeaseRevoke { lease },
+        3 => Op::LeaseKeepAlive { lease },
+        4 => Op::LeaseTimeToLive { lease, keys: true },
+        5 => Op::Leases {},
+        6 => Op::MemberList {
+            serializable: false,
+        },
+        7 => Op::Alarms {},
+        _ => Op::Status {},
     }
 }
 
@@ -132,7 +151,7 @@ pub(in crate::fuzz) fn add_watches(builder: &mut SingleFeaturePlanBuilder, rng: 
         for _ in 0..rng.between(2, 4) {
             let key = rng.one_of(&KEYS);
             ops.push(plain_put(key, &label));
-            ops.extend(rng.chance(0.4).then(|| delete(key)));
+            ops.extend(rng.chance(0.4).then(|| plain_delete(key)));
         }
         revision = ops.iter().fold(revision, |revision, _| revision + 1);
         if rng.chance(0.6) {
@@ -157,17 +176,9 @@ pub(in crate::fuzz) fn add_watches(builder: &mut SingleFeaturePlanBuilder, rng: 
     }
     steps.push(after(WATCH_MS / 2, WATCH_MS / 2, plain_get("a")));
     steps.extend(KEYS.map(|key| after(5, 10, plain_put(key, "last"))));
-    steps.push(PlanStep::plain(delete(rng.one_of(&KEYS))));
+    steps.push(PlanStep::plain(plain_delete(rng.one_of(&KEYS))));
     let writer = new_client("writer", builder.up_to_date_members(), steps);
     builder.plan.clients.push(writer);
-}
-
-fn delete(key: &str) -> Op {
-    Op::Delete {
-        key: key.into(),
-        range_end: "".into(),
-        prev_kv: false,
-    }
 }
 
 const LEASES: [i64; 5] = [1, 2, 3, 4, 5];

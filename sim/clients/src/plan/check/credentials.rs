@@ -2,7 +2,7 @@
 
 use super::value::{CheckResult, invalid, span};
 use crate::plan::jwt::METHODS;
-use crate::plan::{JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, Plan, PlanStep};
+use crate::plan::{JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, Plan, PlanStep, ProviderTokenFlaw};
 use gatehouse_judge::record::Op;
 
 /// Maximum JWT lifetime that a plan may set, in seconds. The value is ten days, which exceeds the largest clock skew
@@ -125,8 +125,15 @@ impl Plan {
         if issue.wrong_audience && !issue.provider {
             return invalid(field, "wrong_audience requires provider = true");
         }
-        if issue.flaw.is_some() && !issue.provider {
-            return invalid(field, "flaw requires provider = true");
+        if issue
+            .flaw
+            .is_some_and(|flaw| flaw != ProviderTokenFlaw::MissingClaim)
+            && !issue.provider
+        {
+            return invalid(
+                field,
+                "a flaw other than missing-claim requires provider = true",
+            );
         }
         if issue.ttl_s > TTL_S_MAX {
             let problem = format!("ttl_s must be at most {TTL_S_MAX}, not {}", issue.ttl_s);

@@ -8,6 +8,7 @@ mod clock;
 mod cost;
 mod credentials;
 mod disk;
+mod etcd;
 mod greedy;
 mod mirror;
 mod own_clients;
@@ -83,6 +84,7 @@ impl Plan {
         self.check_shows()?;
         self.check_labels()?;
         self.check_race()?;
+        self.check_etcd()?;
         self.check_users()?;
         for (at, fault) in self.faults.iter().enumerate() {
             self.check_fault(&format!("fault {}", at + 1), fault)?;

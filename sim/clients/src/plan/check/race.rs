@@ -18,14 +18,17 @@ impl Plan {
                 format!("must be 1 to {DELAY_MS_MAX}, not {}", race.delay_ms),
             );
         }
-        for (field, label) in [("race.from", &race.from), ("race.until", &race.until)] {
-            let mut steps = self.clients.iter().flat_map(|client| &client.steps);
-            if let Some(name) = label
-                && !steps.any(|step| step.when.label == *label)
-            {
-                return invalid(field, format!("no step of a client is labelled \"{name}\""));
+        self.check_client_label("race.from", race.from.as_ref())?;
+        self.check_client_label("race.until", race.until.as_ref())
+    }
+
+    pub(super) fn check_client_label(&self, field: &str, label: Option<&String>) -> CheckResult {
+        let mut steps = self.clients.iter().flat_map(|client| &client.steps);
+        match label {
+            Some(name) if !steps.any(|step| step.when.label.as_ref() == label) => {
+                invalid(field, format!("no step of a client is labelled \"{name}\""))
             }
+            _ => Ok(()),
         }
-        Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Validates the fields that say how a step is sent: `in_flight`, `resume` and `json`.
+//! Validates the fields that say how a step is sent, such as `in_flight` and `json`.
 
 use super::{CheckResult, invalid};
 use crate::plan::{ClientSpec, PlanStep};
@@ -7,7 +7,11 @@ use gatehouse_judge::record::Op;
 /// Maximum number of calls that one step sends at once.
 const IN_FLIGHT_MAX: u64 = 1_000;
 
-/// Validates the step's fields `in_flight`, `resume` and `json`. `client` is `None` for a set-up step.
+/// Time that a watch needs to catch up after `unread_ms`, in milliseconds. The history does not record the pause, so the
+/// checker expects all events by the end of the watch.
+const CATCH_UP_MS: u64 = 1_500;
+
+/// Validates those fields of `step`. `client` is `None` for a set-up step.
 pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -> CheckResult {
     let when = &step.when;
     if let Some(count) = when.in_flight {
@@ -40,6 +44,18 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
     }
     if when.resume && !step.op.is_watch() {
         return invalid(format!("{field}, resume"), "only a watch can be resumed");
+    }
+    let has_revision = step.op.is_get()
+        || step.op.is_watch() && !when.resume
+        || matches!(step.op, Op::Compact { .. } | Op::Txn { .. });
+    if when.at_revision.is_some() && !has_revision {
+        let problem = "needs a compaction, a read, a transaction, or a watch without `resume`";
+        return invalid(format!("{field}, at_revision"), problem);
+    }
+    let for_ms = step.op.as_watch().map_or(0, |watch| watch.for_ms);
+    if when.unread_ms > for_ms.checked_sub(CATCH_UP_MS) {
+        let problem = format!("needs a watch whose `for_ms` is at least {CATCH_UP_MS} ms longer");
+        return invalid(format!("{field}, unread_ms"), problem);
     }
     if when.json && !step.has_json_form() {
         return invalid(

@@ -1,0 +1,108 @@
+//! Adds faults that a step triggers: kills during or right after it, and stalls inside the members of etcd.
+
+use crate::fuzz::choices::WeightedChoices;
+use crate::fuzz::steps::exactly;
+use crate::plan::{Fault, FaultKind, FaultTime, MemberSelector, Plan, RandomRange, Stall};
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// Packages of etcd to which a stall may be restricted. The empty name stands for all.
+const PACKAGES: [&str; 10] = [
+    "",
+    "",
+    "",
+    "mvcc",
+    "mvcc",
+    "backend",
+    "etcdserver",
+    "auth",
+    "v3rpc",
+    "wal",
+];
+
+/// Kills the member that a random step calls, before its periodic work has caught up with that step.
+pub(in crate::fuzz) fn add_kill(plan: &mut Plan, rng: &mut Rng) {
+    let Some((client, step, label)) = label_step(plan, rng) else {
+        return;
+    };
+    let mut when = FaultTime {
+        for_ms: Some(exactly(rng.between(5, 50))),
+        ..FaultTime::default()
+    };
+    let (trigger, latest_ms) = match rng.chance(0.25) {
+        true => (&mut when.wait_for_start, 15),
+        false => (&mut when.wait_for, rng.one_of(&[0, 30, 150])),
+    };
+    *trigger = Some(label);
+    when.at_ms = exactly(rng.between(0, latest_ms));
+    let client = &mut plan.clients[client];
+    let member = match client.steps[step]
+        .when
+        .member
+        .as_ref()
+        .unwrap_or(&client.member)
+    {
+        MemberSelector::One(member) => *member,
+        _ => rng.between(1, plan.cluster.members),
+    };
+    // A later write often repairs what a crash would have exposed.
+    if let Some(next) = client.steps.get_mut(step + 1).filter(|it| it.times() == 1) {
+        next.when.after_ms = Some(exactly(
+            rng.one_of(&[0, 250, 250])
+                .max(next.when.after_ms.map_or(0, |it| it.low)),
+        ));
+    }
+    let kind = FaultKind::Kill {
+        member: MemberSelector::One(member),
+    };
+    plan.faults.push(Fault { kind, when });
+}
+
+/// Adds a stall. Passes are counted for each site, so rare code stalls as often as frequent code.
+pub(in crate::fuzz) fn add_stall(plan: &mut Plan, member: Option<u64>, rng: &mut Rng) {
+    // The longer stalls span a commit of etcd's database, or several calls.
+    let (low, high) = rng.one_of(&[(1, 20), (20, 120), (100, 250)]);
+    let mut stall = Stall::new(RandomRange { low, high });
+    rng.one_of(&PACKAGES).clone_into(&mut stall.site);
+    let percent: u8;
+    // Many sites once, a few sites often, or a crash.
+    (percent, stall.times, stall.crash) =
+        rng.one_of(&[(10, 1, false), (4, 8, false), (2, 1, true)]);
+    stall.share = f64::from(if stall.site.is_empty() {
+        percent
+    } else {
+        2 * percent
+    }) / 100.0;
+    stall.member = member;
+    if rng.chance(0.6) {
+        stall.from = label_step(plan, rng).map(|(.., label)| label);
+    }
+    plan.stalls.push(stall);
+}
+
+/// Chooses a step, preferably one that changes much. Returns the positions of its client and of the step, and its label.
+fn label_step(plan: &mut Plan, rng: &mut Rng) -> Option<(usize, usize, String)> {
+    let mut candidates = Vec::new();
+    for (client, spec) in plan.clients.iter().enumerate() {
+        let steps = spec.steps.iter().enumerate();
+        let single = steps.filter(|(_, step)| spec.copies.is_none() && step.times() == 1);
+        candidates.extend(single.map(|(at, step)| (weight(&step.op), (client, at))));
+    }
+    if candidates.is_empty() {
+        return None;
+    }
+    let (client, step) = WeightedChoices::all_of(&candidates).choose(rng);
+    let label = &mut plan.clients[client].steps[step].when.label;
+    let label = label.get_or_insert_with(|| format!("step-{}-{}", client + 1, step + 1));
+    Some((client, step, label.clone()))
+}
+
+fn weight(op: &Op) -> u64 {
+    match op {
+        Op::Compact { .. } | Op::Defragment {} | Op::AuthEnable {} | Op::AuthDisable {} => 30,
+        Op::Login { .. } => 1,
+        op if op.is_get() || op.is_watch() => 1,
+        op if op.is_data() => 2,
+        _ => 4,
+    }
+}

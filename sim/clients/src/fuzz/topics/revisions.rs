@@ -1,0 +1,172 @@
+//! Workloads about the history of the keys: compactions, reads and watches of old and future revisions, and watches that
+//! fall behind. Only plans for etcd have them.
+
+use crate::fuzz::calls::requests::RequestGenerator;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
+use crate::fuzz::initial_state::KEYS;
+use crate::fuzz::ops::{plain_delete, plain_put, plain_txn, range_get};
+use crate::fuzz::steps::{after, repeated};
+use crate::plan::RelativeRevision::{self, Compacted, Latest};
+use crate::plan::{EtcdLimit, MemberSelector, PlanStep};
+use crate::rng::Rng;
+use gatehouse_judge::record::{Op, PutOptions, WatchOptions};
+
+/// Length of a watch of old events, in milliseconds. etcd sends those every 100 ms.
+const CATCH_UP_MS: u64 = 150;
+
+/// With these, a stream of three watches with previous values exceeds the client's flow-control window of 2 MiB.
+const LARGE_VALUE_BYTES: usize = 32 << 10;
+const LARGE_PUTS: u64 = 14;
+
+/// Adds a client that writes, maintains the store and reads its history in turn, and watches that outlast it.
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
+    let (requests, duration_ms) = (RequestGenerator::new(0.0, rng), builder.duration_ms);
+    let (rounds, has_txns) = (rng.between(2, 5), rng.chance(0.2));
+    let compaction_share = rng.one_of(&[0.0, 0.5, 0.9]);
+    let mut steps = Vec::new();
+    for round in 0..rounds {
+        let value = format!("v{round}");
+        steps.push(after(
+            0,
+            3 * duration_ms / 2 / rounds,
+            plain_put("a", &value),
+        ));
+        steps.extend(writes(&value, rng));
+        if rng.chance(compaction_share) {
+            steps.push(compaction(rng));
+        } else if rng.chance(0.5) {
+            steps.push(PlanStep::plain(Op::Defragment {}));
+        }
+        for _ in 0..rng.between(1, 2) {
+            let read = match rng.between(1, 4) {
+                1 => range_get("a", "z", 0),
+                2 if has_txns => plain_txn(vec![plain_put("d", &value), requests.get(false, rng)]),
+                _ => wide_watch(&requests, CATCH_UP_MS, rng),
+            };
+            let revision = rng.one_of(&[
+                Compacted(-1),
+                Compacted(0),
+                Compacted(0),
+                Compacted(0),
+                Compacted(1),
+                Latest(-1),
+            ]);
+            steps.push(at(revision, after(0, 30, read)));
+        }
+    }
+    let member = match builder.lagging_member {
+        Some(_) => builder.up_to_date_members(),
+        None => MemberSelector::One(rng.between(1, builder.plan.cluster.members)),
+    };
+    builder
+        .add_client("root", member, Vec::new())
+        .steps
+        .extend(steps);
+    for _ in 0..rng.between(1, 4) {
+        let mut watch = wide_watch(&requests, duration_ms + 300, rng);
+        if let Op::WatchWith { start_revision, .. } = &mut watch {
+            *start_revision = rng.one_of(&[0, 0, 0, 2, 10, 30, 100]);
+        }
+        let watcher = builder.add_client("root", builder.random_member(rng), Vec::new());
+        watcher.steps.push(after(0, 100, watch));
+    }
+    let last = after(duration_ms, duration_ms, plain_put("a", "last"));
+    builder
+        .add_client("root", builder.up_to_date_members(), Vec::new())
+        .steps
+        .push(last);
+}
+
+/// Adds a client that stops reading its watches, while another fills their stream, writes and compacts.
+pub(in crate::fuzz) fn add_slow_watcher(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
+    let unread_ms = rng.between(400, 1_200);
+    let options = WatchOptions {
+        prev_kv: true,
+        progress: rng.chance(0.3),
+        twin: true,
+        twin_behind: true,
+        ..WatchOptions::default()
+    };
+    let mut watch = PlanStep::plain(Op::WatchWith {
+        key: "a".into(),
+        range_end: "z".into(),
+        start_revision: 0,
+        for_ms: unread_ms + 1_600,
+        options,
+    });
+    watch.when.unread_ms = Some(unread_ms);
+    builder
+        .add_client("root", builder.random_member(rng), Vec::new())
+        .steps
+        .push(watch);
+    builder
+        .plan
+        .etcd
+        .insert(EtcdLimit::WatchBuffer, rng.between(1, 8));
+    let options = PutOptions {
+        ignore_value: true,
+        ignore_lease: false,
+    };
+    let again = Op::PutWith {
+        key: "large".into(),
+        value: "".into(),
+        prev_kv: false,
+        lease: 0,
+        options,
+    };
+    let mut steps = vec![
+        after(50, 50, plain_put("large", &"x".repeat(LARGE_VALUE_BYTES))),
+        repeated(again, LARGE_PUTS, 0),
+    ];
+    for round in 0..4 {
+        steps.push(after(
+            0,
+            unread_ms / 2,
+            plain_put("a", &format!("v{round}")),
+        ));
+        steps.extend(writes("small", rng));
+        steps.extend(rng.chance(0.4).then(|| compaction(rng)));
+    }
+    steps.push(after(unread_ms / 2, unread_ms, plain_delete("large")));
+    builder
+        .add_client("root", builder.up_to_date_members(), Vec::new())
+        .steps
+        .extend(steps);
+}
+
+fn writes(value: &str, rng: &mut Rng) -> Vec<PlanStep> {
+    let mut ops = Vec::new();
+    for _ in 0..rng.between(1, 2) {
+        let key = rng.one_of(&KEYS);
+        ops.push(plain_put(key, value));
+        ops.extend(match rng.between(1, 6) {
+            1..=3 => Some(plain_delete(key)),
+            4 => Some(plain_txn(vec![plain_delete(key), plain_put("e", value)])),
+            _ => None,
+        });
+    }
+    ops.into_iter().map(PlanStep::plain).collect()
+}
+
+fn compaction(rng: &mut Rng) -> PlanStep {
+    at(
+        Latest(rng.one_of(&[0, 0, -1, -2])),
+        PlanStep::plain(Op::Compact { revision: 0 }),
+    )
+}
+
+/// Returns a watch with random options, usually of all keys.
+fn wide_watch(requests: &RequestGenerator, for_ms: u64, rng: &mut Rng) -> Op {
+    let mut watch = requests.watch(for_ms, rng);
+    if let Op::WatchWith { key, range_end, .. } = &mut watch
+        && rng.chance(0.8)
+    {
+        (*key, *range_end) = ("a".into(), "z".into());
+    }
+    watch
+}
+
+fn at(revision: RelativeRevision, mut step: PlanStep) -> PlanStep {
+    step.when.at_revision = Some(revision);
+    step
+}

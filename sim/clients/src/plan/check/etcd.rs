@@ -1,0 +1,40 @@
+//! Validates the sections `[[stall]]` and `[etcd]` of a plan.
+
+use super::value::{CheckResult, invalid, rate, span};
+use crate::plan::Plan;
+
+/// Longest stall, in milliseconds. A run waits for the end of its stalls, within the plan's time limit.
+const STALL_MS_MAX: u64 = 10_000;
+
+const LIMIT_MAX: u64 = 100_000;
+
+impl Plan {
+    pub(super) fn check_etcd(&self) -> CheckResult {
+        for (limit, value) in &self.etcd {
+            if !(1..=LIMIT_MAX).contains(value) {
+                let name = serde_json::json!(limit);
+                let field = format!("etcd.{}", name.as_str().unwrap_or_default());
+                return invalid(field, format!("must be 1 to {LIMIT_MAX}, not {value}"));
+            }
+        }
+        for (number, stall) in (1..).zip(&self.stalls) {
+            let field = |name: &str| format!("stall {number}, {name}");
+            if let Some(member) = stall.member {
+                self.check_member(&field("member"), member)?;
+            }
+            rate(&field("share"), stall.share, 1.0)?;
+            span(&field("ms"), stall.ms)?;
+            if stall.ms.high > STALL_MS_MAX || stall.ms.low == 0 && !stall.crash {
+                let problem =
+                    format!("must be 1 to {STALL_MS_MAX}; only a crash may follow at once");
+                return invalid(field("ms"), problem);
+            }
+            if stall.times == 0 {
+                return invalid(field("times"), "must be at least 1");
+            }
+            self.check_client_label(&field("from"), stall.from.as_ref())?;
+            self.check_client_label(&field("until"), stall.until.as_ref())?;
+        }
+        Ok(())
+    }
+}

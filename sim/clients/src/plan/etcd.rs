@@ -1,0 +1,153 @@
+//! The parts of a plan that only etcd in the simulator has: stalls inside a member, and etcd's own limits.
+
+use super::RandomRange;
+use serde::{Deserialize, Serialize};
+
+/// Separates a function from its caller in the name of a site.
+const CALLED_BY: &str = " < ";
+
+/// A limit of etcd that a plan can set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum EtcdLimit {
+    /// Number of changes after which etcd commits its database.
+    BackendBatch,
+    /// Time after which etcd commits its database, in milliseconds.
+    BackendBatchMs,
+    /// Number of revisions in one step of a compaction.
+    CompactionBatch,
+    /// Number of responses that wait for one watch stream before its watches count as slow.
+    WatchBuffer,
+}
+
+/// Makes goroutines of etcd sleep at some sites. A *site* is a call of a lock or a sync, and is named by its function
+/// and line and by those of two callers. A *pass* is one execution of a site by one member.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Stall {
+    /// The member that stalls. By default, all do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<u64>,
+    /// A package, type, function or line in the name of the site, perhaps followed by ` < ` and its callers. By default,
+    /// all sites match.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub site: String,
+    /// Fraction of the matching sites that the seed selects.
+    #[serde(default = "super::always", skip_serializing_if = "super::is_always")]
+    pub share: f64,
+    /// Label of a step. Passes count once it has been sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+    /// Label of a step. Passes count until it has returned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
+    /// Number of passes of each site before the first that stalls.
+    #[serde(default, skip_serializing_if = "super::is_zero")]
+    pub skip: u64,
+    /// Number of consecutive passes of each site that stall.
+    #[serde(
+        default = "super::fault::one",
+        skip_serializing_if = "super::fault::is_one"
+    )]
+    pub times: u64,
+    /// Length of each stall, in milliseconds.
+    pub ms: RandomRange,
+    /// Whether the member is killed at the end of the stall, and restarted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub crash: bool,
+}
+
+impl Stall {
+    /// Returns a stall of the first pass of every site.
+    pub fn new(ms: RandomRange) -> Stall {
+        Stall {
+            member: None,
+            site: String::new(),
+            share: 1.0,
+            from: None,
+            until: None,
+            skip: 0,
+            times: 1,
+            ms,
+            crash: false,
+        }
+    }
+
+    /// Whether the fields `member` and `site` match.
+    pub fn covers(&self, member: u64, site: &str) -> bool {
+        let frames: Vec<&str> = site.split(CALLED_BY).collect();
+        let wanted: Vec<&str> = self.site.split(CALLED_BY.trim()).map(str::trim).collect();
+        let matches = |(frame, wanted): (&&str, &&str)| {
+            let rest = frame.strip_prefix(wanted);
+            wanted.is_empty() || rest.is_some_and(|it| it.is_empty() || it.starts_with(['.', ':']))
+        };
+        let mut parts = frames.windows(wanted.len());
+        self.member.is_none_or(|only| only == member)
+            && parts.any(|part| part.iter().zip(&wanted).all(matches))
+    }
+
+    /// Removes the lines from the site, so that it also matches in other releases.
+    pub(crate) fn remove_lines(&mut self) {
+        let functions = self
+            .site
+            .split(CALLED_BY)
+            .filter_map(|it| it.split(':').next());
+        self.site = functions.collect::<Vec<_>>().join(CALLED_BY);
+    }
+}
+
+/// A stall that happened in a run.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct InjectedStall {
+    /// Position of the [`Stall`] in the plan.
+    pub section: usize,
+    /// Number of the member.
+    pub member: u64,
+    /// Complete name of the site.
+    pub site: String,
+    /// Number of earlier passes that the section had counted.
+    pub pass: u64,
+}
+
+impl InjectedStall {
+    /// Creates a stall from its fields.
+    pub fn new(section: usize, member: u64, site: &str, pass: u64) -> InjectedStall {
+        InjectedStall {
+            section,
+            member,
+            site: site.to_owned(),
+            pass,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn site_matches_whole_names_of_consecutive_frames() {
+        let site = "mvcc.(*store).Write:78 < mvcc.(*watchableStore).Write:55 < txn.Put:40";
+        for (wanted, expected) in [
+            ("", true),
+            (site, true),
+            ("mvcc", true),
+            ("txn.Put", true),
+            ("mvcc.(*store)<mvcc", true),
+            ("mvcc.(*store).Write:7", false),
+            ("mvcc.(*store).Write < txn.Put", false),
+            ("tx", false),
+        ] {
+            let stall = Stall {
+                site: wanted.to_owned(),
+                member: Some(2),
+                ..Stall::new(RandomRange::default())
+            };
+            assert_eq!(stall.covers(2, site), expected, "{wanted}");
+            assert!(!stall.covers(1, site));
+        }
+    }
+}

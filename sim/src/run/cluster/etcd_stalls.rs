@@ -1,0 +1,119 @@
+//! Decides where the goroutines of etcd stall and where a member crashes, by the `[[stall]]` sections of a plan.
+//!
+//! Every choice is a function of the seed, the site and the pass. So the run stays the same if a section that selects
+//! sites at random is replaced by sections that name them, which is how a plan is minimised.
+
+use crate::etcd::process::StallDecision;
+use crate::run::delay_points::CrashTrigger;
+use crate::run::recorder::HistoryRecorder;
+use gatehouse_clients::labels::PlanStepProgressByLabel;
+use gatehouse_clients::plan::{InjectedStall, Plan, Stall};
+use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::record::StallFault;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Sleep of a goroutine that waits for the crash of its member.
+const UNTIL_KILLED: Duration = Duration::from_hours(24);
+
+/// The stalls of one run.
+pub(crate) struct StallInjector {
+    plan: Arc<Plan>,
+    seed: u64,
+    labels: PlanStepProgressByLabel,
+    recorder: HistoryRecorder,
+    crash: CrashTrigger,
+    /// For each member and site, the sections that can still stall there, with the passes that each has counted.
+    passes: BTreeMap<(u64, String), Vec<(usize, u64)>>,
+    /// The time of each member's latest crash, which may be in the future.
+    crashes: BTreeMap<u64, Instant>,
+    /// The time at which all stalls so far are over.
+    pub(super) end: Instant,
+}
+
+impl StallInjector {
+    pub(crate) fn new(
+        (plan, seed): (&Arc<Plan>, u64),
+        labels: &PlanStepProgressByLabel,
+        recorder: &HistoryRecorder,
+        crash: CrashTrigger,
+    ) -> StallInjector {
+        StallInjector {
+            plan: Arc::clone(plan),
+            seed,
+            labels: labels.clone(),
+            recorder: recorder.clone(),
+            crash,
+            passes: BTreeMap::new(),
+            crashes: BTreeMap::new(),
+            end: Instant::now(),
+        }
+    }
+
+    /// Counts a pass of `site` by `member`, and injects the stall that is due there. The result is in true time.
+    pub(super) fn decide(&mut self, member: u64, site: &str) -> StallDecision {
+        let (stalls, seed) = (&self.plan.stalls, self.seed);
+        let passes = self.passes.entry((member, site.to_owned()));
+        let passes = passes.or_insert_with(|| {
+            let selected = (0..stalls.len()).filter(|section| {
+                let stall = &stalls[*section];
+                stall.covers(member, site) && rng(seed, site, *section as u64).chance(stall.share)
+            });
+            selected.map(|section| (section, 0)).collect()
+        });
+        if passes.is_empty() {
+            return StallDecision::Never;
+        }
+        let is_dying = self.crashes.get(&member) >= Some(&Instant::now());
+        let mut due = None;
+        passes.retain_mut(|(section, count)| {
+            let Stall {
+                from,
+                until,
+                skip,
+                times,
+                crash,
+                ..
+            } = &stalls[*section];
+            if self.labels.is_between(from.as_deref(), until.as_deref()) {
+                if *count >= *skip && !(*crash && is_dying) {
+                    due.get_or_insert((*section, *count));
+                }
+                *count += 1;
+            }
+            *count < skip.saturating_add(*times)
+        });
+        StallDecision::Sleep(due.map_or(Duration::ZERO, |(section, pass)| {
+            self.inject(InjectedStall::new(section, member, site, pass))
+        }))
+    }
+
+    fn inject(&mut self, stall: InjectedStall) -> Duration {
+        let (Stall { ms, crash, .. }, member) = (&self.plan.stalls[stall.section], stall.member);
+        let ms = rng(self.seed, &stall.site, member << 32 | stall.pass).between(ms.low, ms.high);
+        // `explore` lists the sites with stalls of no length.
+        if ms > 0 || *crash {
+            let fault = StallFault::new(member, &stall.site, ms, *crash);
+            self.recorder.fault(fault.to_string());
+        }
+        self.recorder.note_stall(stall);
+        let length = Duration::from_millis(ms);
+        self.end = self.end.max(Instant::now() + length);
+        if !crash {
+            return length;
+        }
+        self.crashes.insert(member, Instant::now() + length);
+        (self.crash)(member, length);
+        UNTIL_KILLED
+    }
+}
+
+fn rng(seed: u64, site: &str, number: u64) -> Rng {
+    Rng::new(
+        seed,
+        RngPurpose::Stall(xxh3_64_with_seed(site.as_bytes(), number)),
+    )
+}
