@@ -17,6 +17,7 @@ fn main() -> io::Result<()> {
     for (name, directory) in [
         ("BUILT_IN", directory.clone()),
         ("BUILT_IN_FOUND", directory.join("found")),
+        ("BUILT_IN_ETCD", directory.join("etcd")),
     ] {
         let mut files = Vec::new();
         if is_optimised || !set("GATEHOUSE_CHECKOUT") {

@@ -21,13 +21,13 @@ const NEMESES: [(u64, Nemesis); 6] = [
     (6, Nemesis::SnapshotAfterRestarts),
     (4, Nemesis::PausedLeader),
     (1, Nemesis::Lag),
-    (1, Nemesis::LateJoin),
+    (2, Nemesis::LateJoin),
 ];
 
 const TOPICS: [(u64, FeatureUnderTest); 8] = [
     (20, Revisions),
     (5, WritesAfterRevocations),
-    (2, SlowWatcher),
+    (4, SlowWatcher),
     (1, ReadsAfterWrites),
     (1, Keys),
     (1, Watches),
@@ -39,8 +39,8 @@ const TOPICS: [(u64, FeatureUnderTest); 8] = [
 const LIMITS: [(EtcdLimit, f64, [u64; 3]); 4] = [
     (EtcdLimit::CompactionBatch, 0.7, [1, 1, 3]),
     (EtcdLimit::BackendBatch, 0.15, [1, 2, 5]),
-    (EtcdLimit::BackendBatchMs, 0.3, [20, 20, 1_000]),
-    (EtcdLimit::WatchBuffer, 0.2, [1, 2, 4]),
+    (EtcdLimit::BackendBatchMs, 0.4, [20, 500, 1_000]),
+    (EtcdLimit::WatchBuffer, 0.4, [1, 1, 4]),
 ];
 
 /// Fills an empty plan.
@@ -54,6 +54,8 @@ pub(super) fn plan(plan: Plan, rng: &mut Rng) -> Plan {
     let is_about_auth = matches!(topic, Auth | WritesAfterRevocations);
     match rng.between(1, 10) {
         _ if is_about_auth => {}
+        // Every membership call needs root.
+        3.. if nemesis == Nemesis::LateJoin => {}
         1..=6 => remove_auth(&mut builder.plan),
         7 | 8 => enable_auth_late(&mut builder, rng),
         _ => {}
@@ -83,6 +85,9 @@ pub(super) fn plan(plan: Plan, rng: &mut Rng) -> Plan {
             member: MemberSelector::One(member),
         };
         builder.add_fault(kill, builder.duration_ms + 1_000, 10);
+    }
+    if nemesis != Nemesis::SnapshotAfterRestarts && rng.chance(0.25) {
+        builder.plan.cluster.snapshot_count = rng.between(1, 3);
     }
     for (limit, share, values) in LIMITS {
         if rng.chance(share) {
@@ -131,6 +136,6 @@ fn enable_auth_late(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     builder.add_client(ANONYMOUS, everywhere, Vec::new()).steps = vec![
         after(end_ms, end_ms, login_as("alice")),
         repeated(plain_get("a"), members, 50),
-        repeated(plain_put("d", "alice"), members, 0),
+        repeated(plain_put("d", "alice"), 3, 0),
     ];
 }

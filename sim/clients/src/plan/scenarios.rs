@@ -7,8 +7,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-// Defines `BUILT_IN` and `BUILT_IN_FOUND`: the name and text of each scenario, and of each plan that found a real bug.
-// See the build script.
+// Defines `BUILT_IN`, `BUILT_IN_FOUND` and `BUILT_IN_ETCD`: the name and text of each scenario, of each plan that found a
+// real bug, and of each plan for a bug of etcd. See the build script.
 include!(concat!(env!("OUT_DIR"), "/built_in.rs"));
 
 /// A scenario (a stored test plan), with the file that it came from.
@@ -127,7 +127,7 @@ pub fn texts() -> Result<Vec<(String, String)>, ScenarioError> {
     all()?.into_iter().map(text).collect()
 }
 
-/// Returns the TOML text of the scenario called `name`. The scenario may also be one of the plans in `scenarios/found`.
+/// Returns the TOML text of the scenario called `name`. The scenario may also be one of the plans in `scenarios/found` or `scenarios/etcd`.
 pub fn text_of(name: &str) -> Option<String> {
     let is_own = |(own, _): &&(&str, &str)| *own == name;
     if let Some((_, text)) = BUILT_IN.iter().chain(BUILT_IN_FOUND).find(is_own) {
@@ -139,7 +139,11 @@ pub fn text_of(name: &str) -> Option<String> {
         return None;
     }
     let file = format!("{name}.toml");
-    let directories = [directory(), directory().join("found")];
+    let directories = [
+        directory(),
+        directory().join("found"),
+        directory().join("etcd"),
+    ];
     let texts = directories
         .iter()
         .map(|folder| std::fs::read_to_string(folder.join(&file)));
@@ -202,7 +206,7 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
             return from_file(&in_directory);
         }
     }
-    let mut built_in = BUILT_IN.iter().chain(BUILT_IN_FOUND);
+    let mut built_in = BUILT_IN.iter().chain(BUILT_IN_FOUND).chain(BUILT_IN_ETCD);
     if let Some(own) = built_in.find(|(name, _)| Path::new(name) == file) {
         return parse_built_in(own);
     }

@@ -67,6 +67,7 @@ pub(super) const DETAILS: &[(&str, &[&str])] = &[
     ("token/invalid-accepted", &[CALLS, "simple jwt", "? password-changed user-deleted auth-disabled expired forged"]),
     ("token/valid-rejected", &["? jwt login-not-applied far-behind login-in-snapshot login-applied"]),
     ("call", &[CALLS]),
+    ("kv/read-without-access", &["revoked auth-enabled before-grant"]),
     ("order/none/wrong-response", &[CALLS]),
     ("order/none/rejected-write-applied", &["unreadable-revision"]),
     ("watch/wrong-events", &["missing-put missing-deletion before-start out-of-order unexpected previous-value", "? compacted", "? overdue"]),
@@ -400,6 +401,13 @@ pub(super) const MISSING_LEASE: ViolationCause = ViolationCause {
     headline: "a read with keys_only lacked the leases of its keys",
 };
 
+pub(super) const READ_WITHOUT_ACCESS: ViolationCause = ViolationCause {
+    signature: "kv/read-without-access",
+    property: "P2",
+    impact: ViolationImpact::DataDisclosed,
+    headline: "a read returned data from a time at which its caller had no access",
+};
+
 pub(super) const WRONG_HEADER: ViolationCause = ViolationCause {
     signature: "call/wrong-header",
     property: "P4",
@@ -541,6 +549,7 @@ pub(super) const ALL: &[ViolationCause] = &[
     REJECTED_WRITE_APPLIED,
     WRONG_RESPONSE,
     MISSING_LEASE,
+    READ_WITHOUT_ACCESS,
     WRONG_HEADER,
     WRONG_ERROR,
     UNANSWERED,

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -91,11 +92,11 @@ func siteName() string {
 	return strings.Join(names, " < ")
 }
 
-// Whether a function only passes on the call of a lock or a sync, so that its caller says more about the site.
+// Whether a function does little more than take a lock or sync, so that its caller says more about the site.
 func isWrapper(function string) bool {
 	name := strings.ToLower(function[strings.LastIndex(function, ".")+1:])
 	if strings.HasPrefix(function, "go.etcd.io/") {
-		return strings.HasPrefix(name, "lock") || name == "rlock" || name == "fsync" || name == "fdatasync"
+		return strings.HasPrefix(name, "lock") || slices.Contains([]string{"rlock", "fsync", "fdatasync", "logger"}, name)
 	}
 	return strings.HasPrefix(function, "internal/poll.") || function == "os.(*File).Sync"
 }

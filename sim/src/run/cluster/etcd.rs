@@ -1,6 +1,6 @@
 //! Runs etcd processes as the members of a simulated cluster.
 
-use super::etcd_network::ProcessNetwork;
+use super::etcd_network::{CutLinks, ProcessNetwork};
 use super::etcd_stalls::StallInjector;
 use crate::etcd::process::{
     EtcdProcess, Exit, ExitKind, Input, LogProgress, Output, StallDecision, Step,
@@ -42,6 +42,7 @@ pub(crate) struct EtcdMembers {
     plan: Arc<Plan>,
     recorder: HistoryRecorder,
     state: Mutex<Processes>,
+    pub(super) cut_links: Arc<CutLinks>,
 }
 
 #[derive(Default)]
@@ -76,6 +77,7 @@ impl EtcdMembers {
             plan: Arc::clone(plan),
             recorder: recorder.clone(),
             state: Mutex::default(),
+            cut_links: Arc::default(),
         })
     }
 
@@ -117,7 +119,7 @@ impl EtcdMembers {
             if let Err(error) = self.start(member) {
                 break MemberFailure::Host(error);
             }
-            let (network, inputs) = ProcessNetwork::new();
+            let (network, inputs) = ProcessNetwork::new(Arc::clone(&self.cut_links));
             let exit = self.drive(member, &clock, &network, inputs).await;
             network.shut_down();
             let (is_orderly, has_joined) = (

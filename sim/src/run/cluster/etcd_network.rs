@@ -5,17 +5,47 @@ use crate::etcd::process::Input;
 use crate::run::delay_points;
 use crate::run::recorder::DelaySubject;
 use gatehouse_madsim::PEER_PORT;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
 /// Largest number of bytes in one read of a connection.
 const READ_BYTES: usize = 16 << 10;
+
+/// The links between members that are cut, each from one member to another. Writes wait for them here, because madsim
+/// would repeat a blocked write at doubling intervals. A plan could then not choose the order in which links recover.
+#[derive(Default)]
+pub(super) struct CutLinks {
+    links: Mutex<BTreeSet<(u64, u64)>>,
+    restored: Notify,
+}
+
+impl CutLinks {
+    fn links(&self) -> MutexGuard<'_, BTreeSet<(u64, u64)>> {
+        self.links.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn cut(&self, from: u64, to: u64) {
+        self.links().insert((from, to));
+    }
+
+    pub(super) fn restore(&self, from: u64, to: u64) {
+        self.links().remove(&(from, to));
+        self.restored.notify_waiters();
+    }
+
+    async fn wait_until_open(&self, from: u64, to: u64) {
+        while self.links().contains(&(from, to)) {
+            self.restored.notified().await;
+        }
+    }
+}
 
 #[derive(Default)]
 struct Connections {
@@ -30,17 +60,19 @@ struct Connections {
 pub(super) struct ProcessNetwork {
     inputs: UnboundedSender<Input>,
     connections: Arc<Mutex<Connections>>,
+    cut_links: Arc<CutLinks>,
 }
 
 impl ProcessNetwork {
     /// Returns a network without connections, and the receiver of its events.
-    pub(super) fn new() -> (ProcessNetwork, UnboundedReceiver<Input>) {
+    pub(super) fn new(cut_links: Arc<CutLinks>) -> (ProcessNetwork, UnboundedReceiver<Input>) {
         let (inputs, receiver) = unbounded_channel();
         let connections = Arc::default();
         (
             ProcessNetwork {
                 inputs,
                 connections,
+                cut_links,
             },
             receiver,
         )
@@ -137,6 +169,7 @@ impl ProcessNetwork {
                     if !delay.is_zero() {
                         sleep(delay).await;
                     }
+                    self.cut_links.wait_until_open(from, to).await;
                 }
                 // If the other end has closed the connection, `receiving` reports that after the unread bytes.
                 let _ = writer.write_all(&data).await;

@@ -262,6 +262,9 @@ impl SimulatedCluster {
     /// Blocks all traffic from member `from` to member `to`. This function writes no fault event to the history. A
     /// partition blocks several links, so the calling code records one event for all of them.
     pub(crate) fn cut_link(&self, from: u64, to: u64) {
+        if let Some(etcd) = &self.etcd {
+            etcd.cut_links.cut(from, to);
+        }
         self.recorder
             .start_outage(LinkOrMemberOutage::LinkCut(from, to));
         self.net
@@ -270,6 +273,9 @@ impl SimulatedCluster {
 
     /// Unblocks traffic from member `from` to member `to`.
     pub(crate) fn restore_link(&self, from: u64, to: u64) {
+        if let Some(etcd) = &self.etcd {
+            etcd.cut_links.restore(from, to);
+        }
         self.recorder
             .end_outage(LinkOrMemberOutage::LinkCut(from, to));
         self.net

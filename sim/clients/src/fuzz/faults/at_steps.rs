@@ -31,7 +31,7 @@ pub(in crate::fuzz) fn add_kill(plan: &mut Plan, rng: &mut Rng) {
     };
     let (trigger, latest_ms) = match rng.chance(0.25) {
         true => (&mut when.wait_for_start, 15),
-        false => (&mut when.wait_for, rng.one_of(&[0, 30, 150])),
+        false => (&mut when.wait_for, rng.one_of(&[0, 30, 200, 200])),
     };
     *trigger = Some(label);
     when.at_ms = exactly(rng.between(0, latest_ms));

@@ -287,15 +287,12 @@ fn choose_leader(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) -> [u64;
 fn snapshot_after_restarts(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let [leader, follower, lagging] = choose_leader(builder, rng);
     let (start_ms, restart_ms) = (rng.between(150, 400), rng.between(900, 1_100));
-    (builder.lagging_member, builder.duration_ms) = (Some(lagging), 2_600);
-    let count = rng.between(2, 4);
-    builder.plan.cluster.snapshot_count = count;
+    (builder.lagging_member, builder.duration_ms) = (Some(lagging), 2_400);
+    builder.plan.cluster.snapshot_count = rng.between(2, 4);
     let writer = builder.add_client("root", MemberSelector::One(leader), Vec::new());
-    let put = plain_put("b", "missed");
-    writer.steps.extend([
-        after(start_ms, start_ms, put.clone()),
-        repeated(put, 2 * count, 40),
-    ]);
+    writer
+        .steps
+        .push(repeated(plain_put("b", "steady"), 12, 120));
     let (member, direction) = (MemberSelector::One(lagging), LinkDirection::Both);
     builder.add_fault(
         FaultKind::CutOff { member, direction },
@@ -306,7 +303,7 @@ fn snapshot_after_restarts(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng
         builder.add_fault(FaultKind::Kill { member }, restart_ms, 20);
     }
     // Maintenance calls need no quorum, so they can overlap the installation of the snapshot.
-    if rng.chance(0.4) {
+    if rng.chance(0.5) {
         let op = rng
             .pick(&[
                 Op::Defragment {},
@@ -325,24 +322,29 @@ fn snapshot_after_restarts(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng
 
 fn paused_leader(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let [leader, followers @ ..] = choose_leader(builder, rng);
-    let (cluster, election_ms) = (&mut builder.plan.cluster, rng.one_of(&[500, 700, 700]));
-    (cluster.heartbeat_ms, cluster.election_ms) = (100, election_ms);
+    let (cluster, election_ms) = (&mut builder.plan.cluster, rng.one_of(&[400, 700, 700, 700]));
+    (cluster.heartbeat_ms, cluster.election_ms) = (election_ms / 5, election_ms);
     builder.plan.network.latency_ms = RandomRange { low: 5, high: 15 };
-    let (at_ms, for_ms) = (rng.between(300, 600), rng.between(2 * election_ms, 2_000));
+    let (at_ms, for_ms) = (
+        rng.between(300, 600),
+        rng.between(2 * election_ms, 3 * election_ms),
+    );
     (builder.lagging_member, builder.duration_ms) = (Some(leader), at_ms + for_ms);
     let member = MemberSelector::One(leader);
     builder.add_fault(FaultKind::Pause { member }, at_ms, for_ms);
-    for (from, to) in followers
-        .into_iter()
-        .flat_map(|it| [(leader, it), (it, leader)])
-    {
-        if rng.chance(0.9) {
+    // One direction fails first and recovers first, so requests and their responses are held apart.
+    let (lead_ms, is_inbound_first) = (rng.between(0, 50), rng.chance(0.8));
+    for follower in followers {
+        for (from, to) in [(leader, follower), (follower, leader)] {
             let (a, b, direction) = (vec![from], vec![to], LinkDirection::OneWay);
-            let delay = FaultKind::Partition { a, b, direction };
+            let (at_ms, extra_ms) = match (to == leader) == is_inbound_first {
+                true => (at_ms - lead_ms, rng.between(50, 250)),
+                false => (at_ms, rng.between(200, 400)),
+            };
             builder.add_fault(
-                delay,
-                at_ms - rng.between(0, 40),
-                for_ms + rng.between(40, 300),
+                FaultKind::Partition { a, b, direction },
+                at_ms,
+                for_ms + extra_ms,
             );
         }
     }

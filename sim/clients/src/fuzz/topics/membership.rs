@@ -208,7 +208,7 @@ pub(in crate::fuzz) fn add_late_join(builder: &mut SingleFeaturePlanBuilder, rng
     builder.duration_ms = 6_000;
     let mut steps = vec![after(5_000, 5_200, Op::MemberAdd { new, learner })];
     steps[0].when.label.clone_from(&label);
-    steps.extend(learner.then(|| after(500, 2_000, Op::MemberPromote { new })));
+    steps.extend(learner.then(|| after(800, 1_500, Op::MemberPromote { new })));
     steps.extend(
         rng.chance(0.3)
             .then(|| after(0, 500, Op::MemberRemove { old: new })),

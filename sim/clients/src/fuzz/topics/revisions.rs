@@ -2,6 +2,7 @@
 //! fall behind. Only plans for etcd have them.
 
 use crate::fuzz::calls::requests::RequestGenerator;
+use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::initial_state::KEYS;
 use crate::fuzz::ops::{plain_delete, plain_put, plain_txn, range_get};
@@ -18,39 +19,40 @@ const CATCH_UP_MS: u64 = 150;
 const LARGE_VALUE_BYTES: usize = 32 << 10;
 const LARGE_PUTS: u64 = 14;
 
+const READ_REVISIONS: [(u64, RelativeRevision); 5] = [
+    (2, Compacted(-1)),
+    (5, Compacted(0)),
+    (1, Compacted(1)),
+    (1, Latest(-1)),
+    (1, Latest(3)),
+];
+
 /// Adds a client that writes, maintains the store and reads its history in turn, and watches that outlast it.
 pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let (requests, duration_ms) = (RequestGenerator::new(0.0, rng), builder.duration_ms);
-    let (rounds, has_txns) = (rng.between(2, 5), rng.chance(0.2));
-    let compaction_share = rng.one_of(&[0.0, 0.5, 0.9]);
+    let (rounds, has_txns) = (rng.between(2, 4), rng.chance(0.15));
+    let compaction_share = rng.one_of(&[0.0, 0.6, 0.9]);
     let mut steps = Vec::new();
     for round in 0..rounds {
         let value = format!("v{round}");
-        steps.push(after(
-            0,
-            3 * duration_ms / 2 / rounds,
-            plain_put("a", &value),
-        ));
+        steps.push(after(0, duration_ms / rounds, plain_put("a", &value)));
         steps.extend(writes(&value, rng));
         if rng.chance(compaction_share) {
             steps.push(compaction(rng));
         } else if rng.chance(0.5) {
             steps.push(PlanStep::plain(Op::Defragment {}));
         }
-        for _ in 0..rng.between(1, 2) {
-            let read = match rng.between(1, 4) {
-                1 => range_get("a", "z", 0),
-                2 if has_txns => plain_txn(vec![plain_put("d", &value), requests.get(false, rng)]),
-                _ => wide_watch(&requests, CATCH_UP_MS, rng),
-            };
-            let revision = rng.one_of(&[
-                Compacted(-1),
-                Compacted(0),
-                Compacted(0),
-                Compacted(0),
-                Compacted(1),
-                Latest(-1),
-            ]);
+        steps.extend(
+            rng.chance(0.5)
+                .then(|| after(0, 30, plain_put("c", &value))),
+        );
+        let reads = [
+            rng.chance(0.5).then(|| range_get("a", "z", 0)),
+            Some(wide_watch(&requests, CATCH_UP_MS, rng)),
+            has_txns.then(|| plain_txn(vec![plain_put("d", &value), requests.get(false, rng)])),
+        ];
+        for read in reads.into_iter().flatten() {
+            let revision = WeightedChoices::all_of(&READ_REVISIONS).choose(rng);
             steps.push(at(revision, after(0, 30, read)));
         }
     }
@@ -62,13 +64,22 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
         .add_client("root", member, Vec::new())
         .steps
         .extend(steps);
-    for _ in 0..rng.between(1, 4) {
-        let mut watch = wide_watch(&requests, duration_ms + 300, rng);
+    for _ in 0..rng.between(2, 5) {
+        // The later a watch starts, the more likely its revision is compacted.
+        let (first, start_ms) = rng.one_of(&[
+            (0, 0),
+            (0, 0),
+            (10, 0),
+            (100, 0),
+            (2, duration_ms / 2),
+            (5, duration_ms / 2),
+        ]);
+        let mut watch = wide_watch(&requests, duration_ms - start_ms + 300, rng);
         if let Op::WatchWith { start_revision, .. } = &mut watch {
-            *start_revision = rng.one_of(&[0, 0, 0, 2, 10, 30, 100]);
+            *start_revision = first;
         }
         let watcher = builder.add_client("root", builder.random_member(rng), Vec::new());
-        watcher.steps.push(after(0, 100, watch));
+        watcher.steps.push(after(start_ms, start_ms + 50, watch));
     }
     let last = after(duration_ms, duration_ms, plain_put("a", "last"));
     builder
@@ -150,18 +161,24 @@ fn writes(value: &str, rng: &mut Rng) -> Vec<PlanStep> {
 
 fn compaction(rng: &mut Rng) -> PlanStep {
     at(
-        Latest(rng.one_of(&[0, 0, -1, -2])),
+        Latest(rng.one_of(&[0, 0, 0, -1, -2])),
         PlanStep::plain(Op::Compact { revision: 0 }),
     )
 }
 
-/// Returns a watch with random options, usually of all keys.
+/// Returns a watch with random options, usually of all keys and with others on its stream.
 fn wide_watch(requests: &RequestGenerator, for_ms: u64, rng: &mut Rng) -> Op {
     let mut watch = requests.watch(for_ms, rng);
-    if let Op::WatchWith { key, range_end, .. } = &mut watch
+    if let Op::WatchWith {
+        key,
+        range_end,
+        options,
+        ..
+    } = &mut watch
         && rng.chance(0.8)
     {
         (*key, *range_end) = ("a".into(), "z".into());
+        (options.twin, options.twin_behind) = (rng.chance(0.7), rng.chance(0.7));
     }
     watch
 }

@@ -5,6 +5,7 @@ mod diagnosis;
 mod errors;
 mod leases;
 mod queues;
+mod reads;
 mod responses;
 mod timeouts;
 mod watches;
@@ -22,6 +23,7 @@ pub(super) fn check(
     if let Some(call) = responses::first_wrong(indexed, log) {
         diagnosis::report(indexed, log, call, findings);
     }
+    reads::check(indexed, log, findings);
     errors::check(indexed, log, findings);
     watches::check(indexed, log, findings);
     leases::check(indexed, log, findings);
