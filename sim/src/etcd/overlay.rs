@@ -45,6 +45,8 @@ const EDITS: &[(&str, &[Edit])] = &[
         After("func time_now(", "return simNow()"),
         After("func write(", "return write1(fd, p, n)"),
     ]),
+    // Computation takes no time here, but etcd relies on a measured duration being positive.
+    ("time/time.go", &[After("func Since(", "if t.Equal(Now()) { return Nanosecond }")]),
     // A thread that waits for signals counts as running, so the virtual clock would never advance.
     ("os/signal/signal.go", &[After("func Notify(", "return")]),
     // Syncs and preallocation only cost time, because a killed process loses no written data.

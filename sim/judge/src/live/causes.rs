@@ -403,7 +403,7 @@ pub(super) const MISSING_LEASE: ViolationCause = ViolationCause {
 
 pub(super) const READ_WITHOUT_ACCESS: ViolationCause = ViolationCause {
     signature: "kv/read-without-access",
-    property: "P2",
+    property: "P12",
     impact: ViolationImpact::DataDisclosed,
     headline: "a read returned data from a time at which its caller had no access",
 };

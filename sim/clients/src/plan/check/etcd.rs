@@ -38,3 +38,34 @@ impl Plan {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::{read, text};
+
+    #[test]
+    fn error_names_the_field_of_a_stall_or_limit() {
+        for (part, field) in [
+            ("stall = [{ ms = 0 }]", "stall 1, ms"),
+            ("stall = [{ ms = 0, crash = true }, { ms = 10001 }]", "stall 2, ms"),
+            ("stall = [{ ms = 1, member = 4 }]", "stall 1, member"),
+            ("stall = [{ ms = 1, share = 1.5 }]", "stall 1, share"),
+            ("stall = [{ ms = 1, times = 0 }]", "stall 1, times"),
+            ("stall = [{ ms = 1, until = 'x' }]", "stall 1, until"),
+            ("etcd = { watch_buffer = 0 }", "etcd.watch_buffer"),
+        ] {
+            let plan: Plan = toml::from_str(&format!("version = 1\nname = 'a'\n{part}")).unwrap();
+            assert_eq!(plan.check().unwrap_err().field, field);
+        }
+    }
+
+    #[test]
+    fn plans_for_bugs_of_etcd_are_valid_and_round_trip() {
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/etcd");
+        for file in std::fs::read_dir(directory).unwrap() {
+            let plan = read(&file.unwrap().path()).unwrap();
+            assert_eq!(toml::from_str::<Plan>(&text(&plan)).unwrap(), plan);
+        }
+    }
+}
