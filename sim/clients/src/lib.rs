@@ -27,7 +27,7 @@ extern crate simulated_tokio as tokio;
 
 // Modules are listed in dependency order: each uses only those above it.
 #[doc(hidden)]
-pub mod abbreviate;
+pub use gatehouse_judge::abbreviate;
 #[doc(hidden)]
 pub mod plan;
 #[doc(hidden)]

@@ -51,6 +51,8 @@
 //! The modules are declared in dependency order: each one uses only those declared above it.
 
 // Utilities: files, maps, random numbers and strings.
+#[doc(hidden)]
+pub mod abbreviate;
 mod dense_map;
 #[doc(hidden)]
 pub mod input_file;

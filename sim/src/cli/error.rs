@@ -1,5 +1,6 @@
 //! The error type of all commands.
 
+use gatehouse_check::CheckError;
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_sim::etcd::EtcdBuildError;
 use gatehouse_sim::plan::scenarios::ScenarioError;
@@ -19,4 +20,14 @@ pub(crate) enum CommandError {
     Etcd(#[from] EtcdBuildError),
     #[error(transparent)]
     Io(#[from] io::Error),
+}
+
+impl From<CheckError> for CommandError {
+    fn from(error: CheckError) -> Self {
+        match error {
+            CheckError::History(error) => CommandError::History(error),
+            CheckError::Io(error) => CommandError::Io(error),
+            other => CommandError::Usage(other.to_string()),
+        }
+    }
 }

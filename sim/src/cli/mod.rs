@@ -2,12 +2,10 @@
 
 mod args;
 mod checked_args;
-mod closed_stdout;
 mod commands;
 mod error;
 mod etcd;
 mod explore_log;
-mod file_error;
 mod found_plans;
 mod interrupt;
 mod member_states;
@@ -27,6 +25,7 @@ use commands::{
     twice, why,
 };
 use error::CommandError;
+use gatehouse_check::{closed_stdout, file_error};
 use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_sim::etcd::EtcdBuildError;
 use rustix::process::{Signal, set_parent_process_death_signal};

@@ -1,7 +1,6 @@
 //! Options that are shared between commands, in groups that each command can include separately.
 
-use clap::ValueEnum;
-use gatehouse_judge::jepsen::DataModel;
+pub(crate) use gatehouse_check::options::{JepsenOptions, OutputFormat, OutputOptions};
 use std::path::PathBuf;
 
 /// All command-line options that several commands share. The options are divided into groups, and some commands accept
@@ -97,49 +96,4 @@ pub(crate) struct DeterminismCheckOptions {
     /// Ends this process when its parent ends
     #[arg(long, hide = true)]
     pub(crate) end_with_parent: bool,
-}
-
-/// Option for the output format.
-#[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct OutputOptions {
-    /// Format of the results on stdout: a table, or one JSON object per line
-    #[arg(long, value_enum, default_value_t)]
-    pub(crate) format: OutputFormat,
-}
-
-/// Format of the results on stdout.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum OutputFormat {
-    /// Human-readable text.
-    #[default]
-    Text,
-    /// One JSON object per line.
-    Json,
-}
-
-/// Command-line options for Jepsen's histories.
-#[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct JepsenOptions {
-    #[arg(long, value_name = "M", help = model_help(), value_parser = parse_model)]
-    pub(crate) model: Option<DataModel>,
-    /// Initial value of the registers in a Jepsen history, in EDN [default: nil]
-    #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
-    pub(crate) initial_value: Option<String>,
-}
-
-fn model_help() -> String {
-    let names = model_names();
-    format!("Model for checking Jepsen histories, by default inferred from their calls: {names}")
-}
-
-fn parse_model(name: &str) -> Result<DataModel, String> {
-    let named = DataModel::ALL
-        .iter()
-        .copied()
-        .find(|object| object.name() == name);
-    named.ok_or_else(|| format!("unknown model; expected one of {}", model_names()))
-}
-
-fn model_names() -> String {
-    Vec::from_iter(DataModel::ALL.iter().map(|model| model.name())).join(", ")
 }

@@ -1,6 +1,7 @@
 //! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
 use crate::cli::member_states::{self, MemberSummary};
+pub(crate) use gatehouse_check::output::{json_line, print_explanation};
 use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_clients::findings::{Triage, triage_all};
 use gatehouse_judge::marks::CoverageCounts;
@@ -56,11 +57,6 @@ pub(crate) fn format_hash(hash: u64) -> String {
     format!("{hash:016x}")
 }
 
-pub(crate) fn json_line(out: &mut impl Write, object: &impl Serialize) -> io::Result<()> {
-    serde_json::to_writer(&mut *out, object)?;
-    out.write_all(b"\n")
-}
-
 /// Prints the result of one simulation run as a line of JSON. `history` is the path of the run's history file, if it
 /// was stored.
 pub(crate) fn json_run(
@@ -108,14 +104,6 @@ pub(crate) fn json_run(
 pub(crate) fn triage_of(run: &FinishedRun) -> BTreeMap<&str, Triage> {
     let etcd = run.history.header.etcd.as_ref();
     triage_all(&run.notes.failures, etcd.map(|etcd| etcd.version.as_str()))
-}
-
-/// Prints the explanation of a verdict as indented lines.
-pub(crate) fn print_explanation(out: &mut impl Write, verdict: &Verdict) -> io::Result<()> {
-    for line in &verdict.explanation {
-        writeln!(out, "    {}", abbreviated(line))?;
-    }
-    Ok(())
 }
 
 /// Prints the lines of [`gatehouse_sim::report::race`] below a heading, or nothing if there are none.

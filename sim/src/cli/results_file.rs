@@ -13,7 +13,7 @@ use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub(crate) const RESULTS_SUFFIX: &str = ".runs.jsonl";
+pub(crate) use gatehouse_check::check::RESULTS_SUFFIX;
 
 /// The open file in which a `fuzz` command stores the result of each run. The file stays locked until the command ends,
 /// so that two commands cannot interleave their lines.

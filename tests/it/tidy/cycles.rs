@@ -222,6 +222,7 @@ const CRATES: [&str; 7] = [
     "sim/clients/src",
     "sim/judge/src",
     "sim/members/src",
+    "sim/check/src",
     "sim/mutants/src",
 ];
 

@@ -11,6 +11,7 @@ type ModuleLayerTable = [(&'static str, &'static [&'static str])];
 
 const JUDGE: &ModuleLayerTable = &[
     ("text", &[]),
+    ("abbreviate", &[]),
     ("dense_map", &[]),
     ("random", &[]),
     ("input_file", &[]),

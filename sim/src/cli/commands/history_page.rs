@@ -1,7 +1,5 @@
 //! Writes the HTML page of a stored history, with its plan and the commands that repeat its run.
 
-use super::check::jepsen;
-use super::static_page::{self, tag};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
 use crate::cli::file_error::with_path;
@@ -9,9 +7,8 @@ use crate::cli::quoting::quoted;
 use crate::cli::report_directory::{is_from_different_plan, is_same_plan};
 use gatehouse::planted::Bug;
 use gatehouse_judge::calls;
-use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::record::{History, Op};
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::plan::{self, Plan, scenarios};
 use gatehouse_sim::report;
@@ -37,30 +34,6 @@ pub(super) fn write_page(
         &replay_commands(file, history, args),
         plan.as_deref(),
     );
-    std::fs::write(&page, text).map_err(with_path(&page))?;
-    Ok(page)
-}
-
-/// Writes the page of a Jepsen history next to `file`. The extension is appended, because Jepsen stores several files that
-/// differ only in it.
-pub(super) fn write_jepsen_page(
-    file: &Path,
-    history: &JepsenHistory,
-    verdict: &Verdict,
-) -> io::Result<PathBuf> {
-    let summary = jepsen::summary(verdict);
-    let (headline, details) = summary.split_once('\n').unwrap_or((&summary, ""));
-    let (model, calls) = (history.model.name(), history.len());
-    let subtitle = format!("{}: {calls} calls, checked as {model}", file.display());
-    let sections = [details.to_owned(), verdict.explanation.join("\n")];
-    let body = String::from_iter(
-        sections
-            .iter()
-            .filter(|text| !text.is_empty())
-            .map(|text| tag("pre", text)),
-    );
-    let text = static_page::page(verdict.kind == VerdictKind::Ok, headline, &subtitle, &body);
-    let page = file.with_added_extension("html");
     std::fs::write(&page, text).map_err(with_path(&page))?;
     Ok(page)
 }

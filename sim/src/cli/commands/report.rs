@@ -2,18 +2,18 @@
 //! the other histories in it, and writes a page for each kind of failure and for each of those histories.
 
 use super::campaign::{Campaign, StoredFailure, files_with_suffix, print_page_path};
-use super::check::{self, AnyHistory, find_histories, read_history};
-use super::history_page::{write_jepsen_page, write_page};
+use super::history_page::write_page;
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::{JepsenOptions, OutputFormat};
-use crate::cli::output::{ResultsTable, json_line, print_explanation, print_race};
+use crate::cli::output::{ResultsTable, json_line, print_race};
 use crate::cli::progress::print_stderr;
 use crate::cli::results_file::{RESULTS_SUFFIX, StoredRunResult};
+use gatehouse_check::check::{AnyHistory, find_histories, read_history};
+use gatehouse_check::report::report_jepsen;
 use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_judge::assess;
 use gatehouse_judge::history_file::load_history;
-use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -54,40 +54,9 @@ pub(crate) fn execute(
         AnyHistory::Native(history) => {
             report_history(path, &history, &assess(&history).verdict, args, out)?
         }
-        AnyHistory::Jepsen(history) => drop(report_jepsen(path, &history, args, out)?),
+        AnyHistory::Jepsen(history) => drop(report_jepsen(path, &history, args.format, out)?),
     }
     Ok(ExitStatus::Success)
-}
-
-/// Writes the page of a Jepsen history, and prints and returns its verdict.
-fn report_jepsen(
-    file: &Path,
-    history: &JepsenHistory,
-    args: &ValidatedArgs,
-    out: &mut impl Write,
-) -> Result<Verdict, CommandError> {
-    let verdict = history.judge();
-    let page = write_jepsen_page(file, history, &verdict)?;
-    match args.format {
-        OutputFormat::Json => json_line(
-            out,
-            &serde_json::json!({
-                "history": file.to_string_lossy(), "verdict": verdict.kind, "property": verdict.property,
-                "sentence": verdict.sentence, "page": page.to_string_lossy(),
-            }),
-        )?,
-        OutputFormat::Text => {
-            writeln!(
-                out,
-                "{}: {}",
-                file.display(),
-                check::jepsen::summary(&verdict)
-            )?;
-            print_explanation(out, &verdict)?;
-            writeln!(out, "page: {}", page.display())?;
-        }
-    }
-    Ok(verdict)
 }
 
 /// Writes the HTML report for a history, next to the history file. Then prints the verdict, the run's most important
@@ -196,7 +165,7 @@ fn add_histories(
                 StoredRunResult::from_history(&history, verdict, Some(file))
             }
             Ok(AnyHistory::Jepsen(history)) => {
-                let verdict = report_jepsen(&file, &history, args, out)?;
+                let verdict = report_jepsen(&file, &history, args.format, out)?;
                 let header = Header::new(file.to_string_lossy(), 0);
                 StoredRunResult::from_history(
                     &History {
@@ -214,7 +183,7 @@ fn add_histories(
                 print_stderr(&format!("skipping {}", abbreviated(&error.to_string())));
                 continue;
             }
-            Err(error) => return Err(error),
+            Err(error) => return Err(error.into()),
         };
         // Stored histories are a sample of the runs, so their coverage says nothing.
         run.marks.clear();

@@ -3,13 +3,13 @@
 use super::results::{Campaign, FailureGroup, StoredFailure, minimised_plan_path};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::commands::history_page::{replay_commands, write_page};
-use crate::cli::commands::static_page::{page, table, tag};
 use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::etcd;
 use crate::cli::file_error::with_path;
 use crate::cli::options::OutputFormat;
 use crate::cli::progress::print_stderr;
 use crate::cli::quoting::quoted;
+use gatehouse_check::static_page::{page, table, tag};
 use gatehouse_clients::findings::Triage;
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::summary::VerdictSummary;

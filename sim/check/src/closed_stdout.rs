@@ -24,6 +24,6 @@ extern "C" fn check_stdout() {
 }
 
 /// Whether stdout was closed when the program started.
-pub(crate) fn was_closed() -> bool {
+pub fn was_closed() -> bool {
     WAS_CLOSED.load(Ordering::Relaxed)
 }

@@ -1,15 +1,17 @@
 //! Finds the history files for the path arguments of `check`.
 
 use super::jepsen;
-use crate::cli::commands::CommandError;
-use crate::cli::file_error::with_path;
-use crate::cli::results_file::RESULTS_SUFFIX;
+use crate::CheckError;
+use crate::file_error::with_path;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 /// Number of leading bytes that are read to detect a history's format.
 pub(super) const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
+
+/// End of the names of the files with the results of `gatehouse-sim fuzz`, which are not histories.
+pub const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
 const EXTENSIONS: [&str; 4] = ["jsonl", "edn", "log", "txt"];
 
@@ -29,7 +31,7 @@ const JEPSEN_MARKERS: [&str; 4] = [
 ///
 /// # Errors
 /// Returns an error if a directory cannot be read or contains no history.
-pub(crate) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandError> {
+pub fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CheckError> {
     let mut files = Vec::new();
     for path in paths {
         if !path.is_dir() {
@@ -38,7 +40,7 @@ pub(crate) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandE
         }
         let mut found = find_recursively(path)?;
         if found.is_empty() {
-            return Err(CommandError::Usage(format!(
+            return Err(CheckError::Usage(format!(
                 "{}: no history in this directory (looked for files ending in .{})",
                 path.display(),
                 EXTENSIONS.join(", .") + ", .json"
@@ -50,7 +52,7 @@ pub(crate) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandE
     Ok(files)
 }
 
-fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CommandError> {
+fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CheckError> {
     let (mut found, mut folders) = (Vec::new(), vec![folder.to_owned()]);
     while let Some(folder) = folders.pop() {
         if let Some(history) = jepsen_history_in(&folder) {

@@ -1,15 +1,14 @@
-//! The `check` command: checks stored histories, recorded by this simulator or by Jepsen.
+//! The `check` command: checks stored histories, recorded by the simulator or by Jepsen.
 
 mod files;
 pub(super) mod jepsen;
 mod native;
 mod real_cluster;
 
-use super::{CommandError, ExitStatus};
-use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::options::{JepsenOptions, OutputFormat};
+use crate::options::{JepsenOptions, OutputFormat};
+use crate::{CheckError, ExitStatus};
 use files::FORMAT_PREFIX_BYTES;
-pub(super) use files::find_histories;
+pub use files::{RESULTS_SUFFIX, find_histories};
 use gatehouse_judge::history_file::{HeaderCheck, HistoryError, load_history_from};
 use gatehouse_judge::input_file;
 use gatehouse_judge::jepsen::JepsenHistory;
@@ -25,26 +24,28 @@ use std::path::{Path, PathBuf};
 /// Returns an error if a directory contains no history, if stdout cannot be written, or if there is just one history
 /// and it cannot be read. With several histories, unreadable ones are reported on stderr and the rest are still
 /// checked.
-pub(crate) fn execute(
+pub fn execute(
+    program: &str,
     paths: &[PathBuf],
     jepsen: &JepsenOptions,
-    args: &ValidatedArgs,
+    check_header: HeaderCheck<'_>,
+    output: OutputFormat,
     out: &mut impl Write,
-) -> Result<ExitStatus, CommandError> {
+) -> Result<ExitStatus, CheckError> {
     let files = find_histories(paths)?;
     if files == paths && files.len() == 1 {
-        let (exit, _) = check_file(&files[0], jepsen, true, args, out)?;
+        let (exit, _) = check_file(&files[0], jepsen, check_header, true, output, out)?;
         return Ok(exit);
     }
     let mut worst = ExitStatus::Success;
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for file in &files {
-        let (exit, label) = match check_file(file, jepsen, false, args, out) {
+        let (exit, label) = match check_file(file, jepsen, check_header, false, output, out) {
             Ok((exit, kind)) => (exit, kind.word()),
-            Err(CommandError::History(error)) => {
+            Err(CheckError::History(error)) => {
                 // Flush so that earlier results appear before the error. A failed write to stderr cannot be reported.
                 out.flush()?;
-                let _ = writeln!(io::stderr(), "gatehouse-sim: {error}");
+                let _ = writeln!(io::stderr(), "{program}: {error}");
                 (ExitStatus::Usage, "unreadable")
             }
             Err(other) => return Err(other),
@@ -52,7 +53,7 @@ pub(crate) fn execute(
         worst = worst.worse(exit);
         *counts.entry(label).or_default() += 1;
     }
-    if matches!(args.format, OutputFormat::Text) {
+    if matches!(output, OutputFormat::Text) {
         let counts: Vec<String> = counts
             .iter()
             .map(|(label, n)| format!("{n} {label}"))
@@ -72,28 +73,31 @@ pub(crate) fn execute(
 fn check_file(
     file: &Path,
     jepsen: &JepsenOptions,
+    check_header: HeaderCheck<'_>,
     is_only_file: bool,
-    args: &ValidatedArgs,
+    output: OutputFormat,
     out: &mut impl Write,
-) -> Result<(ExitStatus, VerdictKind), CommandError> {
-    match read_history(file, jepsen, &native::unknown_bug_error)? {
-        AnyHistory::Native(history) => native::check(file, &history, is_only_file, args, out),
-        AnyHistory::Jepsen(history) => jepsen::check(file, &history, jepsen, args, out),
+) -> Result<(ExitStatus, VerdictKind), CheckError> {
+    match read_history(file, jepsen, check_header)? {
+        AnyHistory::Native(history) => native::check(file, &history, is_only_file, output, out),
+        AnyHistory::Jepsen(history) => jepsen::check(file, &history, jepsen, output, out),
     }
 }
 
 /// A history in Gatehouse's own format or in one of Jepsen's.
-pub(super) enum AnyHistory {
+pub enum AnyHistory {
+    /// Recorded by the simulator or by `gatehouse-live`.
     Native(Box<History>),
+    /// Recorded by any other program.
     Jepsen(JepsenHistory),
 }
 
 /// Reads `file` in whichever format it has.
-pub(super) fn read_history(
+pub fn read_history(
     file: &Path,
     options: &JepsenOptions,
     check_header: HeaderCheck<'_>,
-) -> Result<AnyHistory, CommandError> {
+) -> Result<AnyHistory, CheckError> {
     let io_error = |cause| HistoryError::Io {
         file: file.to_owned(),
         cause,
@@ -115,7 +119,7 @@ pub(super) fn read_history(
         (Some(_), _) if is_native && !prefix.is_empty() => {
             Err(native::model_not_allowed_error(file).into())
         }
-        (None, Some(_)) if is_native && !prefix.is_empty() => Err(CommandError::Usage(format!(
+        (None, Some(_)) if is_native && !prefix.is_empty() => Err(CheckError::Usage(format!(
             "{}: --initial-value applies only to Jepsen histories",
             file.display()
         ))),

@@ -1,17 +1,14 @@
 //! Checks histories in Gatehouse's own JSON lines format.
 
 use super::real_cluster;
-use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::commands::{CommandError, ExitStatus};
-use crate::cli::options::OutputFormat;
-use crate::cli::output::{json_line, print_explanation};
-use gatehouse::planted::Bug;
+use crate::options::OutputFormat;
+use crate::output::{json_line, print_explanation};
+use crate::{CheckError, ExitStatus};
 use gatehouse_judge::history_file::HistoryError;
-use gatehouse_judge::record::{Header, History, HistoryEventKind};
+use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{Judgement, assess};
-use gatehouse_sim::plan::no_such_bug;
 use serde::Serialize;
 use std::io::Write;
 use std::path::Path;
@@ -30,15 +27,6 @@ struct HistoryVerdictJsonLine<'c> {
     sentence: &'c str,
     calls: &'c [u64],
     explanation: &'c [String],
-}
-
-/// Returns an error if a history's `header` names a planted bug that does not exist. The error consists of the name of
-/// the header field and a message. Returns `None` if the header names a known bug or no bug.
-pub(super) fn unknown_bug_error(header: &Header) -> Option<(&'static str, String)> {
-    let slug = header.bug.as_deref()?;
-    Bug::named(slug)
-        .is_empty()
-        .then(|| ("bug", no_such_bug(slug)))
 }
 
 /// Whether a file appears to be a history in Gatehouse's own format, judging by its first bytes, `bytes`. This is true
@@ -66,12 +54,12 @@ pub(super) fn check(
     file: &Path,
     history: &History,
     is_only_file: bool,
-    args: &ValidatedArgs,
+    output: OutputFormat,
     out: &mut impl Write,
-) -> Result<(ExitStatus, VerdictKind), CommandError> {
+) -> Result<(ExitStatus, VerdictKind), CheckError> {
     if let Some(rules) = history.header.rules {
         let file = Some(file).filter(|_| !is_only_file);
-        return real_cluster::check(file, history, rules, args, out);
+        return real_cluster::check(file, history, rules, output, out);
     }
     let Judgement { verdict, staleness } = assess(history);
     let ops = history
@@ -80,7 +68,7 @@ pub(super) fn check(
         .filter(|event| matches!(event.what, HistoryEventKind::Invoke { .. }))
         .count();
     let header = &history.header;
-    match args.format {
+    match output {
         OutputFormat::Json => json_line(
             out,
             &HistoryVerdictJsonLine {

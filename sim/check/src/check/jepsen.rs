@@ -1,10 +1,9 @@
 //! Checks histories of other systems that were recorded by Jepsen.
 
-use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::commands::{CommandError, ExitStatus};
-use crate::cli::options::{JepsenOptions, OutputFormat};
-use crate::cli::output::{json_line, print_explanation};
-use gatehouse_clients::abbreviate::abbreviated;
+use crate::options::{JepsenOptions, OutputFormat};
+use crate::output::{json_line, print_explanation};
+use crate::{CheckError, ExitStatus};
+use gatehouse_judge::abbreviate::abbreviated;
 use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::VerdictSummary;
@@ -49,13 +48,13 @@ pub(super) fn check(
     file: &Path,
     recording: &JepsenHistory,
     options: &JepsenOptions,
-    args: &ValidatedArgs,
+    output: OutputFormat,
     out: &mut impl Write,
-) -> Result<(ExitStatus, VerdictKind), CommandError> {
+) -> Result<(ExitStatus, VerdictKind), CheckError> {
     let verdict = recording.judge();
     let (format, model) = (recording.format.name(), recording.model.name());
     let (file, ops) = (file.display().to_string(), recording.len());
-    match args.format {
+    match output {
         OutputFormat::Json => json_line(
             out,
             &JepsenVerdictJsonLine {

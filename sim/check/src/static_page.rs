@@ -3,7 +3,7 @@
 const TEMPLATE: &str = include_str!("static_page.html");
 
 /// Returns a page with `verdict` and `subtitle` in a green or red header, followed by the HTML in `body`.
-pub(super) fn page(has_passed: bool, verdict: &str, subtitle: &str, body: &str) -> String {
+pub fn page(has_passed: bool, verdict: &str, subtitle: &str, body: &str) -> String {
     let class = if has_passed { "good" } else { "bad" };
     let (verdict, subtitle) = (tag("h1", verdict), tag("p", subtitle));
     let body = format!("<header class=\"{class}\">{verdict}{subtitle}</header>\n{body}");
@@ -11,7 +11,7 @@ pub(super) fn page(has_passed: bool, verdict: &str, subtitle: &str, body: &str) 
 }
 
 /// Returns a heading and a table, or nothing if there are no rows.
-pub(super) fn table<const N: usize>(
+pub fn table<const N: usize>(
     heading: &str,
     head: [&str; N],
     rows: impl Iterator<Item = [String; N]>,
@@ -28,7 +28,7 @@ pub(super) fn table<const N: usize>(
 }
 
 /// Returns the element `name` with `text` as its escaped content.
-pub(super) fn tag(name: &str, text: &str) -> String {
+pub fn tag(name: &str, text: &str) -> String {
     format!(
         "<{name}>{}</{name}>",
         text.replace('&', "&amp;").replace('<', "&lt;")

@@ -1,9 +1,8 @@
 //! Checks a history that `gatehouse-live` recorded, by the rule set that its header names.
 
-use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::commands::{CommandError, ExitStatus};
-use crate::cli::options::OutputFormat;
-use crate::cli::output::{json_line, print_explanation};
+use crate::options::OutputFormat;
+use crate::output::{json_line, print_explanation};
+use crate::{CheckError, ExitStatus};
 use gatehouse_judge::live::{self, Report, RuleSet};
 use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::summary::VerdictSummary;
@@ -18,16 +17,16 @@ pub(super) fn check(
     file: Option<&Path>,
     history: &History,
     rules: RuleSet,
-    args: &ValidatedArgs,
+    output: OutputFormat,
     out: &mut impl Write,
-) -> Result<(ExitStatus, VerdictKind), CommandError> {
+) -> Result<(ExitStatus, VerdictKind), CheckError> {
     let report = live::check(history, rules);
     let (header, verdict) = (&history.header, &report.verdict);
     let events = history.events.iter();
     let ops = events
         .filter(|event| matches!(event.what, HistoryEventKind::Invoke { .. }))
         .count();
-    match args.format {
+    match output {
         // This JSON line includes every field of the JSON line that `check` prints for a simulated run.
         OutputFormat::Json => json_line(
             out,

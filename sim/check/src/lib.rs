@@ -1,0 +1,19 @@
+//! The commands of `gatehouse-check`, which `gatehouse-sim` has too. This library has no stable API.
+//!
+//! It must depend on neither the server nor the simulator, so that it builds quickly and without compiler flags.
+
+#![doc(hidden)]
+
+pub mod args;
+pub mod check;
+pub mod closed_stdout;
+mod error;
+mod exit_status;
+pub mod file_error;
+pub mod options;
+pub mod output;
+pub mod report;
+pub mod static_page;
+
+pub use error::CheckError;
+pub use exit_status::ExitStatus;

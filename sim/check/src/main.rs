@@ -1,0 +1,59 @@
+//! The program `gatehouse-check`: runs a command and returns its exit code.
+
+use clap::Parser as _;
+use gatehouse_check::args::CheckCommand;
+use gatehouse_check::check::{self, AnyHistory, find_histories, read_history};
+use gatehouse_check::report::report_jepsen;
+use gatehouse_check::{CheckError, ExitStatus, closed_stdout};
+use gatehouse_judge::abbreviate::abbreviated;
+use std::io::{self, Write};
+use std::process::ExitCode;
+
+const PROGRAM: &str = "gatehouse-check";
+
+fn main() -> ExitCode {
+    let exit = execute(CheckCommand::parse(), &mut io::stdout().lock()).unwrap_or_else(|error| {
+        if !matches!(&error, CheckError::Io(cause) if cause.kind() == io::ErrorKind::BrokenPipe) {
+            // A failed write to stderr cannot be reported.
+            let _ = writeln!(
+                io::stderr(),
+                "{PROGRAM}: {}",
+                abbreviated(&error.to_string())
+            );
+        }
+        ExitStatus::Usage
+    });
+    ExitCode::from(exit as u8)
+}
+
+fn execute(command: CheckCommand, out: &mut impl Write) -> Result<ExitStatus, CheckError> {
+    if closed_stdout::was_closed() {
+        return Err(CheckError::Usage(
+            "cannot print results: stdout is closed".to_owned(),
+        ));
+    }
+    match command {
+        CheckCommand::Check {
+            histories,
+            jepsen,
+            output,
+        } => check::execute(PROGRAM, &histories, &jepsen, &|_| None, output.format, out),
+        CheckCommand::Report {
+            history: path,
+            jepsen,
+            output,
+        } => {
+            let usage = |problem| CheckError::Usage(format!("{}: {problem}", path.display()));
+            let [file] = &find_histories(std::slice::from_ref(&path))?[..] else {
+                return Err(usage("the directory has several histories; name one"));
+            };
+            let AnyHistory::Jepsen(history) = read_history(file, &jepsen, &|_| None)? else {
+                return Err(usage(
+                    "use `gatehouse-sim report` for a history in Gatehouse's own format",
+                ));
+            };
+            report_jepsen(file, &history, output.format, out)?;
+            Ok(ExitStatus::Success)
+        }
+    }
+}
