@@ -5,11 +5,13 @@ use std::process::Command;
 
 /// Paths of the simulator's source code, relative to the workspace root. The recorded git commit gets the suffix
 /// `-dirty` only if one of these paths has uncommitted changes.
-const SOURCES: [&str; 12] = [
+const SOURCES: [&str; 14] = [
     ".cargo/config.toml",
     "Cargo.lock",
     "Cargo.toml",
     "sim/Cargo.toml",
+    "sim/check/Cargo.toml",
+    "sim/check/src",
     "sim/clients/Cargo.toml",
     "sim/clients/src",
     "sim/judge/Cargo.toml",

@@ -14,6 +14,7 @@ pub mod options;
 pub mod output;
 pub mod report;
 pub mod static_page;
+mod timeline;
 
 pub use error::CheckError;
 pub use exit_status::ExitStatus;

@@ -1,7 +1,8 @@
 //! Command-line options that `gatehouse-check` and `gatehouse-sim` share.
 
 use clap::ValueEnum;
-use gatehouse_judge::jepsen::DataModel;
+use gatehouse_judge::jepsen::{CheckOptions, DataModel};
+use std::time::Duration;
 
 /// Option for the output format.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -26,9 +27,32 @@ pub enum OutputFormat {
 pub struct JepsenOptions {
     #[arg(long, value_name = "M", help = model_help(), value_parser = parse_model)]
     pub(crate) model: Option<DataModel>,
-    /// Initial value of the registers in a Jepsen history, in EDN [default: nil]
+    /// Initial value of the registers or resources in a Jepsen history, in EDN [default: nil]
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     pub(crate) initial_value: Option<String>,
+    /// Lets decisions of the model auth be stale, by at most BOUND if given, such as 500ms. A read must still not return
+    /// what was written after its reader's access had ended
+    #[arg(long, value_name = "BOUND", num_args = 0..=1, require_equals = true, default_missing_value = UNBOUNDED, value_parser = parse_bound)]
+    pub(crate) allow_stale: Option<Duration>,
+}
+
+impl JepsenOptions {
+    pub(crate) fn check_options(&self) -> CheckOptions {
+        let mut options = CheckOptions::default();
+        options.model = self.model;
+        options.initial_value.clone_from(&self.initial_value);
+        options.staleness = self.allow_stale;
+        options
+    }
+}
+
+const UNBOUNDED: &str = "unbounded";
+
+fn parse_bound(text: &str) -> Result<Duration, humantime::DurationError> {
+    match text {
+        UNBOUNDED => Ok(Duration::MAX),
+        _ => humantime::parse_duration(text),
+    }
 }
 
 fn model_help() -> String {

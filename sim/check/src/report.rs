@@ -1,11 +1,11 @@
 //! The `report` command for a history in one of Jepsen's formats.
 
-use crate::CheckError;
 use crate::check::jepsen;
 use crate::file_error::with_path;
 use crate::options::OutputFormat;
 use crate::output::{json_line, print_explanation};
 use crate::static_page::{self, tag};
+use crate::{CheckError, timeline};
 use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::io::{self, Write};
@@ -49,12 +49,13 @@ fn write_jepsen_page(
     let (model, calls) = (history.model.name(), history.len());
     let subtitle = format!("{}: {calls} calls, checked as {model}", file.display());
     let sections = [details.to_owned(), verdict.explanation.join("\n")];
-    let body = String::from_iter(
-        sections
-            .iter()
-            .filter(|text| !text.is_empty())
-            .map(|text| tag("pre", text)),
-    );
+    let body = timeline::draw(history, &verdict.calls)
+        + &String::from_iter(
+            sections
+                .iter()
+                .filter(|text| !text.is_empty())
+                .map(|text| tag("pre", text)),
+        );
     let text = static_page::page(verdict.kind == VerdictKind::Ok, headline, &subtitle, &body);
     let page = file.with_added_extension("html");
     std::fs::write(&page, text).map_err(with_path(&page))?;

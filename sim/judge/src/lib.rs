@@ -66,6 +66,9 @@ pub mod verdict;
 pub mod linearizability;
 pub mod objects;
 
+// The model of authorisation in any system.
+mod auth;
+
 // Histories: types, file format, validation and formatting.
 pub mod history_file;
 mod operations;

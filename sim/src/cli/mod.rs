@@ -38,7 +38,11 @@ pub(crate) fn main() -> ExitCode {
     if let Some(written) =
         gatehouse::manual::generate_if_requested(<SimulatorArgs as clap::CommandFactory>::command())
     {
-        return written;
+        // The generator is part of the server, on which `gatehouse-check` must not depend.
+        let check = <gatehouse_check::args::CheckCommand as clap::CommandFactory>::command();
+        return gatehouse::manual::generate_if_requested(check)
+            .filter(|_| written == ExitCode::SUCCESS)
+            .unwrap_or(written);
     }
     let args = match SimulatorArgs::try_parse() {
         Ok(args) => args,

@@ -2,11 +2,10 @@
 
 use crate::cli::member_states::{self, MemberSummary};
 pub(crate) use gatehouse_check::output::{json_line, print_explanation};
-use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_clients::findings::{Triage, triage_all};
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::SimulatedEtcd;
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::run::{COMMIT, FinishedRun};
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -215,7 +215,7 @@ fn inline_paths(code: &str) -> Vec<RustPath> {
     paths.map(|path| names(path.trim_matches(':'))).collect()
 }
 
-const CRATES: [&str; 7] = [
+const CRATES: [&str; 8] = [
     "src",
     "live/src",
     "sim/src",

@@ -17,7 +17,8 @@ const JUDGE: &ModuleLayerTable = &[
     ("input_file", &[]),
     ("verdict", &[]),
     ("linearizability", &["random", "text", "verdict"]),
-    ("objects", &["linearizability", "text"]),
+    ("objects", &["linearizability", "text", "verdict"]),
+    ("auth", &["linearizability", "text", "verdict"]),
     ("record", &["text", "verdict"]),
     ("operations", &["record"]),
     ("validation", &["record", "dense_map", "operations", "text"]),
@@ -31,6 +32,7 @@ const JUDGE: &ModuleLayerTable = &[
     (
         "jepsen",
         &[
+            "auth",
             "history_file",
             "linearizability",
             "objects",

@@ -3,8 +3,9 @@
 use super::jepsen;
 use crate::CheckError;
 use crate::file_error::with_path;
+use gatehouse_judge::history_file::HistoryError;
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 /// Number of leading bytes that are read to detect a history's format.
@@ -54,6 +55,7 @@ pub fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CheckError> {
 
 fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CheckError> {
     let (mut found, mut folders) = (Vec::new(), vec![folder.to_owned()]);
+    let mut has_robustness_file = false;
     while let Some(folder) = folders.pop() {
         if let Some(history) = jepsen_history_in(&folder) {
             found.push(history);
@@ -67,10 +69,30 @@ fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CheckError> {
                 folders.push(path);
             } else if path.is_file() && is_history(&path) {
                 found.push(path);
+            } else {
+                has_robustness_file |= is_robustness_file(&path);
             }
         }
     }
+    if found.is_empty() && has_robustness_file {
+        return Err(robustness_error(folder).into());
+    }
     Ok(found)
+}
+
+/// Whether `path` is named like a client's file in a report of etcd's robustness suite.
+pub(super) fn is_robustness_file(path: &Path) -> bool {
+    let folder = path.parent().and_then(Path::file_name).unwrap_or_default();
+    folder.to_string_lossy().starts_with("client-")
+        && (path.ends_with("operations.json") || path.ends_with("watch.json"))
+}
+
+pub(super) fn robustness_error(path: &Path) -> HistoryError {
+    let what = "this is a report of etcd's robustness suite, and that format is not read; check it with etcd's own validators";
+    HistoryError::Io {
+        file: path.to_owned(),
+        cause: io::Error::new(io::ErrorKind::Unsupported, what),
+    }
 }
 
 /// Returns the history file in `folder` if `folder` is the output directory of one Jepsen run, and `None` otherwise.

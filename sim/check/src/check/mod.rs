@@ -108,9 +108,15 @@ pub fn read_history(
     let mut limited = (&input).take(FORMAT_PREFIX_BYTES);
     limited.read_to_end(&mut prefix).map_err(io_error)?;
     let is_native = native::matches_prefix(&prefix) && !jepsen::is_json(&prefix);
+    if is_native && files::is_robustness_file(file) {
+        return Err(files::robustness_error(file).into());
+    }
     let input = prefix.as_slice().chain(BufReader::new(input));
-    let (model, initial) = (options.model, options.initial_value.as_deref());
-    match (model, initial) {
+    let flag = options.initial_value.as_ref().map(|_| "--initial-value");
+    match (
+        options.model,
+        flag.or(options.allow_stale.map(|_| "--allow-stale")),
+    ) {
         (None, None) if is_native => Ok(AnyHistory::Native(Box::new(load_history_from(
             file,
             input,
@@ -119,12 +125,14 @@ pub fn read_history(
         (Some(_), _) if is_native && !prefix.is_empty() => {
             Err(native::model_not_allowed_error(file).into())
         }
-        (None, Some(_)) if is_native && !prefix.is_empty() => Err(CheckError::Usage(format!(
-            "{}: --initial-value applies only to Jepsen histories",
+        (None, Some(flag)) if is_native && !prefix.is_empty() => Err(CheckError::Usage(format!(
+            "{}: {flag} applies only to Jepsen histories",
             file.display()
         ))),
-        _ => Ok(AnyHistory::Jepsen(JepsenHistory::read_with_initial_value(
-            file, input, model, initial,
+        _ => Ok(AnyHistory::Jepsen(JepsenHistory::read_with_options(
+            file,
+            input,
+            &options.check_options(),
         )?)),
     }
 }

@@ -18,6 +18,8 @@ pub enum DataModel {
     Mutex,
     /// Several registers that are read and written in atomic transactions, such as `[[:r :x nil] [:w :y 1]]`.
     MultiRegister,
+    /// Users, roles, permissions and tokens, and the decisions that depend on them.
+    Auth,
 }
 
 impl DataModel {
@@ -28,6 +30,7 @@ impl DataModel {
         DataModel::KeyValue,
         DataModel::Mutex,
         DataModel::MultiRegister,
+        DataModel::Auth,
     ];
 
     /// Returns the name by which the command line selects this object type, such as `cas-register`.
@@ -38,6 +41,7 @@ impl DataModel {
             DataModel::KeyValue => "kv",
             DataModel::Mutex => "mutex",
             DataModel::MultiRegister => "multi-register",
+            DataModel::Auth => "auth",
         }
     }
 
@@ -49,6 +53,7 @@ impl DataModel {
             DataModel::KeyValue => &["get", "put", "append"],
             DataModel::Mutex => &["acquire", "release"],
             DataModel::MultiRegister => &["txn", "read", "write"],
+            DataModel::Auth => super::auth::FUNCTIONS,
         }
     }
 

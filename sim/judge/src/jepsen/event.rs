@@ -22,6 +22,8 @@ pub(super) struct JepsenEvent<'t> {
     pub(super) version: Option<u64>,
     /// The event's `:index` field, which is the event's position in the history that Jepsen recorded.
     pub(super) index: Option<u64>,
+    /// The event's `:time` field, in nanoseconds.
+    pub(super) time: Option<u64>,
     /// Keyword or number at the start of the event's `:error` field, such as `:net-timeout`.
     pub(super) error_code: Option<&'t str>,
 }
@@ -95,7 +97,9 @@ impl<'t> JepsenEvent<'t> {
             );
             return Err(JepsenParseError::new(at, what));
         };
-        const NAMES: [&str; 7] = ["process", "type", "f", "key", "value", "index", "error"];
+        const NAMES: [&str; 8] = [
+            "process", "type", "f", "key", "value", "index", "time", "error",
+        ];
         let mut fields = [const { None }; NAMES.len()];
         for (key, value) in pairs {
             let key_at = key.at;
@@ -108,7 +112,7 @@ impl<'t> JepsenEvent<'t> {
                 ));
             }
         }
-        let [process, stage, f, key, value, index, error] = fields;
+        let [process, stage, f, key, value, index, time, error] = fields;
         let missing = |name: &str| JepsenParseError::new(at, format!("the event has no `:{name}`"));
         let process = name(process.ok_or_else(|| missing("process"))?, "`:process`")?;
         if process == "nemesis" {
@@ -127,13 +131,15 @@ impl<'t> JepsenEvent<'t> {
             value,
             version: None,
             index,
+            time: time.and_then(|time| time.canonical().parse().ok()),
             error_code: error.and_then(|error| {
                 let first = match &error.kind {
                     EdnValue::List(forms) => forms.first()?,
                     _ => &error,
                 };
-                match first.kind {
-                    EdnValue::Word(word) => as_error_code(word),
+                match &first.kind {
+                    EdnValue::Word(word) => as_error_code(word).or_else(|| as_denial(word)),
+                    EdnValue::Text(text) => as_denial(text),
                     _ => None,
                 }
             }),
@@ -145,6 +151,14 @@ impl<'t> JepsenEvent<'t> {
 /// because an error message may hold private data.
 pub(super) fn as_error_code(word: &str) -> Option<&str> {
     (word.starts_with(':') || word.parse::<u32>().is_ok()).then_some(word)
+}
+
+/// Returns the error code of the model `auth` that `text` names. JSON has no keywords, so these codes may be strings.
+pub(super) fn as_denial(text: &str) -> Option<&'static str> {
+    let name = text.trim_start_matches(':');
+    [":denied", ":invalid-token"]
+        .into_iter()
+        .find(|code| code[1..] == *name)
 }
 
 /// Escapes a text and truncates it for use in an error message.

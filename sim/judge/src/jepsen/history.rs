@@ -3,7 +3,7 @@
 use super::calls::build_history;
 use super::data_model::DataModel;
 use super::error_codes::summarise_errors;
-use super::event::abbreviate;
+use super::event::{JepsenEvent, JepsenEventType, abbreviate};
 use super::format::HistoryFormat;
 use super::key_value::KeyValueEventDecoder;
 use super::keys::split_keys;
@@ -12,13 +12,17 @@ use super::mutex::MutexEventDecoder;
 use super::parse_error::JepsenParseError;
 use super::register::{RegisterEventDecoder, canonical_value, initial_value_hint};
 use super::versions::{self, VersionedRegisterEventDecoder};
+use crate::auth::{self, Auth};
 use crate::history_file::HistoryError;
-use crate::linearizability::{BUDGET, History, Model, NO_RESPONSES, check, check_briefly};
+use crate::linearizability::{
+    BUDGET, CallOutcome, History, Model, NO_RESPONSES, check, check_briefly, describe_call,
+};
 use crate::objects::{KeyValue, MultiRegister, Mutex, Register, VersionedRegister};
 use crate::verdict::{Verdict, VerdictKind};
 use std::io::Read;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::Path;
+use std::time::Duration;
 
 /// Maximum size of a Jepsen history file, in bytes. This is enough for about five million calls.
 const BYTES_MAX: u64 = 1 << 30;
@@ -31,10 +35,36 @@ pub struct JepsenHistory {
     /// The kind of data object that the history tests. It selects the model against which the history is checked.
     pub model: DataModel,
     calls: Box<dyn TypeErasedHistoryAndModel>,
+    len: usize,
     /// A line that lists the most frequent error codes in the history, if it has any.
     error_summary: Option<String>,
     /// A line that suggests an initial value other than `nil`, if the history seems to have one.
     initial_value_hint: Option<String>,
+}
+
+/// Options that select how a Jepsen history is checked.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct CheckOptions {
+    /// The model, or `None` to infer it from the calls.
+    pub model: Option<DataModel>,
+    /// Initial value of every register or resource, in EDN. The default is `nil`.
+    pub initial_value: Option<String>,
+    /// Time by which a decision of the model `auth` may be stale. `Duration::MAX` sets no bound, and `None` requires
+    /// linearizable decisions.
+    pub staleness: Option<Duration>,
+}
+
+/// A call and its extent in a history.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct CallSpan {
+    /// The client, the request and the response, as a verdict lists them.
+    pub description: String,
+    /// Line of the request, or its event number if events share lines.
+    pub sent: u64,
+    /// Line or event number of the response, if there is one.
+    pub returned: Option<u64>,
 }
 
 /// A history paired with the model that it is checked against. The trait hides the model's type, so that
@@ -42,23 +72,62 @@ pub struct JepsenHistory {
 trait TypeErasedHistoryAndModel: Send + Sync + UnwindSafe + RefUnwindSafe {
     fn check(&self) -> Verdict;
     fn check_briefly(&self) -> VerdictKind;
-    fn count(&self) -> usize;
+    fn span(&self, sent: u64) -> Option<CallSpan>;
 }
 
-impl<M: Model> TypeErasedHistoryAndModel for (M, History<M>)
+struct HistoryAndModel<M: Model> {
+    model: M,
+    history: History<M>,
+    /// The model's replacement for the generic [`check`].
+    own_check: Option<CheckFunction<M>>,
+}
+
+type CheckFunction<M> = fn(&M, &History<M>) -> Verdict;
+
+fn erase<M: Model + 'static>(
+    model: M,
+    history: History<M>,
+    own_check: Option<CheckFunction<M>>,
+) -> Box<dyn TypeErasedHistoryAndModel>
+where
+    HistoryAndModel<M>: TypeErasedHistoryAndModel,
+{
+    Box::new(HistoryAndModel {
+        model,
+        history,
+        own_check,
+    })
+}
+
+impl<M: Model> TypeErasedHistoryAndModel for HistoryAndModel<M>
 where
     Self: Send + Sync + UnwindSafe + RefUnwindSafe,
 {
     fn check(&self) -> Verdict {
-        check(&self.0, &self.1)
+        self.own_check.unwrap_or(check)(&self.model, &self.history)
     }
 
     fn check_briefly(&self) -> VerdictKind {
-        check_briefly(&self.0, &self.1, BUDGET)
+        match self.own_check {
+            Some(check) => check(&self.model, &self.history).kind,
+            None => check_briefly(&self.model, &self.history, BUDGET),
+        }
     }
 
-    fn count(&self) -> usize {
-        self.1.len()
+    fn span(&self, sent: u64) -> Option<CallSpan> {
+        let call = self
+            .history
+            .calls
+            .iter()
+            .find(|call| call.sent_position == sent)?;
+        Some(CallSpan {
+            description: describe_call(&self.model, &self.history, call),
+            sent,
+            returned: match call.end {
+                CallOutcome::Answered { position, .. } => Some(position),
+                CallOutcome::Unknown | CallOutcome::Withdrawn => None,
+            },
+        })
     }
 }
 
@@ -81,12 +150,29 @@ impl JepsenHistory {
     /// EDN, such as `0` or `"none"`.
     ///
     /// # Errors
-    /// Also returns an error if `initial` is not one EDN value, or the model is not `register` or `cas-register`.
+    /// Also returns an error if `initial` is not one EDN value, or the model is `kv` or `mutex`.
     pub fn read_with_initial_value(
         file: &Path,
         input: impl Read,
         model: Option<DataModel>,
         initial: Option<&str>,
+    ) -> Result<JepsenHistory, HistoryError> {
+        let options = CheckOptions {
+            model,
+            initial_value: initial.map(str::to_owned),
+            staleness: None,
+        };
+        JepsenHistory::read_with_options(file, input, &options)
+    }
+
+    /// Like [`JepsenHistory::read`], with all options.
+    ///
+    /// # Errors
+    /// Also returns an error if an option does not apply to the model.
+    pub fn read_with_options(
+        file: &Path,
+        input: impl Read,
+        options: &CheckOptions,
     ) -> Result<JepsenHistory, HistoryError> {
         let mut bytes = Vec::new();
         let read = input.take(BYTES_MAX + 1).read_to_end(&mut bytes);
@@ -101,7 +187,7 @@ impl JepsenHistory {
         let text = decode_utf8(file, bytes)?;
         // Some programs write a byte order mark.
         let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
-        parse(text, model, initial).map_err(|error| error.in_file(file, text))
+        parse(text, options).map_err(|error| error.in_file(file, text))
     }
 
     /// Checks the history for linearizability.
@@ -121,9 +207,14 @@ impl JepsenHistory {
         self.calls.check_briefly()
     }
 
+    /// Returns the call that has the given number in [`Verdict::calls`].
+    pub fn call(&self, number: u64) -> Option<CallSpan> {
+        self.calls.span(number)
+    }
+
     /// Returns the number of calls.
     pub fn len(&self) -> usize {
-        self.calls.count()
+        self.len
     }
 
     /// Returns whether the history has no calls.
@@ -144,11 +235,7 @@ fn decode_utf8(file: &Path, bytes: Vec<u8>) -> Result<String, HistoryError> {
     })
 }
 
-fn parse(
-    text: &str,
-    model: Option<DataModel>,
-    initial: Option<&str>,
-) -> Result<JepsenHistory, JepsenParseError> {
+fn parse(text: &str, options: &CheckOptions) -> Result<JepsenHistory, JepsenParseError> {
     if text.trim().is_empty() {
         return Err(JepsenParseError::new(0, "the file is empty"));
     }
@@ -157,11 +244,16 @@ fn parse(
         JepsenParseError::new(0, what)
     })?;
     let mut events = format.events(text)?;
-    let model = model.unwrap_or_else(|| DataModel::guess(&events));
+    let initial = options.initial_value.as_deref();
+    let model = options.model.unwrap_or_else(|| DataModel::guess(&events));
     model.check_supports(&events)?;
+    if options.staleness.is_some() && model != DataModel::Auth {
+        let what = "only the model auth allows stale decisions";
+        return Err(JepsenParseError::new(0, what));
+    }
     let mut has_versions = false;
     // A transaction with two operations would be mistaken for a pair of a key and a value.
-    if model != DataModel::MultiRegister {
+    if !matches!(model, DataModel::MultiRegister | DataModel::Auth) {
         // If values have both a key and a version, the key comes first.
         has_versions = versions::split_versions(&mut events);
         if !has_versions {
@@ -174,28 +266,38 @@ fn parse(
     let calls: Box<dyn TypeErasedHistoryAndModel> = match model {
         DataModel::Register | DataModel::CasRegister if has_versions => {
             let decoder = VersionedRegisterEventDecoder(registers);
-            Box::new((
-                VersionedRegister { register },
-                build_history(text, &events, &decoder)?,
-            ))
+            let history = build_history(text, &events, &decoder)?;
+            erase(VersionedRegister { register }, history, None)
         }
         DataModel::Register | DataModel::CasRegister => {
-            Box::new((register, build_history(text, &events, &registers)?))
+            erase(register, build_history(text, &events, &registers)?, None)
         }
-        DataModel::KeyValue => Box::new((
-            KeyValue,
-            build_history(text, &events, &KeyValueEventDecoder::of(&events))?,
-        )),
-        DataModel::Mutex => Box::new((Mutex, build_history(text, &events, &MutexEventDecoder)?)),
-        DataModel::MultiRegister => Box::new((
-            MultiRegister,
-            build_history(text, &events, &MultiRegisterEventDecoder)?,
-        )),
+        DataModel::KeyValue => {
+            let history = build_history(text, &events, &KeyValueEventDecoder::of(&events))?;
+            erase(KeyValue, history, None)
+        }
+        DataModel::Mutex => {
+            let history = build_history(text, &events, &MutexEventDecoder)?;
+            erase(Mutex, history, Some(Mutex::check))
+        }
+        DataModel::MultiRegister => {
+            let history = build_history(text, &events, &MultiRegisterEventDecoder)?;
+            let Register { initial } = register;
+            let model = MultiRegister { initial };
+            erase(model, history, Some(MultiRegister::check))
+        }
+        DataModel::Auth => {
+            let history = super::auth::build(text, &events, options.staleness)?;
+            let model = Auth::new(register.initial, options.staleness.is_some());
+            erase(model, history, Some(auth::check))
+        }
     };
+    let is_request = |event: &&JepsenEvent<'_>| event.stage == JepsenEventType::Invoke;
     Ok(JepsenHistory {
         format,
         model,
         calls,
+        len: events.iter().filter(is_request).count(),
         error_summary: summarise_errors(&events),
         initial_value_hint: initial_value_hint(&events)
             .filter(|_| initial.is_none() && is_register(model)),
@@ -210,11 +312,8 @@ fn initial_register(model: DataModel, initial: Option<&str>) -> Result<Register,
     let Some(text) = initial else {
         return Ok(Register::default());
     };
-    if !is_register(model) {
-        let what = format!(
-            "the model {} takes no initial value, only register and cas-register do",
-            model.name()
-        );
+    if matches!(model, DataModel::KeyValue | DataModel::Mutex) {
+        let what = format!("the model {} takes no initial value", model.name());
         return Err(JepsenParseError::new(0, what));
     }
     let initial = canonical_value(text).ok_or_else(|| {

@@ -2,7 +2,7 @@
 //! between the words, and its log, in which a prefix such as `INFO  jepsen.util - ` precedes the same text.
 
 use super::edn::EdnReader;
-use super::event::{JepsenEvent, JepsenEventType, abbreviate, as_error_code, name};
+use super::event::{JepsenEvent, JepsenEventType, abbreviate, as_denial, as_error_code, name};
 use super::parse_error::JepsenParseError;
 use std::ops::Range;
 
@@ -124,6 +124,8 @@ fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>,
         value,
         version: None,
         index: None,
-        error_code: error_code.and_then(as_error_code),
+        time: None,
+        error_code: error_code
+            .and_then(|word| as_error_code(word).or_else(|| as_denial(word.trim_matches('"')))),
     }))
 }

@@ -14,6 +14,7 @@
 //! # Ok::<(), gatehouse_judge::history_file::HistoryError>(())
 //! ```
 
+mod auth;
 mod calls;
 mod data_model;
 mod edn;
@@ -35,6 +36,6 @@ mod tests;
 
 pub use data_model::DataModel;
 pub use format::HistoryFormat;
-pub use history::JepsenHistory;
+pub use history::{CallSpan, CheckOptions, JepsenHistory};
 
 pub use crate::deprecated::jepsen::*;

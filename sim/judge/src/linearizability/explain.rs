@@ -3,11 +3,12 @@
 
 use super::budget::Budget;
 use super::history::{CallOutcome, History, RecordedCall};
-use super::minimise::{Counterexample, minimise};
+use super::minimise::{Counterexample, Minimiser};
 use super::model::Model;
 use super::partition::HistoryPartition;
 use super::search::{HistoryPartitionSearch, HistoryPartitionSearchResult, REJECTING_STATES_MAX};
 use crate::verdict::Verdict;
+use std::collections::BTreeSet;
 
 /// Maximum number of calls that the explanation of a violation lists. Each call takes one line.
 const LISTED_MAX: usize = 40;
@@ -20,7 +21,7 @@ pub(super) fn explain<M: Model>(
     part: &HistoryPartition<'_, M>,
     blocked: usize,
     budget: Budget,
-    minimiser_steps: u64,
+    minimiser: Minimiser<'_>,
 ) -> Verdict {
     let id = part.calls[blocked].id;
     let call = &history.calls[id];
@@ -38,19 +39,42 @@ pub(super) fn explain<M: Model>(
     };
     let ids = part.calls.iter().map(|entry| entry.id);
     let ids: Vec<usize> = ids.filter(|id| history.calls[*id].sent < end).collect();
-    let counterexample = minimise(model, history, &ids, id, minimiser_steps);
+    let counterexample = minimiser(&ids, id);
     let of_part = part.name_suffix(model);
     let sentence = format!(
         "no order of the calls{of_part} explains the responses: {}",
         describe_blocked_call(&describe_call(model, history, call), &states_seen)
     );
+    violation(model, history, "LIN", sentence, &counterexample)
+}
+
+/// Returns a violation of `property` whose explanation lists the calls `ids`.
+pub(crate) fn violation_of_calls<M: Model>(
+    model: &M,
+    history: &History<M>,
+    property: &str,
+    sentence: String,
+    ids: &BTreeSet<usize>,
+) -> Verdict {
+    let (ids, is_minimal) = (ids.iter().copied().collect(), false);
+    let counterexample = Counterexample { ids, is_minimal };
+    violation(model, history, property, sentence, &counterexample)
+}
+
+fn violation<M: Model>(
+    model: &M,
+    history: &History<M>,
+    property: &str,
+    sentence: String,
+    counterexample: &Counterexample,
+) -> Verdict {
     let calls = counterexample
         .ids
         .iter()
         .map(|id| history.calls[*id].sent_position);
     Verdict {
-        explanation: list_counterexample(model, history, &counterexample),
-        ..Verdict::violation("LIN", sentence, calls.collect())
+        explanation: list_counterexample(model, history, counterexample),
+        ..Verdict::violation(property, sentence, calls.collect())
     }
 }
 
@@ -96,7 +120,11 @@ fn list_counterexample<M: Model>(
 }
 
 /// Describes a call with its client and position, such as `client 2: read 3 (lines 3 to 6)`.
-fn describe_call<M: Model>(model: &M, history: &History<M>, call: &RecordedCall<M>) -> String {
+pub(crate) fn describe_call<M: Model>(
+    model: &M,
+    history: &History<M>,
+    call: &RecordedCall<M>,
+) -> String {
     let (unit, sent) = (history.unit, call.sent_position);
     let (answer, positions) = match &call.end {
         // If positions are call numbers, the request and the response have the same position.

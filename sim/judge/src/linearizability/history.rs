@@ -6,7 +6,7 @@ use crate::text::Text;
 /// A history of calls and their responses. The history has no timestamps. Instead, the order in which the program calls
 /// [`invoke`](History::invoke) and [`answer`](History::answer) defines the real-time order of the events.
 pub struct History<M: Model> {
-    pub(super) calls: Vec<RecordedCall<M>>,
+    pub(crate) calls: Vec<RecordedCall<M>>,
     /// Word that messages use for the position of an event, such as `event` or `line`.
     pub(super) unit: &'static str,
     /// Number of events recorded so far.
@@ -23,17 +23,62 @@ pub struct History<M: Model> {
 pub struct PendingCallHandle(usize);
 
 /// A call and its outcome, as stored in a history.
-pub(super) struct RecordedCall<M: Model> {
-    pub(super) client: Text,
-    pub(super) call: M::Call,
+pub(crate) struct RecordedCall<M: Model> {
+    pub(crate) client: Text,
+    pub(crate) call: M::Call,
     /// Index of the call's invocation among the history's events, counted from 0. This index is internal. Verdicts show
     /// the field `sent_position` instead.
-    pub(super) sent: usize,
-    pub(super) sent_position: u64,
-    pub(super) end: CallOutcome<M::Answer>,
+    pub(crate) sent: usize,
+    pub(crate) sent_position: u64,
+    pub(crate) end: CallOutcome<M::Answer>,
 }
 
-pub(super) enum CallOutcome<A> {
+impl<M: Model> RecordedCall<M> {
+    pub(crate) fn answer(&self) -> Option<&M::Answer> {
+        match &self.end {
+            CallOutcome::Answered { answer, .. } => Some(answer),
+            CallOutcome::Unknown | CallOutcome::Withdrawn => None,
+        }
+    }
+
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        matches!(self.end, CallOutcome::Withdrawn)
+    }
+
+    pub(crate) fn interval(&self) -> Interval {
+        let returned = match self.end {
+            CallOutcome::Answered { event, .. } => event,
+            CallOutcome::Unknown | CallOutcome::Withdrawn => NEVER,
+        };
+        Interval {
+            sent: self.sent,
+            returned,
+        }
+    }
+}
+
+/// Event index of a response that never came.
+pub(crate) const NEVER: usize = u32::MAX as usize;
+
+/// The indices of the events between which a call takes effect.
+#[derive(Clone, Copy)]
+pub(crate) struct Interval {
+    pub(crate) sent: usize,
+    pub(crate) returned: usize,
+}
+
+impl Interval {
+    pub(crate) fn precedes(self, other: Interval) -> bool {
+        self.returned < other.sent
+    }
+
+    pub(crate) fn is_open(self) -> bool {
+        self.returned == NEVER
+    }
+}
+
+#[derive(Clone)]
+pub(crate) enum CallOutcome<A> {
     /// The call has no response, so it may or may not have taken effect.
     Unknown,
     /// The call returned the response `answer`. `event` is the index of the response among the history's events.

@@ -36,6 +36,9 @@ pub(super) struct Counterexample {
     pub(super) is_minimal: bool,
 }
 
+/// A function that takes the arguments `ids` and `blocked` of [`minimise`].
+pub(super) type Minimiser<'m> = &'m dyn Fn(&[usize], usize) -> Counterexample;
+
 /// Finds a small counterexample: a subset of the calls `ids` that cannot be linearized.
 ///
 /// The caller must already know that the calls `ids` cannot be linearized. `blocked` must be the call that the search

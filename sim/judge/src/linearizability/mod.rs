@@ -16,6 +16,7 @@ mod list;
 mod minimise;
 mod model;
 mod partition;
+mod repair;
 mod schedule;
 mod search;
 mod undecided;
@@ -25,14 +26,19 @@ mod tests;
 
 pub use crate::deprecated::linearizability_aliases::*;
 pub use budget::Budget;
+pub(crate) use explain::{describe_call, violation_of_calls};
+pub(crate) use history::{CallOutcome, NEVER, RecordedCall};
 pub use history::{History, PendingCallHandle};
 pub(crate) use list::UndoableLinkedList;
 pub use model::Model;
-pub(crate) use undecided::NO_RESPONSES;
+pub(crate) use repair::{
+    Condition, Conflict, Constraint, ConstraintOutcome, Variables, check_constraints,
+};
+pub(crate) use undecided::{NO_RESPONSES, OVER_BUDGET, undecided};
 
 use crate::verdict::{Verdict, VerdictKind};
 use explain::explain;
-use minimise::{STEPS_MAX, find_impossible_response};
+use minimise::{Counterexample, Minimiser, STEPS_MAX, find_impossible_response, minimise};
 use partition::{HistoryPartition, group_by_part};
 use schedule::{NonLinearizablePartition, search_in_rounds};
 
@@ -53,7 +59,9 @@ pub fn check<M: Model>(model: &M, history: &History<M>) -> Verdict {
 
 /// Checks a history like [`check`], but with the given limits on search steps and memory.
 pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -> Verdict {
-    check_and_explain(model, history, budget, STEPS_MAX)
+    check_and_explain(model, history, budget, &|ids, blocked| {
+        minimise(model, history, ids, blocked, STEPS_MAX)
+    })
 }
 
 /// Checks a history like [`check`], but spends at most `minimiser_steps` search steps on minimising a counterexample.
@@ -62,14 +70,37 @@ pub(crate) fn check_with_minimiser_limit<M: Model>(
     history: &History<M>,
     minimiser_steps: u64,
 ) -> Verdict {
-    check_and_explain(model, history, BUDGET, minimiser_steps)
+    check_and_explain(model, history, BUDGET, &|ids, blocked| {
+        minimise(model, history, ids, blocked, minimiser_steps)
+    })
+}
+
+/// Checks a history like [`check`], but lists the calls that `select` returns as the counterexample, if it returns any.
+/// It gets the call that has no place in the order, after the calls of its partition that were sent before it returned.
+pub(crate) fn check_with_counterexample<M: Model>(
+    model: &M,
+    history: &History<M>,
+    select: impl Fn(&[usize], usize) -> Option<Vec<usize>>,
+) -> Verdict {
+    check_and_explain(
+        model,
+        history,
+        BUDGET,
+        &|ids, blocked| match select(ids, blocked) {
+            Some(ids) => Counterexample {
+                ids,
+                is_minimal: false,
+            },
+            None => minimise(model, history, ids, blocked, STEPS_MAX),
+        },
+    )
 }
 
 fn check_and_explain<M: Model>(
     model: &M,
     history: &History<M>,
     budget: Budget,
-    minimiser_steps: u64,
+    minimiser: Minimiser<'_>,
 ) -> Verdict {
     let parts = partitions(model, history);
     match search_partitions(model, history, &parts, budget) {
@@ -83,7 +114,7 @@ fn check_and_explain<M: Model>(
                 &part,
                 blocked.unwrap_or_default(),
                 budget,
-                minimiser_steps,
+                minimiser,
             )
         }
         LinearizabilityOutcome::NotLinearizable(found) => explain(
@@ -92,7 +123,7 @@ fn check_and_explain<M: Model>(
             found.part,
             found.blocked,
             found.budget,
-            minimiser_steps,
+            minimiser,
         ),
         LinearizabilityOutcome::NoResponses => undecided::no_responses(history),
         LinearizabilityOutcome::OverBudget(left) => {

@@ -9,7 +9,7 @@ use crate::verdict::{Verdict, VerdictKind};
 pub(crate) const NO_RESPONSES: &str = "history";
 
 /// Value of `Verdict::property` if a history is undecided because the search exhausted its budget.
-const OVER_BUDGET: &str = "search";
+pub(crate) const OVER_BUDGET: &str = "search";
 
 /// Returns the verdict for a history in which every call either failed without effect or has an unknown outcome.
 pub(super) fn no_responses<M: Model>(history: &History<M>) -> Verdict {
@@ -61,7 +61,7 @@ pub(super) fn over_budget<M: Model>(
     undecided(OVER_BUDGET, sentence, explanation)
 }
 
-fn undecided(cause: &str, sentence: String, explanation: Vec<String>) -> Verdict {
+pub(crate) fn undecided(cause: &str, sentence: String, explanation: Vec<String>) -> Verdict {
     Verdict {
         kind: VerdictKind::Undecided,
         property: Some(cause.to_owned()),

@@ -1,0 +1,93 @@
+//! The search for objects that consist of many variables and cannot be partitioned, such as permissions.
+//!
+//! The depth-first and the beam search enumerate whole states, so their work multiplies with each variable whose value
+//! is in doubt. This search knows which variables each call uses, and reorders only the calls that matter to a wrong
+//! response. The [`Model`] remains the specification: an order is accepted only after the model has replayed it.
+
+mod constraint;
+mod order;
+mod search;
+mod values;
+
+pub(crate) use constraint::{Condition, Constraint, Variables};
+pub(crate) use search::Conflict;
+
+use super::budget::Budget;
+use super::history::{History, RecordedCall};
+use super::model::Model;
+use search::{RepairOutcome, RepairSearch};
+use std::collections::BTreeMap;
+use values::IndexedCalls;
+
+/// Steps and states that are added to the budget for each call, so that length alone never exhausts it.
+const BUDGET_PER_CALL: Budget = Budget {
+    steps: 500,
+    states: 10,
+};
+
+pub(crate) enum ConstraintOutcome {
+    Linearizable,
+    NotLinearizable(Conflict),
+    Undecided,
+}
+
+/// Searches for a linearization of `history`. `constraints` must describe each call as `model` executes it, with
+/// variables below `variables`.
+pub(crate) fn check_constraints<M: Model>(
+    model: &M,
+    history: &History<M>,
+    constraints: &[Constraint],
+    variables: usize,
+    budget: Budget,
+) -> ConstraintOutcome {
+    let budget = Budget {
+        steps: budget.steps + BUDGET_PER_CALL.steps * history.len() as u64,
+        states: budget.states + BUDGET_PER_CALL.states * history.len(),
+    };
+    let intervals = history.calls.iter().map(RecordedCall::interval).collect();
+    let calls = IndexedCalls::new(intervals, constraints, variables);
+    let outcome = RepairSearch::new(&calls, &vec![false; history.len()]).run(budget);
+    match outcome {
+        RepairOutcome::Ordered(order) if is_linearization(model, history, &order) => {
+            ConstraintOutcome::Linearizable
+        }
+        RepairOutcome::Impossible(conflict) => {
+            ConstraintOutcome::NotLinearizable(minimise(&calls, conflict, budget))
+        }
+        RepairOutcome::Ordered(_) | RepairOutcome::OverBudget => ConstraintOutcome::Undecided,
+    }
+}
+
+fn is_linearization<M: Model>(model: &M, history: &History<M>, order: &[usize]) -> bool {
+    let (mut states, mut last_sent) = (BTreeMap::new(), 0);
+    order.iter().map(|id| &history.calls[*id]).all(|call| {
+        last_sent = last_sent.max(call.sent);
+        let state = states
+            .entry(model.part(&call.call))
+            .or_insert_with(|| model.begin());
+        let Some(after) = model.step(state, &call.call, call.answer()) else {
+            return false;
+        };
+        *state = after;
+        last_sent <= call.interval().returned
+    })
+}
+
+/// Removes every call from `conflict` without which the others still conflict, as far as the budget allows.
+fn minimise(calls: &IndexedCalls<'_>, mut conflict: Conflict, mut budget: Budget) -> Conflict {
+    for removed in conflict.calls.clone() {
+        if budget.steps == 0 || !conflict.calls.contains(&removed) {
+            continue;
+        }
+        let mut is_ignored = vec![true; calls.intervals.len()];
+        for &call in &conflict.calls {
+            is_ignored[call] = call == removed;
+        }
+        let mut search = RepairSearch::new(calls, &is_ignored);
+        if let RepairOutcome::Impossible(smaller) = search.run(budget) {
+            conflict = smaller;
+        }
+        budget.steps = budget.steps.saturating_sub(search.steps());
+    }
+    conflict
+}
