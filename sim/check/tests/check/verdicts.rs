@@ -1,0 +1,78 @@
+//! Tests of the properties and the calls that verdicts name.
+
+use crate::{sequential, verdict};
+use gatehouse_judge::verdict::VerdictKind;
+use std::time::Duration;
+
+const GRANT: &str = "grant {:user a :action read :prefix k}";
+const REVOKE: &str = "revoke {:user a :action read :prefix k}";
+const READ: &str = "read {:user a :resource k1}";
+const DENIED: &str = "read {:user a :resource k1} :denied";
+const PASSWORD: &str = "set-password {:user a :password p1}";
+const CHANGE: &str = "set-password {:user a :password p2}";
+const LOGIN: &str = "login {:user a :password p1 :token t}";
+const USE: &str = "read {:token t :resource k1}";
+const REJECTED: &str = "read {:token t :resource k1} :invalid-token";
+const WRITER: &str = "grant {:user b :action write :resource k1}";
+const WRITE: &str = "write {:user b :resource k1 :value 1}";
+const READ_1: &str = "read {:user a :resource k1 :value 1}";
+
+/// Returns the verdict with the indices of its calls.
+fn outline(calls: &[&str], staleness: Option<Duration>) -> String {
+    let verdict = verdict(&sequential(calls), staleness);
+    let calls = Vec::from_iter(verdict.calls.iter().map(|line| line / 2));
+    format!("{} {calls:?}", verdict.property.as_deref().unwrap_or("ok"))
+}
+
+#[test]
+fn verdict_names_the_race_and_the_fewest_calls() {
+    let cases: &[(&[&str], &str)] = &[
+        (&[GRANT, READ, REVOKE, DENIED], "ok []"),
+        (&[GRANT, READ], "history []"),
+        (&[REVOKE, DENIED], "history []"),
+        (&[GRANT, REVOKE, GRANT, READ, REVOKE, READ], "P2 [4, 5]"),
+        (&[GRANT, "delete-user {:user a}", READ], "P2 [1, 2]"),
+        (&[GRANT, REVOKE, GRANT, READ, DENIED], "P3 [2, 4]"),
+        (&[PASSWORD, CHANGE, LOGIN], "P5 [1, 2]"),
+        (&[GRANT, PASSWORD, LOGIN, CHANGE, USE], "P6 [2, 3, 4]"),
+        (&[GRANT, PASSWORD, LOGIN, REJECTED], "P7 [2, 3]"),
+        (&[WRITER, READ], "P14 [1]"),
+        (&[GRANT, READ_1], "LIN [1]"),
+    ];
+    for (calls, expected) in cases {
+        assert_eq!(outline(calls, None), *expected, "{calls:?}");
+    }
+}
+
+#[test]
+fn stale_read_may_return_only_what_was_written_before_the_revocation() {
+    let stale = |calls: &[&str]| outline(calls, Some(Duration::MAX));
+    assert_eq!(
+        stale(&[WRITER, GRANT, WRITE, REVOKE, READ_1, DENIED]),
+        "ok []"
+    );
+    assert_eq!(
+        stale(&[WRITER, GRANT, REVOKE, WRITE, READ_1]),
+        "P12 [2, 3, 4]"
+    );
+}
+
+#[test]
+fn counterexample_for_a_mutex_omits_earlier_rounds() {
+    let mut calls = ["acquire nil", "release nil"].repeat(30);
+    calls.extend(["acquire nil"; 2]);
+    assert_eq!(outline(&calls, None), "LIN [60, 61]");
+}
+
+#[test]
+fn transactions_are_decided_despite_many_timeouts() {
+    let mut text = String::from_iter(
+        (10..50).map(|lost| format!("{lost} :invoke :txn [[:w {lost} 1] [:w :x {lost}]]\n")),
+    );
+    // Only the last read shows that the write which was sent first took effect second.
+    text += "1 :invoke :txn [[:w :y 1]]\n2 :invoke :txn [[:w :y 2]]\n1 :ok :txn [[:w :y 1]]\n2 :ok :txn [[:w :y 2]]\n";
+    text += &sequential(&["txn [[:r :y 1]]"]);
+    assert_eq!(verdict(&text, None).kind, VerdictKind::Ok);
+    text += &sequential(&["txn [[:r :y 2]]"]);
+    assert_eq!(verdict(&text, None).kind, VerdictKind::Violation);
+}
