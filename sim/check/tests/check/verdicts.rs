@@ -58,6 +58,15 @@ fn stale_read_may_return_only_what_was_written_before_the_revocation() {
 }
 
 #[test]
+fn timed_out_revocation_may_take_effect_much_later_but_only_once() {
+    let mut text = format!("1 :invoke :{REVOKE}\n") + &sequential(&[GRANT, READ].repeat(200));
+    text += &sequential(&[DENIED]);
+    assert_eq!(verdict(&text, None).kind, VerdictKind::Ok);
+    text += &sequential(&[GRANT, DENIED]);
+    assert_eq!(verdict(&text, None).property.as_deref(), Some("P3"));
+}
+
+#[test]
 fn counterexample_for_a_mutex_omits_earlier_rounds() {
     let mut calls = ["acquire nil", "release nil"].repeat(30);
     calls.extend(["acquire nil"; 2]);

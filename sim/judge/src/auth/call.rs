@@ -46,9 +46,10 @@ pub(crate) enum Grantee {
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Permission {
+    /// The first field, so that prefixes are sorted last.
+    pub(crate) is_prefix: bool,
     pub(crate) action: Text,
     pub(crate) resource: Text,
-    pub(crate) is_prefix: bool,
 }
 
 #[derive(Clone, PartialEq)]

@@ -86,11 +86,13 @@ fn invalidations(history: &History<Auth>) -> BTreeSet<(usize, &Text)> {
     pairs
 }
 
+type Grants<'h> = BTreeSet<(&'h Grantee, &'h Permission)>;
+
 struct Translator<'h> {
     model: &'h Auth,
     variables: Variables<Variable<'h>>,
-    /// All grants of the history, by resource or prefix.
-    grants: BTreeMap<&'h str, BTreeSet<(&'h Grantee, &'h Permission)>>,
+    /// All grants of the history, by resource or prefix and by user. Grants to roles have no user.
+    grants: BTreeMap<(&'h str, Option<&'h Text>), Grants<'h>>,
     /// All roles and direct grants that each user gets in the history.
     rights: BTreeMap<&'h Text, BTreeSet<Variable<'h>>>,
     logins: BTreeMap<&'h Text, &'h Credentials>,
@@ -103,9 +105,13 @@ impl<'h> Translator<'h> {
         self.logins.extend(issued_token(call));
         match &call.call.operation {
             AuthOperation::Grant(grantee, permission) => {
-                let grants = self.grants.entry(&permission.resource).or_default();
+                let user = match grantee {
+                    Grantee::User(user) => Some(user),
+                    Grantee::Role(_) => None,
+                };
+                let grants = self.grants.entry((&permission.resource, user)).or_default();
                 grants.insert((grantee, permission));
-                if let Grantee::User(user) = grantee {
+                if let Some(user) = user {
                     let rights = self.rights.entry(user).or_default();
                     rights.insert(Variable::Granted(grantee, permission));
                 }
@@ -235,7 +241,8 @@ impl<'h> Translator<'h> {
         }
         let prefixes = (0..=wanted.resource.len()).filter_map(|end| wanted.resource.get(..end));
         let grants = prefixes
-            .filter_map(|prefix| self.grants.get(prefix))
+            .flat_map(|prefix| [(prefix, Some(user)), (prefix, None)])
+            .filter_map(|key| self.grants.get(&key))
             .flatten();
         let covering = grants
             .filter(|(_, held)| *held == wanted || held.is_prefix && held.action == wanted.action);

@@ -204,11 +204,16 @@ impl AuthState {
         let roles = self.account(user).roles.into_iter().map(Grantee::Role);
         let grantees = roles.chain([Grantee::User(user.clone())]);
         let is_covering_prefix = |held: &Permission| {
-            held.is_prefix
-                && held.action == wanted.action
-                && wanted.resource.starts_with(held.resource.as_str())
+            held.action == wanted.action && wanted.resource.starts_with(held.resource.as_str())
         };
         let mut held = grantees.filter_map(|grantee| self.grants.get(&grantee));
-        held.any(|held| held.contains(wanted) || held.iter().any(is_covering_prefix))
+        held.any(|held| {
+            held.contains(wanted)
+                || held
+                    .iter()
+                    .rev()
+                    .take_while(|held| held.is_prefix)
+                    .any(is_covering_prefix)
+        })
     }
 }

@@ -46,6 +46,9 @@ pub(super) fn verdict(
             AuthOperation::Revoke(..)
                 | AuthOperation::TakeRole { .. }
                 | AuthOperation::DeleteUser(_)
+                | AuthOperation::Logout(_)
+                | AuthOperation::SetPassword(_)
+                | AuthOperation::CreateUser(_)
         )
     });
     let (property, race) = name(culprit, &wrong, has_removal);
@@ -65,6 +68,7 @@ fn name(
 ) -> (&'static str, &'static str) {
     let is_login = matches!(call.call.operation, AuthOperation::Login(_));
     let has_wrong_value = wrong.iter().any(is_value);
+    let has_wrong_token = wrong.iter().any(is_credential);
     match call.answer() {
         Some(AuthResponse::InvalidToken) => ("P7", "a valid token was rejected"),
         Some(AuthResponse::Denied) if is_login => ("P5", "the right password was rejected"),
@@ -75,7 +79,10 @@ fn name(
             "P12",
             "a value leaked, because its reader had no access while it existed",
         ),
-        _ if wrong.iter().any(is_credential) => ("P6", "a token outlived its password or session"),
+        _ if has_wrong_token && !has_removal => {
+            ("P6", "a token that no login had issued was accepted")
+        }
+        _ if has_wrong_token => ("P6", "a token outlived its password or session"),
         _ if has_removal => ("P2", "access after a revocation"),
         _ => ("P14", "access without a grant"),
     }

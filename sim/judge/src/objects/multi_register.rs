@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// Budget for finding a violation again with the search over whole states, whose verdict also shows the registers' values.
 const EXPLANATION_BUDGET: Budget = Budget {
-    steps: 1_000_000,
+    steps: 200_000,
     ..BUDGET
 };
 

@@ -21,7 +21,7 @@ use values::IndexedCalls;
 
 /// Steps and states that are added to the budget for each call, so that length alone never exhausts it.
 const BUDGET_PER_CALL: Budget = Budget {
-    steps: 500,
+    steps: 200,
     states: 10,
 };
 

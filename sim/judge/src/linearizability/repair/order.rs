@@ -37,7 +37,12 @@ impl<'i> Order<'i> {
     }
 
     pub(super) fn takes_effect(&self, call: usize) -> bool {
-        self.times[call] / TICKS < NEVER as u64
+        self.event(call) < NEVER as u64
+    }
+
+    /// Returns the index of the event at which `call` is placed.
+    pub(super) fn event(&self, call: usize) -> u64 {
+        self.times[call] / TICKS
     }
 
     /// Returns the edges that keep `call` from being later.
@@ -63,7 +68,7 @@ impl<'i> Order<'i> {
         let mut queue = VecDeque::from([first]);
         while let Some(mut call) = queue.pop_front() {
             *steps += 1 + self.predecessors[call].len() as u64;
-            if call == second || self.intervals[call].sent as u64 > self.times[second] / TICKS {
+            if call == second || self.intervals[call].sent as u64 > self.event(second) {
                 let is_direct =
                     call == second || self.intervals[second].precedes(self.intervals[call]);
                 let mut edges = if is_direct {

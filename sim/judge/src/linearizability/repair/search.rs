@@ -4,6 +4,9 @@
 //! edges contradict all of these, they are a *nogood*: no valid order satisfies them all. The search stores the nogood
 //! and removes only its newest edge, so decisions about other variables stay. It never completes a stored nogood, so
 //! each one is new and the search ends. An empty nogood proves that no order is valid.
+//!
+//! Old calls with an unknown outcome can hide wrong choices, and tie distant parts of a history together. A call may
+//! therefore use them only after it has been part of an empty nogood's proof. The search then discards its nogoods.
 
 use super::super::budget::Budget;
 use super::order::{Edge, Order, Place};
@@ -83,11 +86,15 @@ impl<'c> RepairSearch<'c> {
                 && is_due
                 && !self.values.check(condition, place)
             {
+                unchecked.insert(place);
                 let repairs = self.values.repairs(condition, true, call, &self.order);
                 let Some(moved) = self.repair(call, repairs) else {
-                    return RepairOutcome::Impossible(self.conflict());
+                    let conflict = self.conflict();
+                    if self.lift_restrictions(&conflict) {
+                        continue;
+                    }
+                    return RepairOutcome::Impossible(conflict);
                 };
-                unchecked.insert(place);
                 for from in moved {
                     self.values
                         .move_call(from, self.order.place(from.1), &mut unchecked);
@@ -150,6 +157,14 @@ impl<'c> RepairSearch<'c> {
         });
         self.chosen.remove(&newest?);
         Some(self.order.remove(newest?))
+    }
+
+    /// Lets the calls of `conflict` use all writes with an unknown outcome. Returns `false` if they already could.
+    fn lift_restrictions(&mut self, conflict: &Conflict) -> bool {
+        let before = self.values.unrestricted.len();
+        self.values.unrestricted.extend(conflict.conditions.keys());
+        (self.nogoods, self.nogoods_with, self.stored) = Default::default();
+        self.values.unrestricted.len() > before
     }
 
     /// Returns a nogood of which all edges but `edge` are chosen.

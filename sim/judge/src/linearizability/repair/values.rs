@@ -65,6 +65,8 @@ pub(super) struct Values<'c> {
     writes: Vec<BTreeMap<Place, &'c Text>>,
     /// The places at which a condition has depended on each variable.
     readers: Vec<BTreeSet<Place>>,
+    /// The calls whose repairs may use any write with an unknown outcome. The others use only recent ones.
+    pub(super) unrestricted: BTreeSet<usize>,
     pub(super) steps: u64,
 }
 
@@ -86,6 +88,7 @@ impl<'c> Values<'c> {
             is_ignored,
             writes: calls.answered.iter().map(placed).collect(),
             readers: vec![BTreeSet::new(); calls.answered.len()],
+            unrestricted: BTreeSet::new(),
             steps: calls.intervals.len() as u64,
         }
     }
@@ -218,7 +221,12 @@ impl<'c> Values<'c> {
         let answered = &self.calls.answered[variable];
         let is_sent = |call: usize| !intervals[reader].precedes(intervals[call]);
         let answered = &answered[..answered.partition_point(|(call, ..)| is_sent(*call))];
-        let unknown = self.calls.unknown[variable]
+        let unknown = &self.calls.unknown[variable];
+        let is_old =
+            |call: usize| intervals[call].sent as u64 + RECENT_EVENTS < order.event(reader);
+        let is_restricted = !self.unrestricted.contains(&reader);
+        let unknown = unknown
+            [unknown.partition_point(|(call, _)| is_restricted && is_old(*call))..]
             .iter()
             .take_while(|(call, _)| is_sent(*call));
         let unknown = unknown.map(|(call, value)| (*call, *value, NEVER));
@@ -258,3 +266,6 @@ impl<'c> Values<'c> {
 
 /// Number of writes in a list that take about as long to compare as one lookup in a tree.
 const SCANNED_WRITES_PER_STEP: u64 = 16;
+
+/// Number of events after its request for which a write with an unknown outcome counts as recent.
+const RECENT_EVENTS: u64 = 200;

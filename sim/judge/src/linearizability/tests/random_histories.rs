@@ -7,12 +7,13 @@ use super::super::search::HistoryPartitionSearchResult;
 use super::super::{BUDGET, check, model::Model};
 use super::brute_force::has_order;
 use crate::objects::{
-    AppendableString, KeyValue, KeyValueCall, KeyValueOperation, KeyValueResponse, Register,
-    RegisterCall, RegisterOperation, RegisterResponse,
+    AppendableString, KeyValue, KeyValueCall, KeyValueOperation, KeyValueResponse, MultiRegister,
+    MultiRegisterCall, Mutex, MutexCall, Register, RegisterAccess, RegisterCall, RegisterOperation,
+    RegisterResponse,
 };
 use crate::random::{Rng, thorough};
 use crate::text::Text;
-use crate::verdict::VerdictKind;
+use crate::verdict::{Verdict, VerdictKind};
 
 /// A linearizability model that can generate random calls, and a plausible random response for each call.
 trait RandomCallGenerator: Model {
@@ -70,6 +71,30 @@ impl RandomCallGenerator for KeyValue {
     }
 }
 
+impl RandomCallGenerator for MultiRegister {
+    fn call(rng: &mut Rng) -> MultiRegisterCall {
+        let accesses = (0..rng.between(1, 3)).map(|_| RegisterAccess {
+            register: rng.pick(&["x", "y"]).into(),
+            written: rng.chance(65).then(|| value(rng)),
+        });
+        let (group, accesses) = (Text::default(), accesses.collect());
+        MultiRegisterCall { group, accesses }
+    }
+
+    fn answer(call: &MultiRegisterCall, rng: &mut Rng) -> Vec<Text> {
+        call.accesses.iter().map(|_| value(rng)).collect()
+    }
+}
+
+impl RandomCallGenerator for Mutex {
+    fn call(rng: &mut Rng) -> MutexCall {
+        let (key, acquires) = (Text::default(), rng.chance(55));
+        MutexCall { key, acquires }
+    }
+
+    fn answer(_: &MutexCall, _: &mut Rng) {}
+}
+
 /// Generates a history of up to seven calls from three clients.
 fn history<M: RandomCallGenerator>(rng: &mut Rng) -> History<M> {
     let mut history = History::new();
@@ -104,8 +129,10 @@ fn beam_search_accepts<M: Model>(model: &M, history: &History<M>) -> bool {
     })
 }
 
-fn compare_with_brute_force<M: RandomCallGenerator + Default>() {
-    let model = M::default();
+fn compare_with_brute_force<M: RandomCallGenerator>(
+    model: M,
+    check: fn(&M, &History<M>) -> Verdict,
+) {
     let (mut right, mut wrong) = (0, 0);
     for seed in 0..thorough(4_000, 400_000) {
         let history = history::<M>(&mut Rng(seed));
@@ -127,12 +154,34 @@ fn compare_with_brute_force<M: RandomCallGenerator + Default>() {
 
 #[test]
 fn search_agrees_with_brute_force_on_register_histories() {
-    compare_with_brute_force::<Register>();
+    compare_with_brute_force(Register::default(), check);
 }
 
 #[test]
 fn search_agrees_with_brute_force_on_key_value_histories() {
-    compare_with_brute_force::<KeyValue>();
+    compare_with_brute_force(KeyValue, check);
+}
+
+#[test]
+fn search_agrees_with_brute_force_on_transactions() {
+    let initial = "1".into();
+    compare_with_brute_force(MultiRegister { initial }, MultiRegister::check);
+}
+
+#[test]
+fn counterexample_for_a_mutex_has_no_order_on_its_own() {
+    compare_with_brute_force(Mutex, |model, history| {
+        let verdict = model.check(history);
+        let is_listed = |id: &usize| verdict.calls.contains(&history.calls[*id].sent_position);
+        let listed = Vec::from_iter((0..history.len()).filter(is_listed));
+        let part = HistoryPartition::new(model, history, &listed, |_| true);
+        let result = BeamSearch::new(model, &part).unwrap().run(BUDGET);
+        assert_eq!(
+            result == HistoryPartitionSearchResult::Linearizable,
+            listed.is_empty()
+        );
+        verdict
+    });
 }
 
 #[test]
