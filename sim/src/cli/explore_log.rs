@@ -4,7 +4,7 @@
 //! The first line identifies the search. Each further line is a JSON array of a schedule and the number of delay points
 //! in its run.
 
-use crate::cli::file_error::with_path;
+use gatehouse_check::file_error::with_path;
 use gatehouse_sim::explore::Schedule;
 use std::collections::BTreeMap;
 use std::fs::File;

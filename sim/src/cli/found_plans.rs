@@ -1,6 +1,6 @@
 //! Saves minimised plans, each in its own file. A plan never overwrites a different plan of the same name.
 
-use super::file_error::with_path;
+use gatehouse_check::file_error::with_path;
 use gatehouse_sim::plan::{Plan, read, text};
 use gatehouse_sim::run::COMMIT;
 use std::fmt::Write as _;

@@ -25,7 +25,7 @@ use commands::{
     twice, why,
 };
 use error::CommandError;
-use gatehouse_check::{closed_stdout, file_error};
+use gatehouse_check::closed_stdout;
 use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_sim::etcd::EtcdBuildError;
 use rustix::process::{Signal, set_parent_process_death_signal};

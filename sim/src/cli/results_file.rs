@@ -1,8 +1,8 @@
 //! The results file of a fuzz session (one invocation of `fuzz`), in the report directory. It has one JSON line per
 //! run, in seed order, so that an interrupted session can be resumed.
 
-use super::file_error::with_path;
 use super::output::{RunSummary, json_run};
+use gatehouse_check::file_error::with_path;
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{Event, History, HistoryEventKind, SimulatedEtcd};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};

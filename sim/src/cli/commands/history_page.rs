@@ -2,10 +2,10 @@
 
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
-use crate::cli::file_error::with_path;
 use crate::cli::quoting::quoted;
 use crate::cli::report_directory::{is_from_different_plan, is_same_plan};
 use gatehouse::planted::Bug;
+use gatehouse_check::file_error::with_path;
 use gatehouse_judge::calls;
 use gatehouse_judge::record::{History, Op};
 use gatehouse_judge::verdict::Verdict;

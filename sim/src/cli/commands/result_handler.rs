@@ -9,9 +9,9 @@ use super::shrink::{
 use super::{CommandError, ExitStatus};
 use crate::cli::args::FuzzArgs;
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::file_error::with_path;
 use crate::cli::report_directory::write_plan;
 use crate::cli::results_file::FuzzResultsFile;
+use gatehouse_check::file_error::with_path;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::FinishedRun;

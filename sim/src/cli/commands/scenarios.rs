@@ -2,9 +2,9 @@
 
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::file_error::with_path;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
+use gatehouse_check::file_error::with_path;
 use gatehouse_sim::plan::scenarios;
 use serde::Serialize;
 use std::fs::{self, File};
