@@ -17,7 +17,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
 
 import psycopg2
@@ -84,24 +84,20 @@ def write(bob: Connection, value: int) -> None:
 
 
 def primary(host: str, admin: Connection, bob: Connection) -> None:
-    """Four clients read while their permission and the value change."""
+    """Alice keeps reading while her permission changes. Bob writes whenever she has it."""
 
-    def keep_reading() -> None:
-        with closing(connect(host, "alice")) as alice:
-            for _ in range(200):
-                read(alice)
-                time.sleep(0.001)
+    def keep_reading(alice: Connection) -> None:
+        for _ in range(500):
+            read(alice)
 
-    with ThreadPoolExecutor(4) as pool:
-        readers = [pool.submit(keep_reading) for _ in range(4)]
+    with ThreadPoolExecutor(1) as pool:
+        reader = pool.submit(keep_reading, connect(host, "alice"))
         value = 0
-        while not all(reader.done() for reader in readers):
+        while not reader.done():
             revoke(admin)
-            write(bob, value := value + 1)
             grant(admin)
             write(bob, value := value + 1)
-        for reader in readers:
-            reader.result()
+        reader.result()
 
 
 def standby(host: str, admin: Connection, bob: Connection) -> None:
