@@ -51,6 +51,8 @@
 //! The modules are declared in dependency order: each one uses only those declared above it.
 
 // Utilities: files, maps, random numbers and strings.
+#[doc(hidden)]
+pub mod abbreviate;
 mod dense_map;
 #[doc(hidden)]
 pub mod input_file;
@@ -63,6 +65,9 @@ pub mod verdict;
 // The generic linearizability checker and its models.
 pub mod linearizability;
 pub mod objects;
+
+// The model of authorisation in any system.
+mod auth;
 
 // Histories: types, file format, validation and formatting.
 pub mod history_file;

@@ -2,12 +2,10 @@
 
 mod args;
 mod checked_args;
-mod closed_stdout;
 mod commands;
 mod error;
 mod etcd;
 mod explore_log;
-mod file_error;
 mod found_plans;
 mod interrupt;
 mod member_states;
@@ -27,6 +25,7 @@ use commands::{
     twice, why,
 };
 use error::CommandError;
+use gatehouse_check::closed_stdout;
 use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_sim::etcd::EtcdBuildError;
 use rustix::process::{Signal, set_parent_process_death_signal};
@@ -39,7 +38,11 @@ pub(crate) fn main() -> ExitCode {
     if let Some(written) =
         gatehouse::manual::generate_if_requested(<SimulatorArgs as clap::CommandFactory>::command())
     {
-        return written;
+        // The generator is part of the server, on which `gatehouse-check` must not depend.
+        let check = <gatehouse_check::args::CheckCommand as clap::CommandFactory>::command();
+        return gatehouse::manual::generate_if_requested(check)
+            .filter(|_| written == ExitCode::SUCCESS)
+            .unwrap_or(written);
     }
     let args = match SimulatorArgs::try_parse() {
         Ok(args) => args,

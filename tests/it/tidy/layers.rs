@@ -11,12 +11,14 @@ type ModuleLayerTable = [(&'static str, &'static [&'static str])];
 
 const JUDGE: &ModuleLayerTable = &[
     ("text", &[]),
+    ("abbreviate", &[]),
     ("dense_map", &[]),
     ("random", &[]),
     ("input_file", &[]),
     ("verdict", &[]),
     ("linearizability", &["random", "text", "verdict"]),
-    ("objects", &["linearizability", "text"]),
+    ("objects", &["linearizability", "text", "verdict"]),
+    ("auth", &["linearizability", "text", "verdict"]),
     ("record", &["text", "verdict"]),
     ("operations", &["record"]),
     ("validation", &["record", "dense_map", "operations", "text"]),
@@ -30,6 +32,7 @@ const JUDGE: &ModuleLayerTable = &[
     (
         "jepsen",
         &[
+            "auth",
             "history_file",
             "linearizability",
             "objects",

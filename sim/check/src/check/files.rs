@@ -1,15 +1,18 @@
 //! Finds the history files for the path arguments of `check`.
 
 use super::jepsen;
-use crate::cli::commands::CommandError;
-use crate::cli::file_error::with_path;
-use crate::cli::results_file::RESULTS_SUFFIX;
+use crate::CheckError;
+use crate::file_error::with_path;
+use gatehouse_judge::history_file::HistoryError;
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 /// Number of leading bytes that are read to detect a history's format.
 pub(super) const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
+
+/// End of the names of the files with the results of `gatehouse-sim fuzz`, which are not histories.
+pub const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
 const EXTENSIONS: [&str; 4] = ["jsonl", "edn", "log", "txt"];
 
@@ -29,7 +32,7 @@ const JEPSEN_MARKERS: [&str; 4] = [
 ///
 /// # Errors
 /// Returns an error if a directory cannot be read or contains no history.
-pub(crate) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandError> {
+pub fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CheckError> {
     let mut files = Vec::new();
     for path in paths {
         if !path.is_dir() {
@@ -38,7 +41,7 @@ pub(crate) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandE
         }
         let mut found = find_recursively(path)?;
         if found.is_empty() {
-            return Err(CommandError::Usage(format!(
+            return Err(CheckError::Usage(format!(
                 "{}: no history in this directory (looked for files ending in .{})",
                 path.display(),
                 EXTENSIONS.join(", .") + ", .json"
@@ -50,8 +53,9 @@ pub(crate) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandE
     Ok(files)
 }
 
-fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CommandError> {
+fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CheckError> {
     let (mut found, mut folders) = (Vec::new(), vec![folder.to_owned()]);
+    let mut has_robustness_file = false;
     while let Some(folder) = folders.pop() {
         if let Some(history) = jepsen_history_in(&folder) {
             found.push(history);
@@ -65,10 +69,30 @@ fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CommandError> {
                 folders.push(path);
             } else if path.is_file() && is_history(&path) {
                 found.push(path);
+            } else {
+                has_robustness_file |= is_robustness_file(&path);
             }
         }
     }
+    if found.is_empty() && has_robustness_file {
+        return Err(robustness_error(folder).into());
+    }
     Ok(found)
+}
+
+/// Whether `path` is named like a client's file in a report of etcd's robustness suite.
+pub(super) fn is_robustness_file(path: &Path) -> bool {
+    let folder = path.parent().and_then(Path::file_name).unwrap_or_default();
+    folder.to_string_lossy().starts_with("client-")
+        && (path.ends_with("operations.json") || path.ends_with("watch.json"))
+}
+
+pub(super) fn robustness_error(path: &Path) -> HistoryError {
+    let what = "this is a report of etcd's robustness suite, and that format is not read; check it with etcd's own validators";
+    HistoryError::Io {
+        file: path.to_owned(),
+        cause: io::Error::new(io::ErrorKind::Unsupported, what),
+    }
 }
 
 /// Returns the history file in `folder` if `folder` is the output directory of one Jepsen run, and `None` otherwise.
