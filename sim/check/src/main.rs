@@ -52,7 +52,7 @@ fn execute(command: CheckCommand, out: &mut impl Write) -> Result<ExitStatus, Ch
                     "use `gatehouse-sim report` for a history in Gatehouse's own format",
                 ));
             };
-            report_jepsen(file, &history, output.format, out)?;
+            report_jepsen(file, &history, &jepsen, output.format, out)?;
             Ok(ExitStatus::Success)
         }
     }

@@ -37,6 +37,18 @@ pub struct JepsenOptions {
 }
 
 impl JepsenOptions {
+    /// Returns the words that follow the name of the model if the check is weaker than the default.
+    pub(crate) fn level(&self) -> String {
+        match self.allow_stale {
+            None => String::new(),
+            Some(Duration::MAX) => " with stale decisions".to_owned(),
+            Some(bound) => format!(
+                " with decisions up to {} stale",
+                humantime::format_duration(bound)
+            ),
+        }
+    }
+
     pub(crate) fn check_options(&self) -> CheckOptions {
         let mut options = CheckOptions::default();
         options.model = self.model;

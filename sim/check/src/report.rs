@@ -2,7 +2,7 @@
 
 use crate::check::jepsen;
 use crate::file_error::with_path;
-use crate::options::OutputFormat;
+use crate::options::{JepsenOptions, OutputFormat};
 use crate::output::{json_line, print_explanation};
 use crate::static_page::{self, tag};
 use crate::{CheckError, timeline};
@@ -15,11 +15,12 @@ use std::path::{Path, PathBuf};
 pub fn report_jepsen(
     file: &Path,
     history: &JepsenHistory,
+    options: &JepsenOptions,
     output: OutputFormat,
     out: &mut impl Write,
 ) -> Result<Verdict, CheckError> {
     let verdict = history.judge();
-    let page = write_jepsen_page(file, history, &verdict)?;
+    let page = write_jepsen_page(file, history, &options.level(), &verdict)?;
     match output {
         OutputFormat::Json => json_line(
             out,
@@ -42,12 +43,16 @@ pub fn report_jepsen(
 fn write_jepsen_page(
     file: &Path,
     history: &JepsenHistory,
+    level: &str,
     verdict: &Verdict,
 ) -> io::Result<PathBuf> {
     let summary = jepsen::summary(verdict);
     let (headline, details) = summary.split_once('\n').unwrap_or((&summary, ""));
     let (model, calls) = (history.model.name(), history.len());
-    let subtitle = format!("{}: {calls} calls, checked as {model}", file.display());
+    let subtitle = format!(
+        "{}: {calls} calls, checked as {model}{level}",
+        file.display()
+    );
     let sections = [details.to_owned(), verdict.explanation.join("\n")];
     let body = timeline::draw(history, &verdict.calls)
         + &String::from_iter(

@@ -1,5 +1,6 @@
 //! Formats operations, times and responses for verdicts, expectations and logs.
 
+use crate::abbreviate::abbreviated;
 use crate::record::{
     Compare, Grant, GrantKind, LeaseExpiryDetails, Op, Outcome, ReceivedWatchEvent,
     RefreshedOrExpiredToken, Reply, ReturnedKeyValue, V2Ask, WatchCallResult,
@@ -334,9 +335,13 @@ fn watched(watched: &WatchCallResult) -> String {
 pub fn change(change: &ReceivedWatchEvent) -> String {
     let (key, revision) = (change.key.escape_debug(), change.revision);
     match &change.value {
-        Some(value) => format!("{key}={} of revision {revision}", value.escape_debug()),
+        Some(value) => format!("{key}={} of revision {revision}", short_value(value)),
         None => format!("the deletion of {key} of revision {revision}"),
     }
+}
+
+fn short_value(value: &str) -> String {
+    abbreviated(&value.escape_debug().to_string())
 }
 
 /// Describes a key-value pair, such as `/app/x=1 of revision 7`.
@@ -344,7 +349,7 @@ pub fn pair(pair: &ReturnedKeyValue) -> String {
     format!(
         "{}={} of revision {}",
         pair.key.escape_debug(),
-        pair.value.escape_debug(),
+        short_value(&pair.value),
         pair.mod_revision
     )
 }

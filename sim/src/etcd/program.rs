@@ -141,7 +141,7 @@ impl Etcd {
                     command.arg(format!("--compaction-batch-limit={value}"))
                 }
                 EtcdLimit::WatchBuffer => command.env("GATEHOUSE_WATCH_BUFFER", value.to_string()),
-                other => unreachable!("{other:?} has no flag"),
+                _ => unreachable!("every limit is listed above"),
             };
         }
     }

@@ -75,10 +75,10 @@ pub(super) fn check(
             } else {
                 "as"
             };
-            let summary = summary(&verdict);
+            let (level, summary) = (options.level(), summary(&verdict));
             writeln!(
                 out,
-                "{file}: {format}, {guessed} {model}, {ops} calls: {summary}"
+                "{file}: {format}, {guessed} {model}{level}, {ops} calls: {summary}"
             )?;
             print_explanation(out, &verdict)?;
         }

@@ -333,3 +333,27 @@ fn simplify_faults(plan: &Plan) -> Vec<Plan> {
     }
     plans
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn random_stall_becomes_one_section_for_each_site_and_member() {
+        let plan = |stalls: &str| -> Plan {
+            toml::from_str(&format!("version = 1\nname = 'a'\nstall = [{stalls}]")).unwrap()
+        };
+        let injected = [(2, "b.G:2", 0), (1, "a.F:1", 0), (2, "b.G:2", 1)];
+        let injected =
+            injected.map(|(member, site, pass)| InjectedStall::new(1, member, site, pass));
+        assert_eq!(
+            with_named_stalls(
+                &plan("{ ms = 1 }, { ms = 5, share = 0.1, times = 2 }"),
+                &injected
+            ),
+            plan(
+                "{ ms = 5, member = 1, site = 'a.F:1', times = 2 }, { ms = 5, member = 2, site = 'b.G:2', times = 2 }"
+            )
+        );
+    }
+}

@@ -55,7 +55,7 @@ pub(super) fn verdict(
     let sentence = format!("{race}: {}", describe_call(model, history, culprit));
     let mut verdict = violation_of_calls(model, history, property, sentence, &ids);
     if ids.len() == 1 {
-        let advice = "the history must include the calls that set up permissions, passwords, tokens and values";
+        let advice = "the history must include the calls that set up permissions, passwords, tokens and values; names and values must match exactly, so 3 is not \"3\", and a prefix has no `*`";
         verdict.explanation.push(advice.to_owned());
     }
     verdict

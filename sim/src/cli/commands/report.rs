@@ -54,7 +54,9 @@ pub(crate) fn execute(
         AnyHistory::Native(history) => {
             report_history(path, &history, &assess(&history).verdict, args, out)?
         }
-        AnyHistory::Jepsen(history) => drop(report_jepsen(path, &history, args.format, out)?),
+        AnyHistory::Jepsen(history) => {
+            drop(report_jepsen(path, &history, jepsen, args.format, out)?)
+        }
     }
     Ok(ExitStatus::Success)
 }
@@ -165,7 +167,7 @@ fn add_histories(
                 StoredRunResult::from_history(&history, verdict, Some(file))
             }
             Ok(AnyHistory::Jepsen(history)) => {
-                let verdict = report_jepsen(&file, &history, args.format, out)?;
+                let verdict = report_jepsen(&file, &history, jepsen, args.format, out)?;
                 let header = Header::new(file.to_string_lossy(), 0);
                 StoredRunResult::from_history(
                     &History {

@@ -25,8 +25,7 @@ impl Plan {
             rate(&field("share"), stall.share, 1.0)?;
             span(&field("ms"), stall.ms)?;
             if stall.ms.high > STALL_MS_MAX || stall.ms.low == 0 && !stall.crash {
-                let problem =
-                    format!("must be 1 to {STALL_MS_MAX}; only a crash may follow at once");
+                let problem = format!("must be 1 to {STALL_MS_MAX}, or from 0 with `crash`");
                 return invalid(field("ms"), problem);
             }
             if stall.times == 0 {
@@ -48,7 +47,10 @@ mod tests {
     fn error_names_the_field_of_a_stall_or_limit() {
         for (part, field) in [
             ("stall = [{ ms = 0 }]", "stall 1, ms"),
-            ("stall = [{ ms = 0, crash = true }, { ms = 10001 }]", "stall 2, ms"),
+            (
+                "stall = [{ ms = 0, crash = true }, { ms = 10001 }]",
+                "stall 2, ms",
+            ),
             ("stall = [{ ms = 1, member = 4 }]", "stall 1, member"),
             ("stall = [{ ms = 1, share = 1.5 }]", "stall 1, share"),
             ("stall = [{ ms = 1, times = 0 }]", "stall 1, times"),

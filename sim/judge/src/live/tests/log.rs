@@ -537,13 +537,17 @@ fn read_must_be_allowed_in_the_state_that_it_returns() {
     let mut cluster = Cluster::new();
     cluster.ok(&json!({"do": "user-add", "user": "alice", "password": "p"}));
     cluster.ok(&json!({"do": "grant-role", "user": "alice", "role": ROOT}));
-    let alice = cluster.ok(&json!({"do": "login", "user": "alice", "password": "p"})).calls;
+    let alice = cluster
+        .ok(&json!({"do": "login", "user": "alice", "password": "p"}))
+        .calls;
     let root = cluster.token.replace(alice);
     let read = cluster.send(&json!({"do": "get", "key": "b", "count_only": true}));
     cluster.token = root;
     cluster.ok(&json!({"do": "revoke-role", "user": "alice", "role": ROOT}));
     cluster.ok(&put("a", "2"));
     cluster.clone().answer(read, &json!({"count": 0})).finds("");
-    cluster.ok(&put("b", "secret")).answer(read, &json!({"count": 1}));
+    cluster
+        .ok(&put("b", "secret"))
+        .answer(read, &json!({"count": 1}));
     cluster.finds("kv/read-without-access/revoked");
 }
