@@ -422,6 +422,8 @@ bugs! {
     MirrorNeverReadyB = "mirror-never-ready/b" [P36],
     /// The mirror grants one lease at a time, and falls behind clients that take many.
     MirrorNeverReadyC = "mirror-never-ready/c" [P36],
+    /// The mirror copies every value of a key, even if the key changes faster than that.
+    MirrorNeverReadyD = "mirror-never-ready/d" [P36],
     /// A write without credentials becomes a log entry, and is denied only there.
     AnonymousWritesProposed = "anonymous-writes-proposed" [P32],
     /// A keep-alive stream queues all its renewals at once, before its client is identified.

@@ -5,7 +5,7 @@
 use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
 use super::copied_ranges::CopiedRanges;
 use super::error::{MirrorError, unless_compacted};
-use super::leases::{CONCURRENT_CALLS, RENEWAL_CHECK_INTERVAL, observe};
+use super::leases::{RENEWAL_CHECK_INTERVAL, observe};
 use super::position::{MirrorPosition, PositionRecord, RestoringLeases};
 use super::session::{MirrorSession, range_request};
 use super::writers::Writer;
@@ -14,6 +14,9 @@ use crate::planted::{Bug, planted};
 use futures_util::future::try_join_all;
 use std::collections::BTreeSet;
 use tokio::time::Instant;
+
+/// Number of missing keys whose values the mirror reads at once.
+const CONCURRENT_READS: usize = 64;
 
 /// Action for one change of the source.
 #[derive(Clone, Copy, PartialEq)]
@@ -65,7 +68,7 @@ impl MirrorSession<'_, '_> {
         let deleted = self.state.leases.take_deleted_by_clients();
         let keys = Vec::from_iter(BTreeSet::from_iter(missing.into_iter().chain(deleted)));
         let mut renewed = Instant::now();
-        for keys in keys.chunks(CONCURRENT_CALLS) {
+        for keys in keys.chunks(CONCURRENT_READS) {
             let found =
                 try_join_all(keys.iter().map(|key| self.from.get(key, self.copied))).await?;
             for (key, found) in keys.iter().zip(found) {
@@ -83,12 +86,7 @@ impl MirrorSession<'_, '_> {
         if !batch.is_empty() {
             self.restore(batch.take()).await?;
         }
-        self.store_restoring_leases().await?;
-        for key in self.state.leases.poll_ended(self.to).await? {
-            self.state.lease_conflicts += 1;
-            self.state.report_conflict(key);
-        }
-        Ok(())
+        self.store_restoring_leases().await
     }
 
     async fn restore(&mut self, changes: Vec<KeyChange>) -> Result<(), MirrorError> {

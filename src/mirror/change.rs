@@ -3,11 +3,15 @@
 use crate::pb::{etcdserverpb as pb, mvccpb};
 use bytes::Bytes;
 use pb::request_op::Request;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// Maximum total size of the keys and values in one transaction that the mirror writes, in bytes. It is well below 1.5
 /// MiB, the default limit on the size of a request.
 const BYTES_MAX: usize = 1 << 20;
+
+/// Number of keys that a batch collects while their changes replace each other, even if `--max-txn-ops` is lower than
+/// its default. In a smaller batch, few changes would meet.
+const REPLACING_KEYS_MIN: usize = 127;
 
 /// A put or delete of one key, to be applied to the destination.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,7 +68,8 @@ impl KeyChange {
 /// one change per key, because a transaction may change each key only once.
 pub(super) struct KeyChangeBatch {
     changes: Vec<KeyChange>,
-    keys: BTreeSet<Bytes>,
+    /// Position of each key in `changes`.
+    keys: BTreeMap<Bytes, usize>,
     bytes: usize,
     changes_max: usize,
 }
@@ -75,7 +80,7 @@ impl KeyChangeBatch {
     pub(super) fn new(max_txn_ops: usize) -> KeyChangeBatch {
         KeyChangeBatch {
             changes: Vec::new(),
-            keys: BTreeSet::new(),
+            keys: BTreeMap::new(),
             bytes: 0,
             changes_max: max_txn_ops - 1,
         }
@@ -92,15 +97,40 @@ impl KeyChangeBatch {
         let fit = count <= self.changes_max && self.bytes + bytes <= BYTES_MAX;
         let new = changes
             .iter()
-            .all(|change| !self.keys.contains(change.key()));
+            .all(|change| !self.keys.contains_key(change.key()));
         count == 1 || (fit && new)
     }
 
-    pub(super) fn add(&mut self, changes: Vec<KeyChange>) {
-        self.keys
-            .extend(changes.iter().map(|change| change.key().clone()));
-        self.bytes += changes.iter().map(KeyChange::bytes).sum::<usize>();
-        self.changes.extend(changes);
+    /// Like [`Self::has_room`], if `changes` may replace earlier changes of their keys.
+    pub(super) fn has_room_to_replace(&self, changes: &[KeyChange]) -> bool {
+        let (mut count, mut bytes) = (self.changes.len(), self.bytes);
+        for change in changes {
+            bytes += change.bytes();
+            match self.keys.get(change.key()) {
+                Some(at) => bytes = bytes.saturating_sub(self.changes[*at].bytes()),
+                None => count += 1,
+            }
+        }
+        count == 1 || (count <= self.changes_max.max(REPLACING_KEYS_MIN) && bytes <= BYTES_MAX)
+    }
+
+    /// Adds `changes`. Returns whether one of them has replaced a change from an earlier call.
+    pub(super) fn add(&mut self, changes: Vec<KeyChange>) -> bool {
+        let (earlier, mut has_replaced) = (self.changes.len(), false);
+        for change in changes {
+            self.bytes += change.bytes();
+            let at = *self
+                .keys
+                .entry(change.key().clone())
+                .or_insert(self.changes.len());
+            if at < earlier {
+                self.bytes -= std::mem::replace(&mut self.changes[at], change).bytes();
+                has_replaced = true;
+            } else {
+                self.changes.push(change);
+            }
+        }
+        has_replaced
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -2,55 +2,25 @@
 
 use super::change::{KeyChange, KeyChangeBatch};
 use super::error::MirrorError;
-use super::pages::RangePager;
 use super::position::{MirrorPosition, is_position_key, revision_fingerprint};
 use super::remote::OpenWatch;
 use super::report::MirrorPhase;
+use super::scans::{ScanSchedule, WritersShrinker};
 use super::session::{MirrorSession, range_request, source_header};
-use super::writers::INTERVALS_MAX;
 use crate::pb::{etcdserverpb as pb, mvccpb};
 use crate::planted::{Bug, planted};
 use futures_util::FutureExt as _;
+use futures_util::future::try_join3;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// Interval between two polls. In each poll, the mirror renews the leases that are due and measures its lag.
+/// Interval between two polls. In each poll, the mirror renews the leases that are due and measures its lag. The lag is
+/// zero if the mirror copies the measured revision before the next poll.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time that the mirror has to copy a measured revision before it reports a lag, in addition to the duration of the
-/// measurement. Without it, steady writes of clients that have not moved yet would keep the lag above zero.
-const CATCH_UP_TIME: Duration = Duration::from_millis(250);
-
-/// Pause after a read of the whole mirrored range, as a multiple of its duration. It limits the load on a cluster.
-const PAUSE_PER_SCAN_TIME: u32 = 4;
-
-/// Number of new intervals in the record of writers after which the mirror shrinks that record.
-const INTERVALS_PER_SHRINK: usize = 16;
-
-/// Spaces out the reads of the whole mirrored range in one cluster.
-struct ScanSchedule {
-    /// Earliest time for the next read.
-    next: Instant,
-    last_duration: Duration,
-}
-
-impl ScanSchedule {
-    fn new() -> ScanSchedule {
-        ScanSchedule {
-            next: Instant::now(),
-            last_duration: Duration::ZERO,
-        }
-    }
-
-    /// Records a read that began at `start`. The shorter of the last two reads sets the pause, because a single slow
-    /// one may only have waited for the network.
-    fn finish(&mut self, start: Instant) {
-        let duration = start.elapsed();
-        self.next = Instant::now() + duration.min(self.last_duration) * PAUSE_PER_SCAN_TIME;
-        self.last_duration = duration;
-    }
-}
+/// Number of consecutive reports with a lag after which the mirror skips values even if the lag is falling.
+const LAGGING_REPORTS_MAX: u64 = 10;
 
 /// A measurement of the lag.
 #[derive(Clone, Copy)]
@@ -58,8 +28,6 @@ struct Measurement {
     began: Instant,
     /// The source's revision after `began`.
     newest: i64,
-    /// Time at which the mirror reports the lag even if it is not zero.
-    due: Instant,
 }
 
 /// State of the watch on the source and of the polls.
@@ -70,6 +38,16 @@ struct Follower<'a> {
     batch: KeyChangeBatch,
     /// The position after the changes in `batch`.
     position: MirrorPosition,
+    /// A source revision that changed no mirrored key, and is copied as soon as `batch` is.
+    passed: i64,
+    /// Whether a change replaces an earlier one of its key in `batch`. Otherwise each needs a transaction of its own,
+    /// and the mirror could never catch up with a key that changes often.
+    skips_values: bool,
+    /// Whether a change has been replaced since the last report.
+    has_skipped: bool,
+    /// Number of uncopied revisions in the last report.
+    last_lag: i64,
+    lagging_reports: u64,
     /// Whether the mirror has applied all events that have arrived.
     is_idle: bool,
     /// Whether a progress notification proves that all earlier events have arrived. Older releases of etcd send it ahead
@@ -81,15 +59,12 @@ struct Follower<'a> {
     unsettled: Option<(i64, i64)>,
     unreported: Option<Measurement>,
     source_scans: ScanSchedule,
-    destination_scans: ScanSchedule,
-    /// Number of intervals that the record of writers had after it was last shrunk.
-    intervals: usize,
+    shrinker: WritersShrinker<'a>,
     planted_confirmed: i64,
 }
 
-impl MirrorSession<'_, '_> {
-    /// Watches the source and copies each change after `self.copied` to the destination, until an error occurs.
-    pub(super) async fn follow(&mut self) -> Result<(), MirrorError> {
+impl<'a> MirrorSession<'a, '_> {
+    async fn start_follower(&self) -> Result<Follower<'a>, MirrorError> {
         let keys = range_request(self.settings, 0);
         let create = pb::WatchCreateRequest {
             key: keys.key,
@@ -105,13 +80,17 @@ impl MirrorSession<'_, '_> {
             received: BTreeMap::new(),
             batch: KeyChangeBatch::new(self.settings.max_txn_ops),
             position: self.target.record.position,
+            passed: 0,
+            skips_values: false,
+            has_skipped: false,
+            last_lag: 0,
+            lagging_reports: 0,
             is_idle: true,
             unchanged_until: 0,
             unsettled: None,
             unreported: None,
             source_scans: ScanSchedule::new(),
-            destination_scans: ScanSchedule::new(),
-            intervals: 0,
+            shrinker: WritersShrinker::new(),
             planted_confirmed: 0,
         };
         if planted(Bug::MirrorFalseZero) {
@@ -123,15 +102,22 @@ impl MirrorSession<'_, '_> {
                 .unwrap_or_default()
                 .revision;
         }
+        Ok(follower)
+    }
+
+    /// Watches the source and copies each change after `self.copied` to the destination, until an error occurs.
+    pub(super) async fn follow(&mut self) -> Result<(), MirrorError> {
+        let mut follower = self.start_follower().await?;
         let mut next_poll = Instant::now();
         loop {
             if Instant::now() >= next_poll {
                 self.flush(&mut follower).await?;
-                self.report_lag(&mut follower).await?;
+                self.rule_out_changes(&mut follower).await?;
+                self.report_lag(&mut follower);
                 self.poll(&mut follower).await?;
                 next_poll = Instant::now() + POLL_INTERVAL;
             }
-            self.report_lag(&mut follower).await?;
+            self.report_if_caught_up(&mut follower);
             if let Some((revision, changes)) = follower.received.pop_first() {
                 self.add_revision(&mut follower, revision, changes).await?;
                 continue;
@@ -142,11 +128,11 @@ impl MirrorSession<'_, '_> {
                 None => {
                     self.flush(&mut follower).await?;
                     follower.is_idle = true;
-                    let wake_up = self.report_lag(&mut follower).await?.unwrap_or(next_poll);
+                    self.report_if_caught_up(&mut follower);
                     tokio::select! {
                         biased;
                         response = follower.watch.next() => response?,
-                        () = sleep_until(wake_up) => continue,
+                        () = sleep_until(next_poll) => continue,
                     }
                 }
             };
@@ -154,12 +140,10 @@ impl MirrorSession<'_, '_> {
                 return Err(MirrorError::Compacted);
             } else if response.events.is_empty() && !response.created {
                 let mut notified = response.header.unwrap_or_default().revision;
-                if follower.trusts_progress {
-                    self.flush(&mut follower).await?;
-                } else {
+                if !follower.trusts_progress {
                     notified = notified.min(follower.unchanged_until);
                 }
-                self.copied = self.copied.max(notified);
+                follower.passed = follower.passed.max(notified);
             }
             follower.received = by_revision(response.events, &self.settings.position_key);
         }
@@ -176,34 +160,36 @@ impl MirrorSession<'_, '_> {
             return Ok(());
         }
         if changes.is_empty() {
-            self.flush(follower).await?;
-            self.copied = revision;
+            follower.passed = revision;
             return Ok(());
         }
         (follower.is_idle, follower.unchanged_until) = (false, 0);
-        if !follower.batch.has_room(&changes) {
+        let has_room = match follower.skips_values {
+            true => follower.batch.has_room_to_replace(&changes),
+            false => follower.batch.has_room(&changes),
+        };
+        if !has_room {
             self.flush(follower).await?;
         }
         let written = changes.iter().filter_map(KeyChange::written);
         follower.position.revision = revision;
         follower.position.fingerprint = revision_fingerprint(written);
-        if !follower.batch.has_room(&changes) {
-            return self.apply_in_parts(changes, follower.position).await;
-        }
-        follower.batch.add(changes);
+        follower.has_skipped |= follower.batch.add(changes);
         Ok(())
     }
 
     async fn flush(&mut self, follower: &mut Follower<'_>) -> Result<(), MirrorError> {
-        if follower.batch.is_empty() {
-            return Ok(());
+        let changes = follower.batch.take();
+        if !follower.batch.has_room(&changes) {
+            self.apply_in_parts(changes, follower.position).await?;
+        } else if !changes.is_empty() {
+            self.apply_changes(changes, follower.position).await?;
         }
-        self.apply_changes(follower.batch.take(), follower.position)
-            .await
+        self.copied = self.copied.max(follower.passed);
+        Ok(())
     }
 
-    /// Copies an oversized transaction of the source cluster by splitting it into several smaller transactions for the
-    /// destination cluster.
+    /// Applies `changes` that do not fit into one transaction of the destination.
     ///
     /// The parts are in key order, and all but the last store an unfinished position. After an interruption, a
     /// comparison copies the rest.
@@ -232,12 +218,25 @@ impl MirrorSession<'_, '_> {
     }
 
     /// Renews leases, and measures the lag. The batch must be empty.
-    async fn poll(&mut self, follower: &mut Follower<'_>) -> Result<(), MirrorError> {
+    async fn poll(&mut self, follower: &mut Follower<'a>) -> Result<(), MirrorError> {
         self.maintain_leases().await?;
-        self.shrink_writers(follower).await?;
         let measured = Instant::now();
-        self.target.read(&[]).await?;
-        let newest = source_header(self.from, self.settings).await?.revision;
+        follower
+            .shrinker
+            .start_if_grown(self.to, self.settings, &self.target.record);
+        let measure = async {
+            self.target.read(&[]).await?;
+            Ok(source_header(self.from, self.settings).await?.revision)
+        };
+        let poll_ended = async {
+            for key in self.state.leases.poll_ended(self.to).await? {
+                self.state.lease_conflicts += 1;
+                self.state.report_conflict(key);
+            }
+            Ok(())
+        };
+        let (newest, (), ()) = try_join3(measure, poll_ended, follower.shrinker.read()).await?;
+        follower.shrinker.finish_if_read(&mut self.target.record);
         self.state.leases.note_source_revision(newest);
         // Writes outside the mirrored range raise the revision without an event.
         if follower.unchanged_until > self.copied
@@ -262,45 +261,61 @@ impl MirrorSession<'_, '_> {
         follower.unreported = Some(Measurement {
             began: measured,
             newest,
-            due: Instant::now() + POLL_INTERVAL.min(CATCH_UP_TIME + measured.elapsed()),
         });
         Ok(())
     }
 
-    /// Reports the latest measurement once its revision has been copied or it is due. Until then, returns the time at
-    /// which it is due.
-    async fn report_lag(
-        &mut self,
-        follower: &mut Follower<'_>,
-    ) -> Result<Option<Instant>, MirrorError> {
-        let Some(Measurement { began, newest, due }) = follower.unreported else {
-            return Ok(None);
-        };
+    /// Returns the number of revisions up to `newest` that have yet to be copied.
+    fn lag(&self, follower: &Follower<'_>, newest: i64) -> i64 {
         let copied = self.copied.max(follower.unchanged_until);
-        let mut revisions = (newest - copied.max(follower.planted_confirmed)).max(0);
-        let now = Instant::now();
-        if revisions > 0 && now < due {
-            return Ok(Some(due));
+        (newest - copied.max(follower.planted_confirmed)).max(0)
+    }
+
+    fn report_if_caught_up(&mut self, follower: &mut Follower<'_>) {
+        let measurement = follower.unreported;
+        if measurement.is_some_and(|it| self.lag(follower, it.newest) == 0) {
+            self.report_lag(follower);
         }
-        // Reading the whole range is the last resort, because it makes etcd load every value.
-        if revisions > 0
-            && !follower.trusts_progress
-            && follower.is_idle
-            && now >= follower.source_scans.next
-        {
-            if self.is_unchanged_until(newest).await? {
-                (follower.unchanged_until, revisions) = (newest, 0);
-                follower.watch.request_progress();
-            }
-            follower.source_scans.finish(now);
-        }
-        follower.unreported = None;
-        let behind = revisions + i64::try_from(self.state.leases.behind()).unwrap_or(i64::MAX);
+    }
+
+    /// Reports the latest measurement, unless that has been done, and decides whether to skip values.
+    fn report_lag(&mut self, follower: &mut Follower<'_>) {
+        let Some(Measurement { began, newest }) = follower.unreported.take() else {
+            return;
+        };
+        let lag = self.lag(follower, newest);
+        follower.lagging_reports = if lag == 0 {
+            0
+        } else {
+            follower.lagging_reports + 1
+        };
+        let is_too_slow = (1..=lag).contains(&follower.last_lag)
+            || follower.lagging_reports >= LAGGING_REPORTS_MAX;
+        follower.skips_values = std::mem::take(&mut follower.has_skipped)
+            || is_too_slow && !planted(Bug::MirrorNeverReadyD);
+        follower.last_lag = lag;
         self.report_phase(MirrorPhase::Following {
-            behind,
+            behind: lag + i64::try_from(self.state.leases.behind()).unwrap_or(i64::MAX),
             measured: began,
         });
-        Ok(None)
+    }
+
+    /// Finds out whether an idle watch without trusted progress notifications has events left up to the measured
+    /// revision. This is the last resort, because it makes etcd load every value.
+    async fn rule_out_changes(&self, follower: &mut Follower<'_>) -> Result<(), MirrorError> {
+        let start = Instant::now();
+        if let Some(Measurement { newest, .. }) = follower.unreported
+            && self.lag(follower, newest) > 0
+            && !follower.trusts_progress
+            && follower.is_idle
+            && start >= follower.source_scans.next
+        {
+            if self.is_unchanged_until(newest).await? {
+                follower.unchanged_until = newest;
+            }
+            follower.source_scans.finish(start);
+        }
+        Ok(())
     }
 
     /// Whether the source has the same mirrored keys at revision `newest` as at the last copied revision.
@@ -318,32 +333,6 @@ impl MirrorSession<'_, '_> {
         Ok(self.from.range(count(self.copied)).await?.count
             == self.from.range(count(newest)).await?.count
             && self.from.range(written).await?.kvs.is_empty())
-    }
-
-    /// Removes the revisions that no key has any more from the record of writers, once that record has grown.
-    async fn shrink_writers(&mut self, follower: &mut Follower<'_>) -> Result<(), MirrorError> {
-        let (record, start) = (&mut self.target.record, Instant::now());
-        if record.writers.intervals() < follower.intervals + INTERVALS_PER_SHRINK
-            || start < follower.destination_scans.next
-        {
-            return Ok(());
-        }
-        let recent = pb::RangeRequest {
-            min_mod_revision: record.writers.first_recorded(),
-            keys_only: true,
-            ..range_request(self.settings, 0)
-        };
-        let mut keys = RangePager::new(self.to, recent, &self.settings.position_key);
-        let mut in_use = BTreeSet::new();
-        while let Some(kv) = keys.peek().await? {
-            in_use.insert(kv.mod_revision);
-            keys.advance();
-        }
-        // The writers of later revisions are still needed for deletions.
-        record.writers.shrink(&in_use, record.settled);
-        follower.intervals = record.writers.intervals().min(INTERVALS_MAX / 2);
-        follower.destination_scans.finish(start);
-        Ok(())
     }
 }
 

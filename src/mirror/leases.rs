@@ -14,7 +14,7 @@ use super::lease_observation::{LeaseObservation, seconds};
 use super::remote::ClusterClient;
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
-use futures_util::future::try_join_all;
+use futures_util::future::{try_join, try_join_all};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -30,10 +30,14 @@ const RENEWALS_PER_TTL: u32 = 3;
 /// Time after which a long step of the mirror pauses to renew the leases that are due.
 pub(super) const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Time after which a round of renewals looks up no further leases in the source, so that it does not delay the next.
+const OBSERVATION_TIME_MAX: Duration = Duration::from_millis(500);
+
 /// Longest interval at which the mirror looks at a lease that has ended in one of the clusters.
 const ENDED_POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
-pub(super) const CONCURRENT_CALLS: usize = 64;
+/// Number of leases that the mirror grants or looks up at once.
+pub(super) const CONCURRENT_CALLS: usize = 512;
 
 /// The leases that the mirror looks after in the destination, with the keys that are attached to them.
 #[derive(Default)]
@@ -60,6 +64,8 @@ struct MirroredLease {
     due: Option<Instant>,
     /// Observation in the source with which the next one is compared.
     reference: Option<LeaseObservation>,
+    /// Time of the latest round of renewals that looked the lease up in the source.
+    observed: Option<Instant>,
     /// Time before which the lease cannot expire in the source.
     valid_until: Option<Instant>,
     /// Whether the lease had already ended in the source when the mirror granted it, so that it has no owner.
@@ -276,21 +282,41 @@ impl MirroredLeases {
         self.by_id.retain(|_, lease| !lease.keys.is_empty());
         let now = Instant::now();
         let due = self.by_id.iter().filter(|(_, lease)| is_due(lease.due));
-        let due: Vec<i64> = due.map(|(id, _)| *id).collect();
+        let mut due = Vec::from_iter(due);
+        due.sort_by_key(|(_, lease)| (lease.missing.is_empty(), lease.observed));
+        let due = Vec::from_iter(due.into_iter().map(|(id, _)| *id));
         if due.is_empty() {
             return Ok(Vec::new());
         }
         for id in &due {
             self.note_own_renewal(*id);
         }
-        for (id, ttl) in to.renew(due.clone()).await? {
+        let in_source = async {
+            let (term_as_leader, mut seen) = (from.term_as_leader().await, BTreeMap::new());
+            for ids in due.chunks(CONCURRENT_CALLS) {
+                if seen.is_empty() || now.elapsed() < OBSERVATION_TIME_MAX {
+                    seen.extend(observe(from, ids).await?);
+                }
+            }
+            Ok((term_as_leader, seen))
+        };
+        let (ttls, (term_as_leader, mut seen)) = try_join(to.renew(due.clone()), in_source).await?;
+        for (id, ttl) in ttls {
+            if ttl <= 0 && !self.is_lost(id) {
+                // Only an observation from after the loss can show that the lease's owner has not moved.
+                seen.remove(&id);
+            }
             if let Some(lease) = self.by_id.get_mut(&id) {
                 lease.record_renewal(now, ttl);
+                if seen.contains_key(&id) {
+                    lease.observed = Some(now);
+                } else if lease.missing.is_empty() {
+                    lease.due = Some(now + seconds(ttl) / RENEWALS_PER_TTL);
+                }
             }
         }
-        let term_as_leader = from.term_as_leader().await;
         let mut restored = Vec::new();
-        for (id, seen) in observe(from, &due).await? {
+        for (id, seen) in seen {
             let (Some(lease), Some(seen)) = (self.by_id.get_mut(&id), seen) else {
                 continue;
             };

@@ -20,6 +20,7 @@ mod pages;
 mod position;
 mod remote;
 mod report;
+mod scans;
 mod session;
 mod settings;
 mod start;

@@ -1,13 +1,28 @@
-//! Paginated reads of a key range.
+//! Paginated reads of a key range. A request can limit only the number of keys, so a page with too many bytes is
+//! dropped unread, and requested again with fewer keys.
 
 use super::error::MirrorError;
 use super::position::is_position_key;
 use super::remote::ClusterClient;
 use crate::pb::{etcdserverpb as pb, mvccpb};
 use crate::tuning;
+use prost::Message as _;
 use std::collections::VecDeque;
 
 const PAGE_KEYS_MAX: i64 = 8192;
+
+/// Keys in the first page with values, whose sizes are unknown.
+const FIRST_VALUES_MAX: i64 = 16;
+
+/// Keys in a later page with values, which the member loads even if the page is dropped. The limit rises if more than
+/// `PAGES_LEFT_MAX` pages are left, because etcd counts all remaining keys for each page.
+const VALUES_MAX: i64 = 256;
+const PAGES_LEFT_MAX: i64 = 128;
+
+/// Largest size of a page with several keys, as a multiple of the target size.
+const OVERSIZE_FACTOR: usize = 4;
+
+const RETRY_DIVISOR: i64 = 16;
 
 /// Reads the keys of a range in order, one page at a time.
 pub(super) struct RangePager<'a> {
@@ -28,7 +43,10 @@ impl<'a> RangePager<'a> {
         first: pb::RangeRequest,
         position_key: &'a str,
     ) -> RangePager<'a> {
-        let limit = to_i64(tuning::mirror_first_page_keys());
+        let mut limit = to_i64(tuning::mirror_first_page_keys());
+        if !first.keys_only {
+            limit = limit.min(FIRST_VALUES_MAX);
+        }
         RangePager {
             remote,
             next: Some(pb::RangeRequest { limit, ..first }),
@@ -43,7 +61,16 @@ impl<'a> RangePager<'a> {
             let Some(request) = self.next.take() else {
                 return Ok(None);
             };
-            let response = self.remote.range(request.clone()).await?;
+            let bytes_max = OVERSIZE_FACTOR * tuning::mirror_page_bytes();
+            let response = match request.limit {
+                1 => Some(self.remote.range(request.clone()).await?),
+                _ => self.remote.range_within(request.clone(), bytes_max).await?,
+            };
+            let Some(response) = response else {
+                let limit = (request.limit / RETRY_DIVISOR).max(1);
+                self.next = Some(pb::RangeRequest { limit, ..request });
+                continue;
+            };
             if response.more
                 && let Some(last) = response.kvs.last()
             {
@@ -51,7 +78,7 @@ impl<'a> RangePager<'a> {
                 key.push(0);
                 self.next = Some(pb::RangeRequest {
                     key: key.into(),
-                    limit: next_limit(request.limit, &response.kvs),
+                    limit: next_limit(&request, &response),
                     ..request
                 });
             }
@@ -60,6 +87,10 @@ impl<'a> RangePager<'a> {
                 .retain(|kv| !is_position_key(&kv.key, self.position_key));
         }
         Ok(self.page.front())
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.page.is_empty() && self.next.is_none()
     }
 
     /// Returns the keys that have been fetched but not consumed.
@@ -73,12 +104,16 @@ impl<'a> RangePager<'a> {
     }
 }
 
-/// Returns the maximum number of keys to request for the next page. `page` is the previous page, which was requested
-/// with `limit`. The limit is scaled up or down so that the next page has about the target size.
-fn next_limit(limit: i64, page: &[mvccpb::KeyValue]) -> i64 {
-    let bytes: usize = page.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
-    let scaled = limit.saturating_mul(to_i64(tuning::mirror_page_bytes()));
-    (scaled / to_i64(bytes.max(1))).clamp(1, PAGE_KEYS_MAX)
+/// Returns the number of keys with which the page after `page` has about the target size.
+fn next_limit(request: &pb::RangeRequest, page: &pb::RangeResponse) -> i64 {
+    let keys_max = match request.keys_only {
+        true => PAGE_KEYS_MAX,
+        false => (page.count / PAGES_LEFT_MAX).clamp(VALUES_MAX, PAGE_KEYS_MAX),
+    };
+    let scaled = request
+        .limit
+        .saturating_mul(to_i64(tuning::mirror_page_bytes()));
+    (scaled / to_i64(page.encoded_len().max(1))).clamp(1, keys_max)
 }
 
 fn to_i64(count: usize) -> i64 {

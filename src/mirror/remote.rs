@@ -110,15 +110,35 @@ impl ClusterClient {
         &self,
         range: pb::RangeRequest,
     ) -> Result<pb::RangeResponse, MirrorError> {
+        let response = self.send_range(range, usize::MAX).await;
+        response.map_err(|status| self.classify_error(&status))
+    }
+
+    /// Returns `None` without receiving the response if that has more than `bytes_max` bytes.
+    pub(super) async fn range_within(
+        &self,
+        range: pb::RangeRequest,
+        bytes_max: usize,
+    ) -> Result<Option<pb::RangeResponse>, MirrorError> {
+        // The second message is etcd's, for a response of more than 2 GiB.
+        let too_large = ["message length too large", "send message larger than max"];
+        match self.send_range(range, bytes_max).await {
+            Ok(response) => Ok(Some(response)),
+            Err(status) if too_large.iter().any(|it| status.message().contains(it)) => Ok(None),
+            Err(status) => Err(self.classify_error(&status)),
+        }
+    }
+
+    async fn send_range(
+        &self,
+        range: pb::RangeRequest,
+        bytes_max: usize,
+    ) -> Result<pb::RangeResponse, Status> {
         let response = self.call_member(range, |channel, request| async move {
-            let client = KvClient::new(channel);
-            // A page of large values can exceed the default message size limit.
-            let mut client = client.max_decoding_message_size(usize::MAX);
+            let mut client = KvClient::new(channel).max_decoding_message_size(bytes_max);
             client.range(request).await
         });
-        response
-            .await
-            .map_err(|status| self.classify_error(&status))
+        response.await
     }
 
     /// Reads one key at `revision`, where 0 means the latest revision.

@@ -7,7 +7,7 @@ use crate::backup::restore_command;
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
-use crate::harness::{GatehouseCluster, eventually, gatehouse, run_to_exit};
+use crate::harness::{GatehouseCluster, eventually, gatehouse, memory_bytes, run_to_exit};
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -705,4 +705,26 @@ fn writes_outside_the_prefix_cause_no_lag_and_no_scan_of_a_recent_source() {
         std::thread::sleep(std::time::Duration::from_secs(2));
         mirror.wait_for_zero_lag();
     }
+}
+
+#[test]
+fn large_values_after_small_ones_do_not_fill_the_memory_of_the_mirror() {
+    let clusters = [(); 2].map(|()| GatehouseCluster::start_in_memory(&[]));
+    let [from, to] = clusters.each_ref().map(GatehouseCluster::addresses);
+    block_on(async {
+        let source = GrpcTestClient::anonymous(&from);
+        fill(&source, 0..20, "small").await;
+        fill(&source, 20..140, &"v".repeat(1_000_000)).await;
+    });
+    let mirror = MirrorProcess::start(&from, &to, &[]);
+    // On a busy machine, the whole copy takes longer than one wait.
+    for key in ["/app/020", "/app/050", "/app/080", "/app/110"] {
+        eventually(key, || {
+            block_on(GrpcTestClient::anonymous(&to).get(key)).unwrap()
+        });
+    }
+    let line = mirror.wait_for_zero_lag();
+    assert!(line.contains(" 140 changes copied"), "{line}");
+    let peak = memory_bytes(mirror.child.id(), "VmHWM");
+    assert!(peak < 100 << 20, "{peak}");
 }

@@ -42,8 +42,11 @@ impl ProgressReporter {
     pub(super) fn report(&mut self, report: MirrorReport) {
         match report {
             MirrorReport::Progress(progress) => {
-                let is_new = self.is_outdated || summary(progress) != summary(self.progress);
-                (self.progress, self.is_outdated) = (progress, false);
+                let is_outdated = matches!(progress.phase, MirrorPhase::Following { behind: 0, measured }
+                    if measured.elapsed() >= MEASUREMENT_AGE_MAX);
+                let is_new =
+                    self.is_outdated != is_outdated || summary(progress) != summary(self.progress);
+                (self.progress, self.is_outdated) = (progress, is_outdated);
                 if progress.phase != MirrorPhase::Connecting {
                     self.last_error = None;
                 }

@@ -47,6 +47,11 @@ pub(super) fn plan(seed: u64) -> Plan {
         network.latency_ms = RandomRange { low: 20, high: 30 };
         mirror.clients = (0..6).map(|_| lease_per_put_client(20, rng)).collect();
         (mirror.faults, mirror.max_txn_ops, mirror.duration_ms) = (Vec::new(), 128, 14_000);
+    } else if high > 10 && rng.chance(0.1) {
+        // The keys of this client change faster than the mirror can copy their values one by one.
+        let client = &mut mirror.clients[0];
+        (client.pause_ms.high, client.move_ms) = (20, None);
+        (mirror.faults, mirror.max_txn_ops, mirror.duration_ms) = (Vec::new(), 128, 16_000);
     }
     Plan {
         mirror: Some(mirror),
@@ -63,6 +68,7 @@ fn lease_per_put_client(high: u64, rng: &mut Rng) -> MovingClient {
         only_renews: false,
         renews_in_source: false,
         lease_per_put: true,
+        held_leases: None,
     }
 }
 
@@ -87,6 +93,7 @@ fn clients(duration_ms: u64, faults: &[MirrorFault], rng: &mut Rng) -> Vec<Movin
             // `docs/moving.md`: "no lease of its keys may be renewed in the old cluster any more".
             renews_in_source: false,
             lease_per_put: false,
+            held_leases: None,
         }
     };
     (0..count).map(client).collect()

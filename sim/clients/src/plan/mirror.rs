@@ -61,6 +61,10 @@ pub struct MovingClient {
     /// Whether the client only makes puts, each with a new lease that it never renews. Needs `lease_s`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lease_per_put: bool,
+    /// Number of further leases, each with one key, that are renewed in the source until the clients stop. Needs
+    /// `lease_s`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_leases: Option<u64>,
 }
 
 /// A fault or a compaction in a run of the mirror.

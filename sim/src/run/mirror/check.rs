@@ -6,7 +6,7 @@ use super::evidence::{
     PREFIX, ZeroLagReport,
 };
 use gatehouse_judge::verdict::Verdict;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const LAG: &str = "P30";
@@ -18,8 +18,20 @@ pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), Verdict> {
     let positions = events.iter().filter(|event| event.key == POSITION_KEY);
     let all = evidence.source.events.iter().chain(events);
     let keys = all.map(|event| event.key.as_str());
+    let calls = [false, true]
+        .map(|side| Vec::from_iter(evidence.calls.iter().filter(|it| it.in_destination == side)));
+    let mut source_calls_by_lease: BTreeMap<i64, Vec<&ClientCall>> = BTreeMap::new();
+    for call in &calls[0] {
+        if let ClientRequest::Grant(id) | ClientRequest::Renew(id) | ClientRequest::Revoke(id) =
+            call.request
+        {
+            source_calls_by_lease.entry(id).or_default().push(call);
+        }
+    }
     let checker = Checker {
         evidence,
+        calls,
+        source_calls_by_lease,
         of_mirror: positions.map(|event| event.revision).collect(),
         keys: keys.filter(|key| key.starts_with(PREFIX)).collect(),
     };
@@ -40,6 +52,9 @@ pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), Verdict> {
 
 struct Checker<'e> {
     evidence: &'e MirrorEvidence,
+    /// The calls in the source, and those in the destination.
+    calls: [Vec<&'e ClientCall>; 2],
+    source_calls_by_lease: BTreeMap<i64, Vec<&'e ClientCall>>,
     /// The revisions of the destination that the mirror wrote.
     of_mirror: BTreeSet<i64>,
     keys: BTreeSet<&'e str>,
@@ -247,7 +262,8 @@ impl Checker<'_> {
     /// Whether `lease` may have been revoked in the source before `time`, or may have had less than a second left.
     fn may_have_ended(&self, lease: i64, time: Duration) -> bool {
         let mut valid_until = None;
-        for call in self.calls(false).filter(|call| call.sent < time) {
+        let calls = self.source_calls_by_lease.get(&lease).into_iter().flatten();
+        for call in calls.filter(|call| call.sent < time) {
             if call.request == ClientRequest::Revoke(lease) {
                 return true;
             }
@@ -321,8 +337,7 @@ impl Checker<'_> {
     }
 
     fn calls(&self, in_destination: bool) -> impl Iterator<Item = &ClientCall> {
-        let calls = self.evidence.calls.iter();
-        calls.filter(move |call| call.in_destination == in_destination)
+        self.calls[usize::from(in_destination)].iter().copied()
     }
 }
 

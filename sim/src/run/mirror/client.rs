@@ -25,6 +25,8 @@ pub(super) struct Client {
     context: Arc<MirrorContext>,
     number: u64,
     pub(super) side: MirrorSide,
+    /// A connection that replaces the shared ones.
+    own_channel: Option<Channel>,
     rng: Rng,
     ttl: Duration,
     /// Id of the current lease, and the time of its next renewal.
@@ -42,6 +44,7 @@ impl Client {
             number,
             side: MirrorSide::Source,
             rng: Rng::new(seed, RngPurpose::Client(number)),
+            own_channel: None,
             ttl: Duration::ZERO,
             lease: None,
             created: 0,
@@ -80,6 +83,19 @@ impl Client {
         self.work(&spec, end.max(now() + self.ttl * 3 / 2)).await;
     }
 
+    /// Puts one key with a lease of `ttl_s`, and renews that lease until the clients stop.
+    pub(super) async fn hold_lease(mut self, ttl_s: u64, channel: Channel) {
+        self.own_channel = Some(channel);
+        let end = now() + Duration::from_millis(self.context.spec.duration_ms);
+        self.ttl = Duration::from_secs(ttl_s);
+        sleep(Duration::from_millis(self.rng.between(0, ttl_s * 300))).await;
+        let id = self.put_with_new_lease(false).await;
+        while now() < end {
+            sleep(self.ttl / 3).await;
+            self.call(ClientRequest::Renew(id)).await;
+        }
+    }
+
     async fn work(&mut self, spec: &MovingClient, until: Duration) {
         let writes = !spec.only_renews || self.side == MirrorSide::Source;
         let (mut next_call, mut next_refresh) = (now(), now());
@@ -110,8 +126,9 @@ impl Client {
         }
     }
 
-    /// Puts a new key, which later expires, or `refreshes` the one key that the client keeps alive by such puts.
-    async fn put_with_new_lease(&mut self, refreshes: bool) {
+    /// Puts a new key, which later expires, or `refreshes` the one key that the client keeps alive by such puts. Returns
+    /// the id of the lease.
+    async fn put_with_new_lease(&mut self, refreshes: bool) -> i64 {
         self.created += 1;
         let id = (self.number * 1_000_000 + self.created).cast_signed();
         if self.call(ClientRequest::Grant(id)).await {
@@ -121,6 +138,7 @@ impl Client {
             self.call(ClientRequest::Write(vec![(key, Some((value, id)))]))
                 .await;
         }
+        id
     }
 
     async fn random_call(&mut self) {
@@ -197,6 +215,7 @@ impl Client {
     pub(super) async fn call(&mut self, request: ClientRequest) -> bool {
         let channels = &self.context.cluster(self.side).channels;
         let channel = self.rng.pick(channels).expect("a cluster has a member");
+        let channel = self.own_channel.as_ref().unwrap_or(channel);
         let sent = now();
         let ttl = self.ttl.as_secs().cast_signed();
         let sending = send(channel.clone(), &request, ttl);

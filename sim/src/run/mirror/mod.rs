@@ -33,6 +33,9 @@ use tokio::time::{sleep, timeout};
 /// call's timeout, the longest backoff, and the expiry of the longest lease in both clusters.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(100);
 
+/// A simulated connection carries only about 500 calls a second.
+const HOLDERS_PER_CONNECTION: usize = 50;
+
 const SIDES: [MirrorSide; 2] = [MirrorSide::Source, MirrorSide::Destination];
 
 /// Runs the mirror of `plan`, which is `spec`, and checks the run.
@@ -140,6 +143,18 @@ async fn run_clients_and_faults(
     }
     for (number, spec) in (1..).zip(&context.spec.clients) {
         tasks.push(clients.spawn(Client::new(context, number, seed).run(spec.clone(), now())));
+        let holders = Vec::from_iter(0..spec.held_leases.unwrap_or(0));
+        for holders in holders.chunks(HOLDERS_PER_CONNECTION) {
+            let channel = context
+                .cluster(MirrorSide::Source)
+                .members
+                .tonic_channel_to(1);
+            for holder in holders {
+                let holder = Client::new(context, number * 100_000 + holder, seed);
+                let ttl_s = spec.lease_s.unwrap_or(0);
+                tasks.push(clients.spawn(holder.hold_lease(ttl_s, channel.clone())));
+            }
+        }
     }
     for task in tasks {
         let _ = task.await;

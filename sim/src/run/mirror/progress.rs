@@ -15,6 +15,9 @@ const RECOVERY_TIME: Duration = Duration::from_secs(25);
 /// Longest time without a report of `0 revisions behind`.
 const GAP_MAX: Duration = Duration::from_secs(10);
 
+/// `docs/moving.md`: the mirror "stops showing a measurement that is three seconds old".
+const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(3);
+
 /// Whether the clients of `spec` work long enough after its faults for the check to apply.
 pub(in crate::run) fn has_calm_period(spec: &MirrorSpec) -> bool {
     let calm = calm_period(spec);
@@ -29,7 +32,9 @@ pub(super) fn check(
 ) -> Result<(), Verdict> {
     let calm = calm_period(spec);
     let (mut last, end) = (start + calm.start, start + calm.end);
-    let reports = evidence.zeros.iter().map(|zero| zero.reported.min(end));
+    let zeros = evidence.zeros.iter();
+    let shown = zeros.filter(|zero| zero.reported < zero.measured + MEASUREMENT_AGE_MAX);
+    let reports = shown.map(|zero| zero.reported.min(end));
     for time in reports.chain([end]) {
         if time > last + GAP_MAX && evidence.exit.is_none() {
             let sentence = format!(

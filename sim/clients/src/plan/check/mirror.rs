@@ -9,6 +9,8 @@ const ITEMS_MAX: usize = 64;
 /// Maximum TTL of a client's leases, in seconds. The run waits for them to expire.
 const LEASE_S_MAX: u64 = 30;
 
+const HELD_LEASES_MAX: u64 = 10_000;
+
 impl Plan {
     pub(super) fn check_mirror(&self) -> CheckResult {
         let Some(mirror) = &self.mirror else {
@@ -30,6 +32,13 @@ impl Plan {
             time(&field("move_ms"), client.move_ms.unwrap_or(1))?;
             if client.lease_per_put && client.lease_s.is_none() {
                 return invalid(field("lease_per_put"), "needs lease_s");
+            }
+            if client
+                .held_leases
+                .is_some_and(|count| count > HELD_LEASES_MAX || client.lease_s.is_none())
+            {
+                let problem = format!("needs lease_s, and must be at most {HELD_LEASES_MAX}");
+                return invalid(field("held_leases"), problem);
             }
             if !(1..=LEASE_S_MAX).contains(&client.lease_s.unwrap_or(1)) {
                 return invalid(field("lease_s"), format!("must be 1 to {LEASE_S_MAX}"));
