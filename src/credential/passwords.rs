@@ -128,8 +128,10 @@ impl PasswordHasher {
             return self.shared.workers.run(deadline, job).await;
         }
         let turns = self.shared.turns.of(self.connection);
-        let _turn = self.shared.workers.wait_for(turns, deadline).await?;
-        self.shared.workers.run(deadline, job).await
+        self.shared
+            .workers
+            .run_in_turn(Some(turns), deadline, job)
+            .await
     }
 
     /// Computes the bcrypt hash of `password`, which is stored in place of the password.

@@ -83,11 +83,26 @@ impl WorkerPool {
         deadline: Instant,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, WorkerPoolError> {
+        self.run_in_turn(None, deadline, job).await
+    }
+
+    /// Like [`WorkerPool::run`], but first waits for a permit of `turns`.
+    pub(crate) async fn run_in_turn<T: Send + 'static>(
+        &self,
+        turns: Option<Arc<Semaphore>>,
+        deadline: Instant,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, WorkerPoolError> {
+        let latest_start = self.latest_start(deadline);
+        let _turn = match turns {
+            Some(turns) => Some(acquire(turns, latest_start).await?),
+            None => None,
+        };
         let _caller = self
             .callers
             .try_acquire()
             .map_err(|_| WorkerPoolError::TooMany)?;
-        let worker = self.wait_for(Arc::clone(&self.workers), deadline).await?;
+        let worker = acquire(Arc::clone(&self.workers), latest_start).await?;
         let done = async {
             let start = Instant::now();
             imp::simulate_job_time().await;
@@ -110,20 +125,24 @@ impl WorkerPool {
             .map_err(|_| WorkerPoolError::Timeout)?
     }
 
-    /// Waits for a permit of `queue`, for as long as a job could still finish by `deadline`. If callers waited until
-    /// the deadline itself, a lasting overload would start every job too late, and none would succeed.
-    pub(crate) async fn wait_for(
-        &self,
-        queue: Arc<Semaphore>,
-        deadline: Instant,
-    ) -> Result<OwnedSemaphorePermit, WorkerPoolError> {
+    /// Returns the time until which a caller waits for a worker. If that were `deadline` itself, a lasting overload would
+    /// start every job too late, and none would succeed. The margin is at most a quarter of the caller's time, because
+    /// the latest job may have been unusually slow.
+    fn latest_start(&self, deadline: Instant) -> Instant {
         let job = Duration::from_micros(self.job_micros.load(Ordering::Relaxed));
         let left = deadline.saturating_duration_since(Instant::now());
-        let left = left.saturating_sub(2 * job + FOLLOW_UP_TIME);
-        let permit = timeout(left, queue.acquire_owned()).await;
-        let permit = permit.map_err(|_| WorkerPoolError::Timeout)?;
-        permit.map_err(|error| WorkerPoolError::Died(error.to_string()))
+        deadline - (2 * job + FOLLOW_UP_TIME).min(left / 4)
     }
+}
+
+async fn acquire(
+    queue: Arc<Semaphore>,
+    deadline: Instant,
+) -> Result<OwnedSemaphorePermit, WorkerPoolError> {
+    let left = deadline.saturating_duration_since(Instant::now());
+    let permit = timeout(left, queue.acquire_owned()).await;
+    let permit = permit.map_err(|_| WorkerPoolError::Timeout)?;
+    permit.map_err(|error| WorkerPoolError::Died(error.to_string()))
 }
 
 /// Runs long jobs on low-priority threads. In a simulation the jobs take no virtual time.
@@ -298,6 +317,23 @@ mod tests {
             let results = futures_util::future::join_all((0..3_000).map(job)).await;
             let finished = results.iter().flatten().count();
             assert!(finished > 550, "{finished}");
+        });
+    }
+
+    #[test]
+    fn burst_is_served_after_one_slow_job() {
+        block_on(async {
+            let pool = WorkerPool::new(1);
+            pool.job_micros.store(4_000_000, Ordering::Relaxed);
+            let deadline = Instant::now() + Duration::from_secs(7);
+            let busy = pool.workers.try_acquire().unwrap();
+            let release = async {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                drop(busy);
+            };
+            let burst = futures_util::future::join_all((0..10).map(|_| pool.run(deadline, || ())));
+            let (results, ()) = futures_util::future::join(burst, release).await;
+            assert_eq!(results.iter().flatten().count(), 10);
         });
     }
 
