@@ -454,6 +454,8 @@ bugs! {
     LoneUserRejectedE = "lone-user-rejected/e" [P35],
     /// A thousand open streams block all other calls of their connection.
     LoneUserRejectedF = "lone-user-rejected/f" [P35],
+    /// The limit on a stream's queued events applies although no other stream needs the memory.
+    LoneUserRejectedG = "lone-user-rejected/g" [P35],
     /// Enabling auth cancels an anonymous watch, which a client with a password then does not resume.
     AuthEnableCancelsWatch = "auth-enable-cancels-watch" [P35],
     /// A full token table rejects the logins of root.

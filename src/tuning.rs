@@ -184,7 +184,7 @@ tunables! {
     range_chunk_bytes = [1, 1 << 20, 1 << 20],
     /// Changes that are queued for one watch. A watch without room reads its changes from the store.
     watch_queue_changes = [1, 4, 1024],
-    /// Size of the changes that are queued for the watches of one stream.
+    /// Size of the changes that are queued for the watches of one stream, once half of the member's limit is in use.
     watch_stream_bytes = [1, 2 << 10, 4 << 20],
     /// Size of the changes that are queued for all streams.
     watch_member_bytes = [1, 4 << 10, 128 << 20],

@@ -275,14 +275,20 @@ impl WatchRegistry {
         };
         let newest = stream.newest_shared.as_ref();
         let shared = newest.and_then(|(newest, size)| (*newest == at).then(|| size.upgrade())?);
-        let has_room =
-            stream.queued_bytes < limit || shared.is_some() || planted(Bug::WatchQueuesUnlimited);
+        // The limit of a stream only keeps room for the others.
+        let is_plentiful = self.queued_bytes < tuning::watch_member_bytes() / 2
+            && !planted(Bug::LoneUserRejectedG);
+        let has_room = is_plentiful
+            || stream.queued_bytes < limit
+            || shared.is_some()
+            || planted(Bug::WatchQueuesUnlimited);
         let before = watch.queue.bytes();
         if watch.queue.push(at, record, has_room) {
-            let mut added = watch.queue.bytes() - before;
+            let mut added = watch.queue.bytes().saturating_sub(before);
             assert!(
                 !cfg!(simulated)
                     || added == 0
+                    || is_plentiful
                     || shared.is_some()
                     || stream.queued_bytes < tuning::watch_reserved_bytes()
                     || stream.queued_bytes < tuning::watch_stream_bytes()
@@ -371,6 +377,7 @@ impl WatchRegistry {
             return;
         };
         self.by_range.remove(&watch.range, number);
+        watch.queue.drop_from(0);
         self.release(watch.stream, watch.queue.release());
         let user = user_of(&watch.caller);
         if let Some(others) = self.by_user.get_mut(&user) {
@@ -485,15 +492,17 @@ impl WatchStream {
     /// Takes the pending update of one of the stream's watches, and returns it with the watch's id. Returns `None` if
     /// no watch has an update.
     pub fn news(&self) -> Option<(u64, WatchUpdate)> {
-        let mut registry = self.watches.lock();
+        let registry = &mut *self.watches.lock();
         let stream = registry.streams.get_mut(&self.id)?;
         let later = stream.ready.range(stream.last_fetched + 1..).next();
         let number = *later.or(stream.ready.first())?;
-        stream.ready.remove(&number);
         stream.last_fetched = number;
         let view = Arc::clone(&registry.view);
         let queue = &mut registry.watches.get_mut(&number)?.queue;
-        let (bytes, update) = (queue.release(), queue.take(view));
+        let (update, bytes) = (queue.take(view), queue.release());
+        if queue.len() == 0 {
+            stream.ready.remove(&number);
+        }
         registry.release(self.id, bytes);
         Some((number, update))
     }

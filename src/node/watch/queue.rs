@@ -5,14 +5,14 @@ use crate::node::ReadView;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, KvRecord, KvRevision};
 use crate::tuning;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// Maximum total size of the changes queued for one watch, in bytes.
-const BYTES_MAX: usize = 1 << 20;
+/// Size of the changes in one update, unless they belong to one revision. The limits on queues do not count an update.
+const UPDATE_BYTES_MAX: usize = 1 << 20;
 
 /// Memory of a queued change apart from its key and value.
-const CHANGE_BYTES: usize = size_of::<(KvRevision, KvRecord)>();
+const CHANGE_BYTES: usize = size_of::<QueuedChange>();
 
 /// Size of its key and value from which a change counts only once for all watches of a stream, which share its memory.
 /// For a smaller one, tracking that would cost more than it saves.
@@ -38,12 +38,20 @@ pub struct WatchUpdate {
     pub view: Arc<ReadView>,
 }
 
+struct QueuedChange {
+    at: KvRevision,
+    record: KvRecord,
+    /// Size of the key and value, if they are large. Other watches of the stream hold the same `Arc`.
+    shared: Option<Arc<usize>>,
+}
+
 #[derive(Default)]
 pub(super) struct WatchQueue {
-    changes: Vec<(KvRevision, KvRecord)>,
+    changes: VecDeque<QueuedChange>,
+    /// Size of `changes`, including their shared keys and values.
     bytes: usize,
-    /// Sizes of the large keys and values within `bytes`. Other watches of the stream hold the same `Arc`s.
-    shared: Vec<Arc<usize>>,
+    /// Bytes that removed changes have freed since the last [`WatchQueue::release`].
+    freed: usize,
     /// Start revision of the watch. Earlier changes are skipped.
     from: i64,
     /// Revision of the first change that the watch has missed because it fell behind. The watch must read this change
@@ -70,20 +78,22 @@ impl WatchQueue {
             return false;
         }
         assert!(
-            self.changes.last().is_none_or(|(last, _)| *last <= at),
+            self.changes.back().is_none_or(|last| last.at <= at),
             "changes must be queued in order"
         );
-        let bytes = queued_size(record);
-        let full =
-            self.changes.len() >= tuning::watch_queue_changes() || self.bytes + bytes > BYTES_MAX;
+        let full = self.changes.len() >= tuning::watch_queue_changes();
         if full && planted(Bug::WatchEventStarved) {
             return false;
         }
-        if !has_room || full && !self.changes.is_empty() {
+        if !has_room || full {
             self.fall_behind(at.main);
         } else {
-            self.bytes += bytes;
-            self.changes.push((at, record.clone()));
+            self.bytes += queued_size(record);
+            self.changes.push_back(QueuedChange {
+                at,
+                record: record.clone(),
+                shared: None,
+            });
         }
         true
     }
@@ -97,7 +107,7 @@ impl WatchQueue {
         };
         if self.behind.is_none() && !self.is_reading_store {
             // The changes of one revision must be delivered together.
-            self.changes.retain(|(at, _)| at.main < revision);
+            self.drop_from(revision);
             self.behind = Some(revision);
         }
     }
@@ -124,21 +134,35 @@ impl WatchQueue {
         !self.has_ended() && !self.is_behind()
     }
 
-    /// Returns the size of all changes that were queued since the last [`WatchQueue::take`].
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Records that the key and value of the newest change, of `size` bytes, are shared with other watches.
     pub(super) fn share_newest(&mut self, size: Arc<usize>) {
-        self.shared.push(size);
+        if let Some(newest) = self.changes.back_mut() {
+            newest.shared = Some(size);
+        }
     }
 
-    /// Gives up the shared keys and values, and returns the bytes that emptying the queue frees.
+    /// Drops the changes of `revision` and of all later ones.
+    pub(super) fn drop_from(&mut self, revision: i64) {
+        while let Some(change) = self.changes.pop_back_if(|it| it.at.main >= revision) {
+            self.account_for_removal(change);
+        }
+    }
+
+    fn account_for_removal(&mut self, change: QueuedChange) -> (KvRevision, KvRecord) {
+        let kept_by_others = change.shared.and_then(|size| Arc::try_unwrap(size).err());
+        let bytes = queued_size(&change.record);
+        self.bytes -= bytes;
+        self.freed += bytes - kept_by_others.map_or(0, |size| *size);
+        (change.at, change.record)
+    }
+
+    /// Returns the bytes that have been freed since the last call.
     pub(super) fn release(&mut self) -> usize {
-        let kept_by_others = |size| Arc::try_unwrap(size).map_or_else(|size| *size, |_| 0);
-        let shared = std::mem::take(&mut self.shared);
-        self.bytes - shared.into_iter().map(kept_by_others).sum::<usize>()
+        std::mem::take(&mut self.freed)
     }
 
     /// Returns the size of `queues`, in which a shared key and value count once.
@@ -146,10 +170,11 @@ impl WatchQueue {
         let (mut seen, mut total) = (BTreeSet::new(), 0);
         for queue in queues {
             let repeated = queue
-                .shared
+                .changes
                 .iter()
+                .filter_map(|change| change.shared.as_ref())
                 .filter(|size| !seen.insert(Arc::as_ptr(size)));
-            total += queue.bytes - repeated.map(|size| **size).sum::<usize>();
+            total += queue.bytes + queue.freed - repeated.map(|size| **size).sum::<usize>();
         }
         total
     }
@@ -164,28 +189,20 @@ impl WatchQueue {
         self.behind.is_some() || self.is_reading_store
     }
 
+    /// Takes the oldest changes. Only the update that empties the queue says that the watch is behind or cancelled.
     pub(super) fn take(&mut self, view: Arc<ReadView>) -> WatchUpdate {
         assert!(
             !cfg!(simulated)
                 || self.len() <= tuning::watch_queue_changes()
-                    && (self.len() <= 1 || self.bytes <= BYTES_MAX),
-            "a queue must stay within its limits"
+                    && self.bytes
+                        == self
+                            .changes
+                            .iter()
+                            .map(|it| queued_size(&it.record))
+                            .sum::<usize>(),
+            "a queue must stay within its limit, and have the size of its changes"
         );
-        // A watch that falls behind drops a part of a revision, whose size is released only now.
-        assert!(
-            !cfg!(simulated)
-                || self.is_behind()
-                || self.bytes
-                    == self
-                        .changes
-                        .iter()
-                        .map(|(_, it)| queued_size(it))
-                        .sum::<usize>(),
-            "a queue's size must be that of its changes"
-        );
-        self.bytes = 0;
-        let behind = self.behind.take();
-        if let Some((last, _)) = self.changes.last() {
+        if let Some(QueuedChange { at: last, .. }) = self.changes.back() {
             assert!(
                 !self.is_reading_store,
                 "a watch must not get changes from two sources"
@@ -198,21 +215,32 @@ impl WatchQueue {
                 );
             }
             assert!(
-                behind.is_none_or(|first| last.main < first),
+                self.behind.is_none_or(|first| last.main < first),
                 "queued changes must precede missed ones"
             );
         }
+        let (mut changes, mut bytes) = (Vec::<(KvRevision, KvRecord)>::new(), 0);
+        while let Some(change) = self.changes.pop_front_if(|next| {
+            bytes += queued_size(&next.record);
+            bytes <= UPDATE_BYTES_MAX
+                || changes.last().is_none_or(|(at, _)| at.main == next.at.main)
+        }) {
+            changes.push(self.account_for_removal(change));
+        }
+        let is_last = self.changes.is_empty();
+        self.changes.shrink_to(2 * self.changes.len());
+        let behind = self.behind.take_if(|_| is_last);
         self.is_reading_store |= behind.is_some();
         WatchUpdate {
-            changes: std::mem::take(&mut self.changes),
+            changes,
             behind,
-            ended: self.ended.clone(),
+            ended: self.ended.clone().filter(|_| is_last),
             view,
         }
     }
 
     pub(super) fn read_from_store(&mut self) {
-        self.changes.clear();
+        self.drop_from(0);
         (self.behind, self.is_reading_store) = (None, true);
     }
 

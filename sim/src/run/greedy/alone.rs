@@ -22,11 +22,24 @@ const PASSWORD_SPEEDUP: u32 = 16;
 const LARGE_VALUE_BYTES: usize = 200_000;
 const TXN_VALUE_BYTES: usize = 1_000_000;
 
+/// Limits on queued events that have room for [`WATCHED_PUTS_MAX`] large values on each of two streams.
+const WATCH_LIMITS: [(&str, usize); 2] = [
+    ("watch_member_bytes", 8 << 20),
+    ("watch_queue_changes", 1_024),
+];
+const WATCHED_PUTS_MAX: usize = 8;
+
+/// Number of events up to which the shared watches get more than one put.
+const WATCHED_EVENTS: usize = 240;
+
 type WatchStream = Streaming<pb::WatchResponse>;
 
 impl GreedyRun {
     pub(super) async fn check_alone(self: Arc<Self>) -> Result<(), String> {
         speed_up_passwords(PASSWORD_SPEEDUP);
+        for (name, value) in WATCH_LIMITS {
+            gatehouse::tuning::set(name, value);
+        }
         let session = self.connect(1, None);
         record_first_put(&self.recorder, session.channel.clone()).await;
         let user = in_time("set-up call", ADMIN_TIMEOUT, async {
@@ -121,21 +134,27 @@ async fn call(session: &Session, kind: GreedyKind) -> Result<(), Status> {
     }
 }
 
-/// Opens `count` watches on each of `sessions`. Each must deliver a large put, although a compaction follows at once.
+/// Opens `count` watches on each of `sessions`. Each must deliver some large puts, although a compaction follows at once.
 async fn share_watches(sessions: &[Session], writer: &Session, count: usize) -> Result<(), Status> {
+    let puts = match sessions.len() {
+        ..=2 => (WATCHED_EVENTS / count).clamp(1, WATCHED_PUTS_MAX),
+        _ => 1,
+    };
     let streams = sessions
         .iter()
         .map(|session| open_watches(session, "watched", count));
     let read = |mut stream: WatchStream| async move {
-        for _ in 0..count {
-            let event = stream.message().await?.filter(|it| !it.events.is_empty());
-            event.ok_or_else(|| Status::aborted("a watch that was read promptly has ended"))?;
+        let mut events = 0;
+        while events < count * puts {
+            let response = stream.message().await?.filter(|it| !it.events.is_empty());
+            let ended = || Status::aborted("a watch that was read promptly has ended");
+            events += response.ok_or_else(ended)?.events.len();
         }
         Ok(())
     };
     let readers = try_join_all(try_join_all(streams).await?.into_iter().map(read));
     let write = async {
-        writer.put("watched/key", LARGE_VALUE_BYTES).await?;
+        try_join_all((0..puts).map(|_| writer.put("watched/key", LARGE_VALUE_BYTES))).await?;
         let (revision, physical) = (writer.put("other", 1).await?, false);
         let compaction = writer.request(pb::CompactionRequest { revision, physical });
         writer.kv().compact(compaction).await
