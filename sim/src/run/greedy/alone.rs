@@ -43,18 +43,7 @@ impl GreedyRun {
         let session = self.connect(1, None);
         record_first_put(&self.recorder, session.channel.clone()).await;
         let user = in_time("set-up call", ADMIN_TIMEOUT, async {
-            let mut anonymous = open_watches(&session, "quiet", 1).await?;
-            setup::prepare(&session, &self.spec).await?;
-            // `docs/behaviours.md`: a watch "without a user fails together with its stream (`Unavailable`) when
-            // authentication is enabled".
-            match anonymous.message().await {
-                Err(status) if status.code() == Code::Unavailable => {}
-                _ => {
-                    return Err(Status::aborted(
-                        "no client would resume its watch after auth is enabled",
-                    ));
-                }
-            }
+            self.enable_auth_under_watch(&session).await?;
             // Only root may compact.
             session.log_in("root", "root").await
         });
@@ -62,6 +51,30 @@ impl GreedyRun {
         let loads = self.spec.clients.iter();
         let served = try_join_all(loads.map(|client| self.run_load(client, token.as_deref())));
         served.await.map(drop)
+    }
+
+    /// `docs/behaviours.md`: a watch "without a user fails together with its stream (`Unavailable`) when authentication
+    /// is enabled", and its client "resumes it without a gap".
+    async fn enable_auth_under_watch(&self, session: &Session) -> Result<(), Status> {
+        let mut anonymous = open_watches(session, "quiet", 1).await?;
+        let mut resume_at = session.put("other", 1).await?;
+        let compacted = put_and_compact(session).await?;
+        setup::prepare(session, &self.spec).await?;
+        loop {
+            match anonymous.message().await {
+                Ok(Some(progress)) if !progress.canceled => {
+                    resume_at = progress.header.unwrap_or_default().revision
+                }
+                Err(status) if status.code() == Code::Unavailable && resume_at >= compacted => {
+                    return Ok(());
+                }
+                _ => {
+                    return Err(Status::aborted(
+                        "no client could resume its watch after auth is enabled",
+                    ));
+                }
+            }
+        }
     }
 
     async fn run_load(&self, client: &GreedyClient, token: Option<&str>) -> Result<(), String> {
@@ -155,13 +168,18 @@ async fn share_watches(sessions: &[Session], writer: &Session, count: usize) -> 
     let readers = try_join_all(try_join_all(streams).await?.into_iter().map(read));
     let write = async {
         try_join_all((0..puts).map(|_| writer.put("watched/key", LARGE_VALUE_BYTES))).await?;
-        let (revision, physical) = (writer.put("other", 1).await?, false);
-        let compaction = writer.request(pb::CompactionRequest { revision, physical });
-        writer.kv().compact(compaction).await
+        put_and_compact(writer).await
     };
     futures_util::future::try_join(readers, write)
         .await
         .map(drop)
+}
+
+/// Returns the compacted revision.
+async fn put_and_compact(session: &Session) -> Result<i64, Status> {
+    let (revision, physical) = (session.put("other", 1).await?, false);
+    let compaction = session.request(pb::CompactionRequest { revision, physical });
+    session.kv().compact(compaction).await.map(|_| revision)
 }
 
 /// Opens a stream with `count` watches of `directory`, and waits until all are created.

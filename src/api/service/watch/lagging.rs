@@ -116,7 +116,7 @@ where
         } else {
             read()?
         };
-        watch.has_sent_events |= !responses.is_empty();
+        watch.note_sent(&responses);
         self.deliver(responses);
         lagging.from = next;
         Ok(Some(newest))

@@ -92,6 +92,8 @@ struct ActiveWatch {
     options: WatchOptions,
     /// Start revision that the client requested, or 0 to start at the current revision.
     start_revision: i64,
+    /// Revision of the last event sent, or at which the watch started. A client that resumes the watch may ask for it.
+    sent_revision: i64,
     /// Whether the client wants periodic progress notifications while the watch is idle.
     progress_notify: bool,
     /// Whether this watch has received any events during the current progress notification interval.
@@ -103,6 +105,16 @@ struct ActiveWatch {
     /// the watch ends because the client has lost its permission or its token.
     audit: CallAuditRecorder,
     memory: Share<Owner>,
+}
+
+impl ActiveWatch {
+    fn note_sent(&mut self, responses: &[WatchResponseWithCancelReason]) {
+        self.has_sent_events |= !responses.is_empty();
+        let last = responses
+            .last()
+            .and_then(|it| it.message.events.last()?.kv.as_ref());
+        self.sent_revision = last.map_or(self.sent_revision, |kv| kv.mod_revision);
+    }
 }
 
 impl<M, B> WatchStreamHandler<M, B>
@@ -345,6 +357,11 @@ where
             range,
             options: WatchOptions::of(&message),
             start_revision: start,
+            sent_revision: if start == 0 {
+                view.state.meta().kv_revision
+            } else {
+                start
+            },
             progress_notify: message.progress_notify,
             has_sent_events: false,
             pending_cancellation: None,
@@ -446,7 +463,7 @@ where
             self.stream.read_from_store(number);
         }
         let behind = left_out.or(behind);
-        watch.has_sent_events |= !responses.is_empty();
+        watch.note_sent(&responses);
         watch.pending_cancellation = ended;
         watch.is_lagging |= behind.is_some();
         let is_lagging = watch.is_lagging;
@@ -478,11 +495,14 @@ where
     /// The client may still be entitled to the events from before that loss. Queue those events before calling this
     /// method.
     fn cancel_if_pending(&mut self, id: i64, view: &ReadView) {
-        let ended = self
-            .watches
-            .get_mut(&id)
-            .and_then(|watch| Some((watch.pending_cancellation.take()?, watch.audit.clone())));
-        if let Some(((_, reason), audit)) = ended {
+        let ended = self.watches.get_mut(&id).and_then(|watch| {
+            Some((
+                watch.pending_cancellation.take()?,
+                watch.audit.clone(),
+                watch.sent_revision,
+            ))
+        });
+        if let Some(((last, reason), audit, sent)) = ended {
             self.end(id);
             let is_anonymous = reason == ApplyError::UserEmpty;
             let failure = CallFailure {
@@ -494,6 +514,11 @@ where
             // etcd's clients give up a cancelled watch. If the stream fails instead, they log in and resume it.
             if is_anonymous && !planted(Bug::AuthEnableCancelsWatch) {
                 self.needs_login = true;
+                // The client of a quiet watch would otherwise resume it at a compacted revision.
+                if sent < view.state.meta().compact_revision.min(last) {
+                    let header = self.api.header(last, view.term);
+                    self.ready.push_back(responses::progress(header, id));
+                }
                 return;
             }
             let reason = WatchCancelReason::Error(Box::new(failure));
