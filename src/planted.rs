@@ -456,6 +456,8 @@ bugs! {
     LoneUserRejectedF = "lone-user-rejected/f" [P35],
     /// The limit on a stream's queued events applies although no other stream needs the memory.
     LoneUserRejectedG = "lone-user-rejected/g" [P35],
+    /// A burst of renewals, each in a frame of its own, closes their connection.
+    LoneUserRejectedH = "lone-user-rejected/h" [P35],
     /// Enabling auth cancels an anonymous watch, which a client with a password then does not resume.
     AuthEnableCancelsWatch = "auth-enable-cancels-watch" [P35],
     /// A full token table rejects the logins of root.

@@ -23,7 +23,7 @@ const KINDS: [(GreedyKind, u64, u64); 9] = [
 
 /// The same for clients that are alone. Each load fits into the request timeout and the memory of a simulated member,
 /// also together with one of the first [`LIGHT_LOADS`].
-const LOADS: [(GreedyKind, u64, u64); 8] = [
+const LOADS: [(GreedyKind, u64, u64); 9] = [
     (GreedyKind::Renewals, 4, 400),
     (GreedyKind::Streams, 1, 1_300),
     (GreedyKind::Puts, 4, 250),
@@ -32,6 +32,7 @@ const LOADS: [(GreedyKind, u64, u64); 8] = [
     (GreedyKind::Logins, 64, 10),
     (GreedyKind::SharedWatches, 2, 80),
     (GreedyKind::SharedWatches, 2, 30),
+    (GreedyKind::Renewals, 1, 12_000),
 ];
 const LIGHT_LOADS: usize = 1;
 

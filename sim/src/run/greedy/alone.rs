@@ -4,17 +4,23 @@ use super::ordinary::in_time;
 use super::{ADMIN_TIMEOUT, GreedyRun, setup};
 use crate::run::plain_cluster::record_first_put;
 use crate::run::plain_session::{Session, put, watch};
+use bytes::Bytes;
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::speed_up_passwords;
 use gatehouse_clients::plan::{GreedyClient, GreedyKind};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
 use pb::lease_client::LeaseClient;
 use pb::watch_client::WatchClient;
+use prost::Message as _;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
+use tonic::body::Body;
 use tonic::{Code, Status, Streaming};
+use tower::util::MapRequest;
 
 /// Ratio of the times of a password check at bcrypt's default cost and at cost 6.
 const PASSWORD_SPEEDUP: u32 = 16;
@@ -112,9 +118,7 @@ async fn run_connection(session: &Session, kind: GreedyKind, count: usize) -> Re
             let mut leases = LeaseClient::new(session.channel.clone());
             let grant = session.request(pb::LeaseGrantRequest { ttl: 60, id: 0 });
             let id = leases.lease_grant(grant).await?.into_inner().id;
-            let renewals =
-                session.request(stream::repeat(pb::LeaseKeepAliveRequest { id }).take(count));
-            let mut responses = leases.lease_keep_alive(renewals).await?.into_inner();
+            let mut responses = renew_in_separate_frames(session, id, count).await?;
             for _ in 0..count {
                 let renewed = responses.message().await?.filter(|it| it.ttl > 0);
                 renewed.ok_or_else(|| Status::aborted("the lease was not renewed"))?;
@@ -129,6 +133,25 @@ async fn run_connection(session: &Session, kind: GreedyKind, count: usize) -> Re
             .await
             .map(drop),
     }
+}
+
+/// Sends each of `count` renewals in an HTTP/2 frame of its own, as etcd's Go client does. tonic would join them.
+async fn renew_in_separate_frames(
+    session: &Session,
+    id: i64,
+    count: usize,
+) -> Result<Streaming<pb::LeaseKeepAliveResponse>, Status> {
+    // For a short message, the delimiter is the last byte of gRPC's prefix.
+    let renewal = pb::LeaseKeepAliveRequest { id }.encode_length_delimited_to_vec();
+    let renewal = Bytes::from([vec![0; 4], renewal].concat());
+    let with_frames = move |request: http::Request<Body>| {
+        let renewals = std::iter::repeat_n(renewal.clone(), count);
+        let frames = Vec::from_iter(renewals.map(|it| Ok::<_, Status>(Frame::data(it))));
+        request.map(|_| Body::new(StreamBody::new(stream::iter(frames))))
+    };
+    let mut leases = LeaseClient::new(MapRequest::new(session.channel.clone(), with_frames));
+    let responses = leases.lease_keep_alive(session.request(stream::empty()));
+    Ok(responses.await?.into_inner())
 }
 
 async fn call(session: &Session, kind: GreedyKind) -> Result<(), Status> {

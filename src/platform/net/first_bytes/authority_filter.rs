@@ -4,9 +4,13 @@
 //! etcd's Go clients send a URL (3.4) or their list of endpoints (3.5.0), and clients of a Unix socket send its path.
 //! This filter finds the header blocks in the frames of a connection, and [`super::hpack`] removes such values. Frames
 //! that need no change are inspected in h2's own buffer, and are not copied.
+//!
+//! The same pass joins the small DATA frames of a stream that arrive together. h2 closes a connection on which about
+//! 8,000 of them are unread, and etcd's Go client sends one for each lease that it renews.
 
 use super::super::protocol_errors;
 use super::hpack::AuthorityEntries;
+use crate::planted::{Bug, planted};
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
@@ -20,7 +24,11 @@ const PAYLOAD_BYTES_MAX: usize = 16_384;
 /// request, so that h2 answers most requests that exceed that limit without closing the connection.
 const BLOCK_BYTES_MAX: usize = 256 << 10;
 
+/// Payload below which h2 counts a DATA frame as small, in bytes.
+const SMALL_PAYLOAD_BYTES: usize = 256;
+
 // Frame types.
+const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const CONTINUATION: u8 = 9;
 
@@ -105,6 +113,10 @@ impl AuthorityFilter {
                     Some(Cow::Borrowed(_)) => self.entries = entries,
                     _ => break,
                 }
+            } else if small_payloads(rest, frame.stream).nth(1).is_some()
+                && !planted(Bug::LoneUserRejectedH)
+            {
+                break;
             }
             self.to_pass = FRAME_HEADER_BYTES + frame.length;
         }
@@ -124,6 +136,10 @@ impl AuthorityFilter {
                 break;
             };
             self.check_next_frame(frame)?;
+            if frame.kind == DATA {
+                handled += write_joined(frame, &bytes[handled..], output);
+                continue;
+            }
             let Some(payload) = payload.get(..frame.length) else {
                 break;
             };
@@ -176,6 +192,31 @@ impl AuthorityFilter {
         write_block(block.first_frame, &fields, output);
         Ok(())
     }
+}
+
+/// Returns the payloads of the complete, small DATA frames of `stream` at the start of `bytes`, as far as they have no
+/// flags and fit into one frame.
+fn small_payloads(mut bytes: &[u8], stream: u32) -> impl Iterator<Item = &[u8]> {
+    let mut room = PAYLOAD_BYTES_MAX;
+    std::iter::from_fn(move || {
+        let (frame, rest) = FrameHeader::read(bytes).filter(|(frame, _)| {
+            (frame.kind, frame.flags, frame.stream) == (DATA, 0, stream)
+                && (1..SMALL_PAYLOAD_BYTES).contains(&frame.length)
+        })?;
+        room = room.checked_sub(frame.length)?;
+        bytes = rest.get(frame.length..)?;
+        Some(&rest[..frame.length])
+    })
+}
+
+/// Writes the small DATA frames at the start of `bytes`, of which `frame` is the first, as one. Returns their size.
+fn write_joined(mut frame: FrameHeader, bytes: &[u8], output: &mut VecDeque<u8>) -> usize {
+    let payloads = Vec::from_iter(small_payloads(bytes, frame.stream));
+    let joined = payloads.concat();
+    frame.length = joined.len();
+    frame.write(output);
+    output.extend(joined);
+    payloads.len() * FRAME_HEADER_BYTES + frame.length
 }
 
 /// Writes `fields` in as few frames as possible, for the stream of the client's HEADERS `frame`.
@@ -257,6 +298,30 @@ mod tests {
         let sent = [headers, frame(0, END_STREAM, &[1; 200]), again].concat();
         let unchanged = AuthorityFilter::default().feed(&sent, &mut VecDeque::new());
         assert_eq!(unchanged, sent.len());
+    }
+
+    #[test]
+    fn only_complete_small_data_frames_of_one_stream_without_flags_are_joined() {
+        let small = frame(DATA, 0, b"ab");
+        let mut other_stream = small.clone();
+        other_stream[FRAME_HEADER_BYTES - 1] = 3;
+        for next in [
+            other_stream,
+            frame(DATA, END_STREAM, b"c"),
+            frame(DATA, 0, b""),
+            small[..10].to_vec(),
+        ] {
+            let sent = [small.repeat(3), next.clone()].concat();
+            assert_eq!(
+                filtered(&sent, sent.len()),
+                [frame(DATA, 0, b"ababab"), next].concat()
+            );
+        }
+        let sent = small.repeat(PAYLOAD_BYTES_MAX);
+        assert_eq!(
+            filtered(&sent, sent.len()).len(),
+            2 * (FRAME_HEADER_BYTES + PAYLOAD_BYTES_MAX)
+        );
     }
 
     #[test]

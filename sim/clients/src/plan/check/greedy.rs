@@ -7,7 +7,7 @@ const CLIENTS_MAX: usize = 16;
 const CONNECTIONS_MAX: u64 = 64;
 
 /// Maximum number of requests on one connection.
-const COUNT_MAX: u64 = 2_000;
+const COUNT_MAX: u64 = 12_000;
 
 impl Plan {
     pub(super) fn check_greedy(&self) -> CheckResult {
