@@ -147,7 +147,7 @@ pub(crate) struct GatehouseMember {
     name: String,
     /// Server that the next start runs: [`gatehouse`] by default, or [`etcd`], which takes the same flags.
     pub(crate) program: fn() -> Command,
-    client_scheme: &'static str,
+    pub(crate) client_scheme: &'static str,
     pub(crate) peer_scheme: &'static str,
     client_port: u16,
     pub(crate) peer_port: u16,

@@ -3,15 +3,19 @@
 //! The loads stay within the limits that `docs/differences.md` lists.
 
 use super::seeds;
+use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
 use crate::client::{GrpcTestClient, block_on};
-use crate::etcd::{EtcdCluster, EtcdVersion};
+use crate::etcd::EtcdVersion;
 use crate::etcdctl::EtcdctlRunner;
-use crate::harness::{GatehouseCluster, scratch_dir};
+use crate::harness::{GatehouseCluster, etcd, eventually, gatehouse, scratch_dir};
 use crate::rng::Rng;
 use futures_util::future::{try_join, try_join_all};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse::platform::{Channel, ChannelOptions};
+use gatehouse::platform::{
+    Channel, ChannelOptions, ClientTls, TlsFiles, TlsVersionsAndCipherSuites,
+};
 use std::ops::Range;
+use std::process::Command;
 use std::time::{Duration, Instant};
 use tonic::Status;
 
@@ -26,6 +30,7 @@ const FLAGS: [&str; 3] = [
     "--election-timeout=5000",
     "--heartbeat-interval=100",
 ];
+const WATCHED_PUTS: usize = 3;
 const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -35,7 +40,7 @@ enum Kind {
     Reads,
     LargePuts,
     LargeTxns,
-    /// Watches on one stream for each connection, which get one large event before a compaction.
+    /// Watches on one stream for each connection, which get [`WATCHED_PUTS`] large events before a compaction.
     SharedWatches,
     /// Watch streams that stay open during a put on each connection.
     Streams,
@@ -63,6 +68,8 @@ struct Load {
     count: usize,
     /// Whether auth is enabled, and all connections share a user.
     has_user: bool,
+    /// Whether all connections share a client certificate, which then identifies the user.
+    has_certificate: bool,
     /// Number of renewals that another connection sends meanwhile.
     renewals: usize,
 }
@@ -74,15 +81,12 @@ fn heavy_load_that_etcd_serves_is_served() {
     }
     for seed in seeds(SEEDS_VARIABLE, SEEDS) {
         let load = Load::generate(seed);
-        let ours = load.send(&GatehouseCluster::start_in_memory(&FLAGS).addresses());
-        let flags = FLAGS[1..]
-            .iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>();
-        let etcd = load.send(&EtcdCluster::start_in(scratch_dir(), 1, &flags).address());
+        let (ours, etcd) = (load.send(gatehouse), load.send(etcd));
         let report = format!("seed {seed}, {load:?}: Gatehouse {ours:.1?}, etcd {etcd:.1?}");
         eprintln!("{report}");
-        assert!(ours.is_ok() || etcd.is_err(), "{report}");
+        // Whether etcd cancels the watches depends on the speed of their reader.
+        let may_fail = etcd.is_err() && load.kind != Kind::SharedWatches;
+        assert!(ours.is_ok() || may_fail, "{report}");
     }
 }
 
@@ -101,30 +105,70 @@ impl Load {
             count: requests / connections,
             has_user: kind == Kind::Logins || rng.chance(60),
             renewals: rng.pick(&[1, 1_000]),
+            has_certificate: seed % 3 == 1,
         }
     }
 
-    /// Returns the time in which the server at `address` has served the load, or its first error.
-    fn send(&self, address: &str) -> Result<Duration, String> {
+    /// Starts one member of `program`, with the authentication that the load needs.
+    fn start(&self, program: fn() -> Command) -> GatehouseCluster {
+        let mut cluster = GatehouseCluster::prepare_in(scratch_dir(), 1, &FLAGS);
+        let member = &mut cluster.members[0];
+        member.program = program;
+        if self.has_certificate {
+            let flags = tls_flags(format!("{TLS_DIR}/member.crt").as_ref()).into_iter();
+            member
+                .flags
+                .extend(flags.filter(|it| !it.starts_with("--peer") && !FLAGS.contains(&&**it)));
+            member.client_scheme = "https";
+        }
+        member.start();
+        eventually("the member to listen", || {
+            std::net::TcpStream::connect(member.address()).ok()
+        });
+        let etcdctl = match self.has_certificate {
+            true => etcdctl_with_cert(&cluster, "alice"),
+            false => EtcdctlRunner::anonymous(&cluster.addresses()),
+        };
+        eventually("the member to serve", || {
+            (etcdctl.run("get key").code == 0).then_some(())
+        });
         if self.has_user {
             for line in [
                 "user add root:pw",
                 "user grant-role root root",
+                "user add alice:pw",
+                "user grant-role alice root",
                 "auth enable",
             ] {
-                assert_eq!(EtcdctlRunner::anonymous(address).run(line).code, 0);
+                assert_eq!(etcdctl.run(line).code, 0);
             }
         }
+        cluster
+    }
+
+    /// Returns the time in which a member of `program` has served the load, or its first error.
+    fn send(&self, program: fn() -> Command) -> Result<Duration, String> {
+        let cluster = self.start(program);
+        let tls = self.has_certificate.then(|| {
+            let files = TlsFiles {
+                certificate: format!("{TLS_DIR}/alice.crt").into(),
+                key: format!("{TLS_DIR}/alice.key").into(),
+                authority: Some(format!("{TLS_DIR}/ca.crt").into()),
+                rules: TlsVersionsAndCipherSuites::default(),
+            };
+            ClientTls::load(files).unwrap()
+        });
         // The answer to a ping can wait behind the load for longer than the client's default timeout.
         let options = ChannelOptions {
             connect_timeout: LOAD_TIMEOUT,
             keepalive: None,
         };
         let connect = || {
-            GrpcTestClient::from_channel(Channel::new(address, options)).with_timeout(LOAD_TIMEOUT)
+            let channel = Channel::secured(cluster.addresses(), options, tls.clone());
+            GrpcTestClient::from_channel(channel).with_timeout(LOAD_TIMEOUT)
         };
         block_on(async {
-            let token = match self.has_user {
+            let token = match self.has_user && !self.has_certificate {
                 true => Some(connect().login("root", "pw").await.unwrap()),
                 false => None,
             };
@@ -136,6 +180,10 @@ impl Load {
                 Vec::from_iter((0..self.connections).map(connect)),
                 connect(0),
             );
+            // The one thread of this test could not finish hundreds of TLS handshakes at once in time.
+            for client in &clients {
+                client.set("key", "v").await.map_err(|it| it.to_string())?;
+            }
             let start = Instant::now();
             let served = try_join(
                 self.run(&clients, &other),
@@ -200,15 +248,19 @@ impl Load {
             .iter()
             .map(|it| it.open_watches(vec![watch("watched"); self.count]));
         let read = async |mut stream: tonic::Streaming<pb::WatchResponse>| {
-            for _ in 0..self.count {
-                let event = stream.message().await?.filter(|it| !it.events.is_empty());
-                event.ok_or_else(|| Status::aborted("a watch has ended"))?;
+            let mut events = 0;
+            while events < self.count * WATCHED_PUTS {
+                let response = stream.message().await?.filter(|it| !it.events.is_empty());
+                let ended = || Status::aborted("a watch has ended");
+                events += response.ok_or_else(ended)?.events.len();
             }
             Ok(())
         };
         let readers = try_join_all(try_join_all(streams).await?.into_iter().map(read));
         let write = async {
-            writer.set("watched", &"v".repeat(500_000)).await?;
+            for _ in 0..WATCHED_PUTS {
+                writer.set("watched", &"v".repeat(500_000)).await?;
+            }
             writer.set_and_compact("other").await;
             Ok(())
         };
