@@ -104,6 +104,32 @@ fn campaign_page_counts_every_run_and_shows_each_kind_of_failure() {
 }
 
 #[test]
+fn campaign_with_a_missing_foreign_or_cut_shard_is_incomplete() {
+    let report = tempfile::tempdir().unwrap();
+    let fuzz = |flags| run_line(report.path(), &format!("fuzz --profile v2 {flags}"));
+    let summary = || {
+        stdout(&simulate(
+            report.path(),
+            &["report", report.path().to_str().unwrap()],
+        ))
+    };
+    let incomplete = "undecided: the campaign is incomplete";
+    fuzz("--seeds 1..2 --shard 1/3");
+    assert_has(&summary(), &[incomplete, "no results from fuzz-v2-2-of-3"]);
+    fuzz("--seeds 3..4 --shard 2/3");
+    assert_has(&summary(), &[incomplete, "different seeds"]);
+    fuzz("--seeds 1..2 --shard 2/3");
+    assert!(
+        !summary().contains(incomplete),
+        "the third shard has no seeds"
+    );
+    std::fs::write(report.path().join("fuzz-v2-2-of-3.runs.jsonl"), "").unwrap();
+    assert_has(&summary(), &[incomplete, "fuzz-v2-2-of-3 is incomplete"]);
+    fuzz("--seeds 1..2 --shard 2/3 --resume");
+    assert!(!summary().contains(incomplete));
+}
+
+#[test]
 fn campaign_page_shows_the_smallest_plan_of_a_real_failure() {
     let report = tempfile::tempdir().unwrap();
     let file = |name: &str| report.path().join(name);
@@ -119,7 +145,7 @@ fn campaign_page_shows_the_smallest_plan_of_a_real_failure() {
     assert_has(
         &page,
         &[
-            "failed: 0 of 2 runs passed",
+            "failed: 2 of 2 runs failed",
             "# &lt;small>",
             "fuzz-v2-2.min.toml",
         ],
@@ -244,7 +270,7 @@ fn report_repeats_a_failure_of_an_edited_scenario_beside_fuzz_results() {
     assert_has(
         &read("gatehouse-index.html"),
         &[
-            "failed: 1 of 2 runs passed",
+            "failed: 1 of 2 runs failed",
             "race-token-lag-1.toml --seed 1",
         ],
     );

@@ -1,7 +1,7 @@
 //! The `fuzz` command: generates a random test plan from each seed and runs it.
 
 use super::baseline::BaselineComparison;
-use super::campaign::{Campaign, print_page_path};
+use super::campaign::{Campaign, SessionRecord, print_page_path};
 use super::reporter::RunReporter;
 use super::result_handler::FuzzResultHandler;
 use super::{CommandError, ExitStatus};
@@ -14,23 +14,31 @@ use crate::cli::report_directory::bug_suffix;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult};
 use gatehouse_sim::run::{COMMIT, RunSpec, run_each};
 use std::io::Write;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
 impl FuzzArgs {
+    fn all_seeds(&self) -> RangeInclusive<u64> {
+        self.seeds.given().unwrap_or(1..=SEEDS_MAX)
+    }
+
     fn seed_sequence(&self) -> Result<SeedSequence, CommandError> {
-        let seeds = match (self.seeds.given(), self.minutes) {
-            (Some(seeds), _) => seeds,
-            (None, Some(_)) => 1..=SEEDS_MAX,
-            (None, None) => {
-                let problem =
-                    "specify the seeds (--seeds A..B or --seed N) or a time limit (--minutes M)";
-                return Err(CommandError::Usage(problem.to_owned()));
-            }
-        };
-        Ok(SeedSequence::of(&seeds, self.shard))
+        if self.seeds.given().is_none() && self.minutes.is_none() {
+            let problem =
+                "specify the seeds (--seeds A..B or --seed N) or a time limit (--minutes M)";
+            return Err(CommandError::Usage(problem.to_owned()));
+        }
+        Ok(SeedSequence::of(&self.all_seeds(), self.shard))
+    }
+
+    /// Writes the session file, if the command stores results without a planted bug.
+    fn record(&self, args: &ValidatedArgs, finished_runs: Option<usize>) -> std::io::Result<()> {
+        if args.backwards || !args.bugs.is_empty() {
+            return Ok(());
+        }
+        SessionRecord::write(&self.results_path(args), self.all_seeds(), finished_runs)
     }
 
     fn results_path(&self, args: &ValidatedArgs) -> PathBuf {
@@ -129,11 +137,11 @@ pub(crate) fn execute(
     let mut report = RunReporter::new(args, total, session.minutes, out)?;
     report.expects_full_coverage = true;
     let (results, recorded) = session.open_results(seeds, args, &mut report)?;
-    let has_results = results.is_some();
+    session.record(args, None)?;
+    let (has_results, done) = (results.is_some(), recorded.len());
     recorded
         .iter()
         .for_each(|run| report.add_recorded_run(&run.summary()));
-    let done = recorded.len();
     let work = |number: usize| {
         let number = done + number;
         let index = number % seeds.count;
@@ -160,11 +168,10 @@ pub(crate) fn execute(
     };
     let should_stop = || is_timed_out() || interrupt.is_set();
     let mut handler = FuzzResultHandler::new(session, args, results, &should_stop);
-    let mut last = None;
-    let mut failure = None;
+    let (mut last, mut failure, mut runs) = (None, None, done);
     run_each(total - done, work, args.jobs, |run| {
         comparison.iter_mut().for_each(|it| it.add(&run));
-        last = Some(run.seed);
+        (last, runs) = (Some(run.seed), runs + 1);
         match handler.handle(&mut report, &run) {
             Ok(()) if !should_stop() => ControlFlow::Continue(()),
             Ok(()) => ControlFlow::Break(()),
@@ -177,6 +184,7 @@ pub(crate) fn execute(
     if let Some(failure) = failure {
         return Err(failure);
     }
+    session.record(args, (runs == total || is_timed_out()).then_some(runs))?;
     let is_interrupted = || interrupt.is_set();
     let outcome =
         comparison.map(|it| it.finish(&work, &mut report, !session.no_shrink, &is_interrupted));

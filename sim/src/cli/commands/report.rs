@@ -271,7 +271,7 @@ fn summarise_directory(
         )));
     }
     let page = campaign.write_pages(args);
-    let coverage = campaign.coverage();
+    let (coverage, gaps) = (campaign.coverage(), campaign.gaps());
     let missed = coverage.iter().filter(|(_, runs)| **runs == 0);
     let missed = Vec::from_iter(missed.map(|(name, _)| name.as_str()));
     if args.format == OutputFormat::Text {
@@ -284,8 +284,12 @@ fn summarise_directory(
         if let Some(sentence) = campaign.status().empty_plans() {
             writeln!(out, "{sentence}")?;
         }
-        for shard in campaign.missing_shards() {
-            writeln!(out, "no results from {shard}")?;
+        if !gaps.is_empty() {
+            writeln!(
+                out,
+                "{}\nundecided: the campaign is incomplete",
+                gaps.join("\n")
+            )?;
         }
         // Unreached coverage points do not indicate a server bug, only that too little was tested.
         if !missed.is_empty() {
@@ -299,11 +303,11 @@ fn summarise_directory(
     } else if has_clean_results {
         json_line(
             out,
-            &serde_json::json!({ "runs": campaign.runs.len(), "never_seen": missed }),
+            &serde_json::json!({ "runs": campaign.runs.len(), "never_seen": missed, "incomplete": gaps }),
         )?;
     }
     print_page_path(page, args, out)?;
-    Ok(match missed.is_empty() {
+    Ok(match missed.is_empty() && gaps.is_empty() {
         true => campaign.status().exit_status(),
         false => campaign.status().exit_status().worse(ExitStatus::Undecided),
     })

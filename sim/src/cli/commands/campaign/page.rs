@@ -142,6 +142,10 @@ impl Campaign {
         );
         let missed = self.coverage().values().filter(|runs| **runs == 0).count() as u64;
         match status.exit_status() {
+            ExitStatus::Success if !self.gaps().is_empty() => (
+                false,
+                format!("undecided: {runs}, but the campaign is incomplete"),
+            ),
             ExitStatus::Success if missed == 0 => (true, format!("ok: {runs}")),
             ExitStatus::Success => (
                 false,
@@ -151,7 +155,16 @@ impl Campaign {
                 ),
             ),
             ExitStatus::Undecided => (false, format!("undecided: {runs}")),
-            _ => (false, format!("failed: {runs}")),
+            _ => {
+                let failed = self
+                    .clean_runs()
+                    .filter(|run| !matches!(run.verdict, VerdictKind::Ok | VerdictKind::Undecided));
+                let all = counted(clean as u64, "run");
+                (
+                    false,
+                    format!("failed: {} of {all}{kind} failed", failed.count()),
+                )
+            }
         }
     }
 
@@ -178,10 +191,7 @@ impl Campaign {
             .map(|run| run.virtual_time.as_secs_f64())
             .sum::<f64>()
             / 60.0;
-        let missing = match self.missing_shards() {
-            missing if missing.is_empty() => String::new(),
-            missing => format!("; no results from {}", missing.join(", ")),
-        };
+        let gaps = String::from_iter(self.gaps().iter().map(|gap| format!("; {gap}")));
         let commits = BTreeSet::from_iter(
             self.runs
                 .iter()
@@ -191,7 +201,7 @@ impl Campaign {
         let etcd = String::from_iter(etcd.into_iter().map(|etcd| format!(", etcd {etcd}")));
         let commits = Vec::from_iter(commits).join(" and ");
         format!(
-            "{}, {calls} calls, {minutes:.1} simulated minutes; commit {commits}{etcd}{missing}",
+            "{}, {calls} calls, {minutes:.1} simulated minutes; commit {commits}{etcd}{gaps}",
             counted(self.runs.len() as u64, "run")
         )
     }
@@ -239,10 +249,12 @@ impl Campaign {
             coverage,
         );
         let shards = self.shards.iter().map(|shard| {
-            let seeds = format!("{} to {}", shard.seeds.0, shard.seeds.1);
+            let seeds = shard
+                .seeds
+                .map(|(first, last)| format!("{first} to {last}"));
             [
                 shard.file_name.clone(),
-                seeds,
+                seeds.unwrap_or_default(),
                 shard.runs.to_string(),
                 shard.failures.to_string(),
             ]

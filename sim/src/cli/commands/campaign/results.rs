@@ -1,5 +1,6 @@
 //! Reads the results of a campaign, and groups its failures.
 
+use super::session::SessionRecord;
 use crate::cli::commands::CommandError;
 use crate::cli::commands::batch_status::BatchStatus;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult, deduplicate};
@@ -26,7 +27,9 @@ pub(super) struct Shard {
     pub(super) runs: usize,
     pub(super) failures: usize,
     /// The lowest and the highest seed.
-    pub(super) seeds: (u64, u64),
+    pub(super) seeds: Option<(u64, u64)>,
+    has_planted_bug: bool,
+    session: Option<SessionRecord>,
 }
 
 /// The runs that failed in the same way: with the same finding on etcd, or else the same property and planted bug.
@@ -51,7 +54,8 @@ impl Campaign {
         for file in files_with_suffix(directory, RESULTS_SUFFIX)? {
             let shard = FuzzResultsFile::read(&file)?;
             let seeds = shard.iter().map(|run| run.seed);
-            if let Some(seeds) = seeds.clone().min().zip(seeds.max()) {
+            let session = SessionRecord::read(&file)?;
+            if !shard.is_empty() || session.is_some() {
                 shards.push(Shard {
                     file_name: file
                         .file_name()
@@ -63,7 +67,9 @@ impl Campaign {
                         .iter()
                         .filter(|run| run.verdict != VerdictKind::Ok)
                         .count(),
-                    seeds,
+                    seeds: seeds.clone().min().zip(seeds.max()),
+                    has_planted_bug: shard.iter().any(|run| run.bug.is_some()),
+                    session,
                 });
             }
             runs.extend(shard);
@@ -103,18 +109,50 @@ impl Campaign {
         }
     }
 
-    /// Returns the names of the results files that are absent although another shard of the same series is present.
-    pub(crate) fn missing_shards(&self) -> Vec<String> {
-        let names = BTreeSet::from_iter(self.shards.iter().map(|shard| shard.file_name.as_str()));
-        let series = BTreeSet::from_iter(names.iter().filter_map(|name| {
-            let (start, count) = name.strip_suffix(RESULTS_SUFFIX)?.rsplit_once("-of-")?;
-            Some((start.rsplit_once('-')?.0, count.parse::<u16>().ok()?))
-        }));
-        let all = series.into_iter().flat_map(|(name, count)| {
-            (1..=count).map(move |shard| format!("{name}-{shard}-of-{count}"))
-        });
-        all.filter(|shard| !names.contains(&*format!("{shard}{RESULTS_SUFFIX}")))
-            .collect()
+    /// Returns a sentence for each reason why the results without a planted bug are incomplete.
+    pub(crate) fn gaps(&self) -> Vec<String> {
+        let mut gaps = Vec::new();
+        let mut series: BTreeMap<_, BTreeMap<u16, Option<&SessionRecord>>> = BTreeMap::new();
+        for shard in self.shards.iter().filter(|shard| !shard.has_planted_bug) {
+            let (name, session) = (
+                shard.file_name.trim_end_matches(RESULTS_SUFFIX),
+                shard.session.as_ref(),
+            );
+            if session.is_some_and(|it| it.finished_runs.is_none_or(|runs| shard.runs < runs)) {
+                gaps.push(format!(
+                    "{name} is incomplete: it is still running, or was interrupted or killed"
+                ));
+            }
+            if let Some((name, number, count)) = split_shard_name(name) {
+                series
+                    .entry((name, count))
+                    .or_default()
+                    .insert(number, session);
+            }
+        }
+        for ((name, count), shards) in series {
+            let requests = shards
+                .values()
+                .map(|session| session.map(|it| (*it.seeds.start(), *it.seeds.end(), &it.commit)));
+            let requests = BTreeSet::from_iter(requests);
+            if requests.len() > 1 {
+                gaps.push(format!(
+                    "{name} is incomplete: its {count} shards are from different seeds or commits"
+                ));
+            }
+            // A shard without seeds writes no results.
+            let spans = requests
+                .iter()
+                .flatten()
+                .map(|(first, last, _)| last.saturating_sub(*first));
+            let span = spans.max().unwrap_or(u64::MAX);
+            let missing =
+                (1..=count).filter(|it| u64::from(it - 1) <= span && !shards.contains_key(it));
+            gaps.extend(
+                missing.map(|number| format!("no results from {name}-{number}-of-{count}")),
+            );
+        }
+        gaps
     }
 
     /// Returns the number of runs that reached each coverage point.
@@ -205,6 +243,13 @@ impl StoredFailure {
             verdict,
         }
     }
+}
+
+/// Splits `NAME-2-of-8` into its three parts.
+fn split_shard_name(name: &str) -> Option<(&str, u16, u16)> {
+    let (start, count) = name.rsplit_once("-of-")?;
+    let (name, number) = start.rsplit_once('-')?;
+    Some((name, number.parse().ok()?, count.parse().ok()?))
 }
 
 /// Returns the path at which a campaign keeps the minimised plan of a run, for one `finding` if the run is on etcd.
