@@ -534,10 +534,16 @@ pub(crate) const fn planted(_bug: Bug) -> bool {
     false
 }
 
+/// Whether any planted bug is active, which is never the case in a real build.
+#[cfg(not(simulated))]
+pub(crate) const fn any_planted() -> bool {
+    false
+}
+
 #[cfg(simulated)]
 pub use simulated::plant;
 #[cfg(simulated)]
-pub(crate) use simulated::planted;
+pub(crate) use simulated::{any_planted, planted};
 
 #[cfg(simulated)]
 mod simulated {
@@ -550,6 +556,10 @@ mod simulated {
 
     pub(crate) fn planted(bug: Bug) -> bool {
         PLANTED.get() == Some(bug)
+    }
+
+    pub(crate) fn any_planted() -> bool {
+        PLANTED.get().is_some()
     }
 
     /// Sets the active planted bug for the simulation on this thread. `None` switches all bugs off.

@@ -63,6 +63,8 @@ impl State {
         Ok(applied)
     }
 
+    /// Checks the caller's permission, and executes the command. Real builds contain no planted bugs, so they never skip
+    /// the check.
     fn execute(
         &mut self,
         index: u64,
@@ -76,7 +78,7 @@ impl State {
             op,
         } = command;
         // Check permissions before the operation's own validation.
-        if !planted_checked_before_apply(&op, &caller) && !planted_skips_admin_check(&op) {
+        if !planted_skips_check(&op, &caller) {
             self.permit(&caller, &op)?;
         }
         self.check_alarms(&op)?;
@@ -247,19 +249,13 @@ impl State {
     }
 }
 
-/// Implements several planted bugs. Returns whether `op` is applied without a permission check. With these bugs, the
-/// server wrongly relies on the earlier check by the member that received the request.
-fn planted_checked_before_apply(op: &Op, caller: &Caller) -> bool {
+/// Whether a planted bug applies `op` without a permission check.
+fn planted_skips_check(op: &Op, caller: &Caller) -> bool {
     let is_data = matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_));
     (is_data && (planted(Bug::StaleMemberCheckA) || planted(Bug::CheckAtApiLayerA)))
         || (!is_data && planted(Bug::CheckAtApiLayerB))
         || (caller.identity == CallerIdentity::Anonymous && planted(Bug::StaleMemberCheckB))
-}
-
-/// Implements a planted bug. Returns whether `op` is applied without checking that its caller is an admin. If the bug
-/// is enabled, this is true for compactions, alarm changes and membership changes.
-fn planted_skips_admin_check(op: &Op) -> bool {
-    planted(Bug::MaintenanceUnguardedB) && matches!(op, Op::Compact(_) | Op::Member(_))
+        || (planted(Bug::MaintenanceUnguardedB) && matches!(op, Op::Compact(_) | Op::Member(_)))
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ use crate::metrics::{HealthCheckMetrics, RpcMetrics};
 use crate::node::{Node, ReadView};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
-use crate::planted::{Bug, planted};
+use crate::planted::{Bug, any_planted, planted};
 use crate::platform::{BackgroundPool, Clock, TrafficCounters, WatchChannelReceiver};
 use crate::state::{ApplyError, ApplyResponse, Caller, Command, Op};
 use crate::window::{self, ServerDelayPoint};
@@ -174,6 +174,8 @@ impl Api {
     }
 
     /// Proposes `op` on behalf of the caller and waits until this member has applied it.
+    ///
+    /// Real builds contain no planted bugs: `any_planted` and `planted` are constant `false` there.
     async fn write(
         &self,
         call: &CallContext,
@@ -183,11 +185,12 @@ impl Api {
         if !(call.is_composite() && matches!(op, Op::LeaseGrant(_))) {
             call.audit().describe(|| AuditedRequestResources::of(&op));
         }
-        // Without planted bugs, the two `planted_` steps just return the current view and `resolved.caller`.
-        let view = self.planted_read_index_before_write(call, &op).await?;
-        let resolved = self.resolve(call, view).await?;
-        let view = Arc::clone(&resolved.view);
-        let caller = self.planted_check_write_early(resolved, &op)?;
+        let resolved = if any_planted() {
+            self.planted_resolve_writer(call, &op).await?
+        } else {
+            self.resolve(call, self.node.view()).await?
+        };
+        let (caller, view) = (resolved.caller, resolved.view);
         // An invalid token is ignored while auth is disabled. This member may lag, however, and auth may be enabled by
         // the time the entry is applied.
         let token_was_ignored = caller == Caller::ANONYMOUS

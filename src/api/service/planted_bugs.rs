@@ -9,7 +9,6 @@ use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
-use crate::node::ReadView;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, Caller, Op, Range, State, Txn};
 use crate::window::{self, ServerDelayPoint};
@@ -54,20 +53,20 @@ impl RangeOrReadOnlyTxn<'_> {
 }
 
 impl Api {
-    /// Hook for the planted bug `check-at-api-layer`. Returns the state against which the caller of the write `op` is
-    /// identified.
-    ///
-    /// Normally the member's current state is returned at once. If an enabled variant of the bug applies to `op`, the
-    /// hook first waits for a ReadIndex.
-    pub(in crate::api) async fn planted_read_index_before_write(
+    /// Identifies the caller of the write `op` as the active planted bug does.
+    pub(super) async fn planted_resolve_writer(
         &self,
         call: &CallContext,
         op: &Op,
-    ) -> Result<Arc<ReadView>, ApiError> {
-        if planted_checks_at_api_layer(op) {
-            return Ok(self.node.barrier(call.deadline()).await?);
-        }
-        Ok(self.node.view())
+    ) -> Result<ResolvedCaller, ApiError> {
+        let view = match planted_checks_at_api_layer(op) {
+            true => self.node.barrier(call.deadline()).await?,
+            false => self.node.view(),
+        };
+        let resolved = self.resolve(call, view).await?;
+        let view = Arc::clone(&resolved.view);
+        let caller = self.planted_check_write_early(resolved, op)?;
+        Ok(ResolvedCaller { caller, view })
     }
 
     /// Hook for planted bugs in writes. Returns the caller identity to put into the proposal. With no bug enabled, that
@@ -75,7 +74,7 @@ impl Api {
     ///
     /// A correct member checks the permission when it applies the log entry. Some bugs check it here instead, before
     /// the write is proposed. Other bugs return the wrong caller.
-    pub(in crate::api) fn planted_check_write_early(
+    fn planted_check_write_early(
         &self,
         resolved: ResolvedCaller,
         op: &Op,

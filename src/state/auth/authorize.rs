@@ -2,10 +2,12 @@
 //! the caller is anonymous, whether the credential is invalid, whether the auth revision is stale (only for key-value
 //! requests with a JWT), and finally the permission itself. The result depends only on the replicated state and the log
 //! entry.
+//!
+//! Real builds contain no planted bugs. `planted` and `any_planted` are constant `false` there, so a reader can skip the
+//! `if` that opens some functions, and the faulty checks at the end of the file.
 
 use super::super::command::{
-    Caller, CallerIdentity, Compare, Credential, DeleteRange, KeyAndRangeEnd, Put, Range, Txn,
-    TxnOp,
+    Caller, CallerIdentity, Credential, DeleteRange, KeyAndRangeEnd, Put, Range, Txn, TxnOp,
 };
 use super::super::key_range::KeyUpperBound;
 use super::super::lease::LeaseTable;
@@ -15,7 +17,7 @@ use super::super::outcome::ApplyError;
 use super::AuthStore;
 use super::permission_cache::UserPermissions;
 use super::range_set::RangeSet;
-use crate::planted::{Bug, planted};
+use crate::planted::{Bug, any_planted, planted};
 use bytes::Bytes;
 
 /// The keys that a caller may read and write.
@@ -296,15 +298,12 @@ impl AuthStore {
 /// - A simple token needs no revision, because the replicated state records whether the token is valid and what its
 ///   user may do. An unrelated auth change therefore need not invalidate the token.
 fn claimed_revision(caller: &Caller) -> Option<u64> {
-    let CallerIdentity::User(_, credential) = &caller.identity else {
-        return None;
-    };
-    let Credential::Jwt(claim) = credential else {
-        return planted(Bug::StaleStampRefused).then_some(caller.auth_revision);
-    };
-    if planted(Bug::AuthRevisionIgnoredB) {
-        return None;
+    if planted(Bug::StaleStampRefused) || planted(Bug::AuthRevisionIgnoredB) {
+        return planted_claim(caller);
     }
+    let CallerIdentity::User(_, Credential::Jwt(claim)) = &caller.identity else {
+        return None;
+    };
     Some(caller.auth_revision.min(*claim))
 }
 
@@ -342,15 +341,15 @@ impl KeyAccess<'_> {
     /// lease, the caller also needs write permission on every key that is attached to that lease. If the put requests
     /// the previous value, the caller also needs read permission on the key.
     pub(in crate::state) fn put(&self, put: &Put, leases: &LeaseTable) -> Result<(), ApplyError> {
+        if planted(Bug::PrevKvUnguardedA) && put.lease != 0 {
+            return self.planted_put(put, leases);
+        }
         let key = KeyAndRangeEnd::single(&put.key);
         self.write(&key)?;
         // A caller that attaches a key to a lease can influence when the lease's other keys are deleted, by renewing it
         // or not.
         if put.lease != 0 {
             self.write_attached(leases, put.lease)?;
-        }
-        if planted(Bug::PrevKvUnguardedA) && put.lease != 0 {
-            return Ok(());
         }
         if put.prev_kv {
             self.read(&key)?;
@@ -361,10 +360,10 @@ impl KeyAccess<'_> {
     /// Checks that the caller may execute `delete`. The caller needs write permission on the range. If the request asks
     /// for the deleted key-value pairs, the caller also needs read permission on the range.
     pub(in crate::state) fn delete_range(&self, delete: &DeleteRange) -> Result<(), ApplyError> {
-        self.write(&delete.range)?;
         if planted(Bug::PrevKvUnguardedB) && delete.prev_kv {
-            return self.read(&KeyAndRangeEnd::single(&delete.range.key));
+            return self.planted_delete_range(delete);
         }
+        self.write(&delete.range)?;
         if delete.prev_kv {
             self.read(&delete.range)?;
         }
@@ -375,18 +374,14 @@ impl KeyAccess<'_> {
     /// nested transactions. Checking only the branch that would run would reveal the result of the comparisons to an
     /// unauthorised caller.
     pub(in crate::state) fn txn(&self, txn: &Txn, leases: &LeaseTable) -> Result<(), ApplyError> {
-        self.compares(&txn.compares)?;
+        if any_planted() {
+            return self.planted_txn(txn, leases, false);
+        }
+        for compare in &txn.compares {
+            self.read(&compare.range)?;
+        }
         self.branch(&txn.success, leases)?;
         self.branch(&txn.failure, leases)
-    }
-
-    fn compares(&self, compares: &[Compare]) -> Result<(), ApplyError> {
-        compares.iter().try_for_each(|compare| {
-            if planted(Bug::RequestOptionsB) {
-                return self.read(&KeyAndRangeEnd::single(&compare.range.key));
-            }
-            self.read(&compare.range)
-        })
     }
 
     fn branch(&self, ops: &[TxnOp], leases: &LeaseTable) -> Result<(), ApplyError> {
@@ -394,27 +389,8 @@ impl KeyAccess<'_> {
             TxnOp::Range(Range { range, .. }) => self.read(range),
             TxnOp::Put(put) => self.put(put, leases),
             TxnOp::DeleteRange(delete) => self.delete_range(delete),
-            TxnOp::Txn(txn) => self
-                .planted_nested(txn, leases)
-                .unwrap_or_else(|| self.txn(txn, leases)),
+            TxnOp::Txn(txn) => self.txn(txn, leases),
         })
-    }
-
-    /// Returns the result of a planted bug's incomplete check of a nested transaction, if such a bug is active.
-    fn planted_nested(&self, txn: &Txn, leases: &LeaseTable) -> Option<Result<(), ApplyError>> {
-        if planted(Bug::NestedTxnUncheckedB) {
-            return Some(
-                self.compares(&txn.compares)
-                    .and(self.branch(&txn.success, leases)),
-            );
-        }
-        if planted(Bug::NestedTxnUncheckedC) {
-            return Some(
-                self.branch(&txn.success, leases)
-                    .and(self.branch(&txn.failure, leases)),
-            );
-        }
-        planted(Bug::NestedTxnUncheckedA).then_some(Ok(()))
     }
 
     /// Takes one step for each granted interval that has keys of the lease, however many keys that are.
@@ -449,6 +425,60 @@ impl KeyAccess<'_> {
             KeyAccess::Limited(rights) if set(rights).covers(&range.interval()) => Ok(()),
             KeyAccess::Limited(_) | KeyAccess::Nothing => Err(ApplyError::PermissionDenied),
         }
+    }
+}
+
+/// The faulty checks of planted bugs.
+impl KeyAccess<'_> {
+    fn planted_put(&self, put: &Put, leases: &LeaseTable) -> Result<(), ApplyError> {
+        self.write(&KeyAndRangeEnd::single(&put.key))?;
+        self.write_attached(leases, put.lease)
+    }
+
+    fn planted_delete_range(&self, delete: &DeleteRange) -> Result<(), ApplyError> {
+        self.write(&delete.range)?;
+        self.read(&KeyAndRangeEnd::single(&delete.range.key))
+    }
+
+    fn planted_txn(
+        &self,
+        txn: &Txn,
+        leases: &LeaseTable,
+        is_nested: bool,
+    ) -> Result<(), ApplyError> {
+        let skips = |bug| is_nested && planted(bug);
+        if skips(Bug::NestedTxnUncheckedA) {
+            return Ok(());
+        }
+        for compare in &txn.compares {
+            if planted(Bug::RequestOptionsB) {
+                self.read(&KeyAndRangeEnd::single(&compare.range.key))?;
+            } else if !skips(Bug::NestedTxnUncheckedC) {
+                self.read(&compare.range)?;
+            }
+        }
+        let failure = txn
+            .failure
+            .iter()
+            .filter(|_| !skips(Bug::NestedTxnUncheckedB));
+        txn.success
+            .iter()
+            .chain(failure)
+            .try_for_each(|op| match op {
+                TxnOp::Txn(nested) => self.planted_txn(nested, leases, true),
+                TxnOp::Range(_) | TxnOp::Put(_) | TxnOp::DeleteRange(_) => {
+                    self.branch(std::slice::from_ref(op), leases)
+                }
+            })
+    }
+}
+
+fn planted_claim(caller: &Caller) -> Option<u64> {
+    match &caller.identity {
+        _ if planted(Bug::AuthRevisionIgnoredB) => None,
+        CallerIdentity::User(_, Credential::Jwt(claim)) => Some(caller.auth_revision.min(*claim)),
+        CallerIdentity::User(..) => Some(caller.auth_revision),
+        CallerIdentity::Anonymous | CallerIdentity::Internal => None,
     }
 }
 
