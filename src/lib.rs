@@ -39,23 +39,16 @@ mod audit;
 pub mod bolt;
 pub mod config;
 pub mod credential;
+mod hooks;
 #[cfg(feature = "manual")]
 #[doc(hidden)]
 pub mod manual;
-#[doc(hidden)]
-pub mod message_hooks;
 mod metrics;
 #[doc(hidden)]
 pub mod mirror;
-#[cfg(any(simulated, feature = "real"))]
-#[doc(hidden)]
-pub mod mutant;
 #[doc(hidden)]
 pub mod node;
-pub mod observer;
 pub mod pb;
-#[doc(hidden)]
-pub mod planted;
 pub mod platform;
 pub mod server;
 #[doc(hidden)]
@@ -64,9 +57,14 @@ pub mod state;
 pub mod storage;
 #[doc(hidden)]
 pub mod tuning;
-#[doc(hidden)]
-pub mod window;
 mod wire;
+
+#[cfg(any(simulated, feature = "real"))]
+#[doc(hidden)]
+pub use hooks::mutant;
+pub use hooks::observer;
+#[doc(hidden)]
+pub use hooks::{message_hooks, planted, window};
 
 // Former names of public items.
 mod deprecated;

@@ -39,7 +39,7 @@ impl DirectoryTest {
     }
 
     fn run_test(&self, seed: u64, mutants: &[usize]) -> io::Result<RunOutcome> {
-        // `src/mutant.rs` describes the files in this folder.
+        // `src/hooks/mutant.rs` describes the files in this folder.
         let switches = tempfile::tempdir()?;
         for number in mutants {
             fs::write(switches.path().join(format!("{number}.active")), "")?;

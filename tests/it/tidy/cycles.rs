@@ -28,10 +28,13 @@ impl ModuleTree {
         let is_test = |path: &str| path.contains("tests") || path.ends_with("mutations.rs");
         let sources = sources
             .iter()
-            .filter(|source| !is_test(&source.path) && !source.path.ends_with("main.rs"));
+            .filter(|source| !is_test(&source.path) && !source.path.ends_with("main.rs"))
+            .filter(|source| source.path != "src/hooks/mod.rs");
         let files = sources.map(|source| {
             let inner = source.path[folder.len() + 1..].trim_end_matches(".rs");
+            // The root exports the modules in `hooks`, each of which is a layer of its own.
             let names = inner
+                .trim_start_matches("hooks/")
                 .split('/')
                 .filter(|name| !["lib", "mod"].contains(name));
             (

@@ -238,6 +238,7 @@ const SIMULATOR: &ModuleLayerTable = &[
 
 /// Whether the source file `path` belongs to `module`. `path` is relative to the crate's source folder.
 fn is_in_module(module: &str, path: &str) -> bool {
+    let path = path.trim_start_matches("hooks/");
     path == format!("{module}.rs") || path.starts_with(&format!("{module}/"))
 }
 
