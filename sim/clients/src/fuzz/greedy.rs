@@ -29,7 +29,7 @@ const LOADS: [(GreedyKind, u64, u64); 9] = [
     (GreedyKind::Puts, 4, 250),
     (GreedyKind::LargePuts, 2, 16),
     (GreedyKind::LargeTxns, 1, 9),
-    (GreedyKind::Logins, 64, 10),
+    (GreedyKind::Logins, 64, 5),
     (GreedyKind::SharedWatches, 2, 80),
     (GreedyKind::SharedWatches, 2, 30),
     (GreedyKind::Renewals, 1, 12_000),
@@ -58,6 +58,10 @@ pub(super) fn plan(seed: u64) -> Plan {
     };
     if greedy.alone {
         greedy.clients = vec![heavy_client(&LOADS, cluster.members, rng)];
+        if greedy.clients[0].kind == GreedyKind::Logins {
+            // Connections take turns, so those of one client are too few to fill the queue of password checks.
+            greedy.clients.push(greedy.clients[0].clone());
+        }
         if rng.chance(0.5) {
             let light = heavy_client(&LOADS[..LIGHT_LOADS], cluster.members, rng);
             greedy.clients.push(light);
