@@ -422,6 +422,8 @@ bugs! {
     MirrorNeverReadyB = "mirror-never-ready/b" [P36],
     /// The mirror grants one lease at a time, and falls behind clients that take many.
     MirrorNeverReadyC = "mirror-never-ready/c" [P36],
+    /// The mirror copies every value of a key, even if the key changes faster than that.
+    MirrorNeverReadyD = "mirror-never-ready/d" [P36],
     /// A write without credentials becomes a log entry, and is denied only there.
     AnonymousWritesProposed = "anonymous-writes-proposed" [P32],
     /// A keep-alive stream queues all its renewals at once, before its client is identified.
@@ -452,6 +454,10 @@ bugs! {
     LoneUserRejectedE = "lone-user-rejected/e" [P35],
     /// A thousand open streams block all other calls of their connection.
     LoneUserRejectedF = "lone-user-rejected/f" [P35],
+    /// The limit on a stream's queued events applies although no other stream needs the memory.
+    LoneUserRejectedG = "lone-user-rejected/g" [P35],
+    /// A burst of renewals, each in a frame of its own, closes their connection.
+    LoneUserRejectedH = "lone-user-rejected/h" [P35],
     /// Enabling auth cancels an anonymous watch, which a client with a password then does not resume.
     AuthEnableCancelsWatch = "auth-enable-cancels-watch" [P35],
     /// A full token table rejects the logins of root.
@@ -528,10 +534,16 @@ pub(crate) const fn planted(_bug: Bug) -> bool {
     false
 }
 
+/// Whether any planted bug is active, which is never the case in a real build.
+#[cfg(not(simulated))]
+pub(crate) const fn any_planted() -> bool {
+    false
+}
+
 #[cfg(simulated)]
 pub use simulated::plant;
 #[cfg(simulated)]
-pub(crate) use simulated::planted;
+pub(crate) use simulated::{any_planted, planted};
 
 #[cfg(simulated)]
 mod simulated {
@@ -544,6 +556,10 @@ mod simulated {
 
     pub(crate) fn planted(bug: Bug) -> bool {
         PLANTED.get() == Some(bug)
+    }
+
+    pub(crate) fn any_planted() -> bool {
+        PLANTED.get().is_some()
     }
 
     /// Sets the active planted bug for the simulation on this thread. `None` switches all bugs off.
