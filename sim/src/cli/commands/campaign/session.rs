@@ -1,7 +1,7 @@
 //! The session file beside the results of a `fuzz` command. It says which seeds were requested and whether the command
 //! has finished. It is separate because every line of the results is a run.
 
-use crate::cli::file_error::with_path;
+use gatehouse_check::file_error::with_path;
 use gatehouse_sim::run::COMMIT;
 use serde::{Deserialize, Serialize};
 use std::io;
