@@ -11,14 +11,12 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Kills and restarts a member after a delay.
-pub(crate) type CrashTrigger = Box<dyn Fn(u64, Duration) + Send>;
-
 pub(super) struct DelayInjectionContext {
     pub(super) plan: Arc<Plan>,
     pub(super) labels: PlanStepProgressByLabel,
     pub(super) recorder: HistoryRecorder,
-    pub(super) crash: CrashTrigger,
+    /// Begins the crash of a member.
+    pub(super) crash: Box<dyn Fn(u64)>,
 }
 
 thread_local! {
@@ -73,7 +71,7 @@ fn pass_in(
         .crash
         .filter(|crash| crash.member <= plan.cluster.members + plan.cluster.spares);
     if let Some(crash) = crash.filter(|crash| recorder.note_crash_if_due(*crash)) {
-        (context.crash)(crash.member, Duration::ZERO);
+        (context.crash)(crash.member);
     }
     if !is_delayed {
         return Duration::ZERO;

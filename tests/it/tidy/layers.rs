@@ -26,7 +26,7 @@ const JUDGE: &ModuleLayerTable = &[
         "history_file",
         &["record", "input_file", "validation", "text"],
     ),
-    ("words", &["record"]),
+    ("words", &["abbreviate", "record"]),
     ("calls", &["record", "words"]),
     ("summary", &["record", "verdict", "words"]),
     (

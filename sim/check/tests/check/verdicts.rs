@@ -37,6 +37,16 @@ fn verdict_names_the_race_and_the_fewest_calls() {
         (&[GRANT, PASSWORD, LOGIN, CHANGE, USE], "P6 [2, 3, 4]"),
         (&[GRANT, PASSWORD, LOGIN, REJECTED], "P7 [2, 3]"),
         (&[WRITER, READ], "P14 [1]"),
+        (&[READ], "P14 [0]"),
+        (
+            &[
+                GRANT,
+                PASSWORD,
+                LOGIN,
+                "read {:token t :resource k1} :Invalid_Token",
+            ],
+            "P7 [2, 3]",
+        ),
         (&[GRANT, READ_1], "LIN [1]"),
     ];
     for (calls, expected) in cases {
@@ -55,6 +65,7 @@ fn stale_read_may_return_only_what_was_written_before_the_revocation() {
         stale(&[WRITER, GRANT, REVOKE, WRITE, READ_1]),
         "P12 [2, 3, 4]"
     );
+    assert!(stale(&[PASSWORD, GRANT, REVOKE, LOGIN, USE]).starts_with("P2"));
 }
 
 #[test]
@@ -84,4 +95,11 @@ fn transactions_are_decided_despite_many_timeouts() {
     assert_eq!(verdict(&text, None).kind, VerdictKind::Ok);
     text += &sequential(&["txn [[:r :y 2]]"]);
     assert_eq!(verdict(&text, None).kind, VerdictKind::Violation);
+}
+
+#[test]
+fn token_may_be_named_in_the_request_of_its_login() {
+    let login = format!("1 :invoke :{LOGIN}\n1 :ok :login nil\n");
+    let text = sequential(&[PASSWORD, DENIED, GRANT]) + &login + &sequential(&[USE]);
+    assert_eq!(verdict(&text, None).kind, VerdictKind::Ok);
 }

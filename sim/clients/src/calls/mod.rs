@@ -305,9 +305,9 @@ struct CallContext<'c> {
     number: u64,
     token: Option<&'c ClientToken>,
     timeout: Duration,
+    unread: Duration,
     /// The environment of the run. It maps the plan's password placeholders to actual passwords, and the plan's member
     /// numbers to raft IDs.
-    unread: Duration,
     environment: &'c dyn ClientEnvironment,
 }
 

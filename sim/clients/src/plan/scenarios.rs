@@ -130,7 +130,7 @@ pub fn texts() -> Result<Vec<(String, String)>, ScenarioError> {
 /// Returns the TOML text of the scenario called `name`. The scenario may also be one of the plans in `scenarios/found` or `scenarios/etcd`.
 pub fn text_of(name: &str) -> Option<String> {
     let is_own = |(own, _): &&(&str, &str)| *own == name;
-    if let Some((_, text)) = BUILT_IN.iter().chain(BUILT_IN_FOUND).find(is_own) {
+    if let Some((_, text)) = all_built_in().find(is_own) {
         return Some((*text).to_owned());
     }
     // The name comes from a history file, so it is untrusted and must not be able to form a path.
@@ -139,13 +139,8 @@ pub fn text_of(name: &str) -> Option<String> {
         return None;
     }
     let file = format!("{name}.toml");
-    let directories = [
-        directory(),
-        directory().join("found"),
-        directory().join("etcd"),
-    ];
-    let texts = directories
-        .iter()
+    let texts = all_directories()
+        .into_iter()
         .map(|folder| std::fs::read_to_string(folder.join(&file)));
     texts.flatten().next()
 }
@@ -153,6 +148,18 @@ pub fn text_of(name: &str) -> Option<String> {
 /// Returns the plan of the built-in scenario called `name`, which may also be one of those in `scenarios/found`.
 pub fn built_in(name: &str) -> Option<Arc<Plan>> {
     Some(parse_built_in(&(name, &text_of(name)?)).ok()?.plan)
+}
+
+fn all_built_in() -> impl Iterator<Item = &'static (&'static str, &'static str)> {
+    BUILT_IN.iter().chain(BUILT_IN_FOUND).chain(BUILT_IN_ETCD)
+}
+
+fn all_directories() -> [PathBuf; 3] {
+    [
+        directory(),
+        directory().join("found"),
+        directory().join("etcd"),
+    ]
 }
 
 /// Returns the scenario files in the directory `path`, sorted by name.
@@ -200,13 +207,13 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
         return Err(cause.into());
     }
     let is_name = file.components().count() == 1 && file.extension().is_none();
-    for directory in [directory(), directory().join("found")] {
+    for directory in all_directories() {
         let in_directory = directory.join(file).with_extension("toml");
         if is_name && in_directory.is_file() {
             return from_file(&in_directory);
         }
     }
-    let mut built_in = BUILT_IN.iter().chain(BUILT_IN_FOUND).chain(BUILT_IN_ETCD);
+    let mut built_in = all_built_in();
     if let Some(own) = built_in.find(|(name, _)| Path::new(name) == file) {
         return parse_built_in(own);
     }

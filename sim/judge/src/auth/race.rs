@@ -40,18 +40,8 @@ pub(super) fn verdict(
         Phase::Whole | Phase::Effect(_) => id,
     };
     let ids = BTreeSet::from_iter(ids.into_iter().map(whole));
-    let has_removal = ids.iter().any(|id| {
-        matches!(
-            history.calls[*id].call.operation,
-            AuthOperation::Revoke(..)
-                | AuthOperation::TakeRole { .. }
-                | AuthOperation::DeleteUser(_)
-                | AuthOperation::Logout(_)
-                | AuthOperation::SetPassword(_)
-                | AuthOperation::CreateUser(_)
-        )
-    });
-    let (property, race) = name(culprit, &wrong, has_removal);
+    let listed = Vec::from_iter(ids.iter().map(|id| &history.calls[*id].call.operation));
+    let (property, race) = name(culprit, &wrong, &listed);
     let sentence = format!("{race}: {}", describe_call(model, history, culprit));
     let mut verdict = violation_of_calls(model, history, property, sentence, &ids);
     if ids.len() == 1 {
@@ -64,11 +54,21 @@ pub(super) fn verdict(
 fn name(
     call: &RecordedCall<Auth>,
     wrong: &[Variable<'_>],
-    has_removal: bool,
+    listed: &[&AuthOperation],
 ) -> (&'static str, &'static str) {
     let is_login = matches!(call.call.operation, AuthOperation::Login(_));
     let has_wrong_value = wrong.iter().any(is_value);
     let has_wrong_token = wrong.iter().any(is_credential);
+    let has_revocation = listed.iter().any(|it| {
+        matches!(
+            it,
+            AuthOperation::Revoke(..) | AuthOperation::TakeRole { .. }
+        )
+    });
+    let has_invalidation = listed
+        .iter()
+        .any(|it| it.password_change().is_some() || matches!(it, AuthOperation::Logout(_)));
+    let has_removal = has_revocation || has_invalidation;
     match call.answer() {
         Some(AuthResponse::InvalidToken) => ("P7", "a valid token was rejected"),
         Some(AuthResponse::Denied) if is_login => ("P5", "the right password was rejected"),
@@ -82,7 +82,9 @@ fn name(
         _ if has_wrong_token && !has_removal => {
             ("P6", "a token that no login had issued was accepted")
         }
-        _ if has_wrong_token => ("P6", "a token outlived its password or session"),
+        _ if has_wrong_token && has_invalidation => {
+            ("P6", "a token outlived its password or session")
+        }
         _ if has_removal => ("P2", "access after a revocation"),
         _ => ("P14", "access without a grant"),
     }

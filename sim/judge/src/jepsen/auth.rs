@@ -48,6 +48,12 @@ pub(super) fn build(
     Ok(history)
 }
 
+/// Whether `event` has the function and the arguments of a call. The names `read` and `write` alone also fit a register.
+pub(super) fn is_call(event: &JepsenEvent<'_>) -> bool {
+    FUNCTIONS.contains(&event.f.as_ref())
+        && Arguments::of(event).is_ok_and(|mut it| it.operation().is_ok())
+}
+
 /// Returns the time of each event that a [`History`] records, which excludes `:info`.
 fn times(events: &[JepsenEvent<'_>]) -> Result<Vec<Duration>, JepsenParseError> {
     let mut times = Vec::new();
@@ -109,7 +115,11 @@ impl JepsenEventDecoder<Auth> for AuthEventDecoder {
             ));
         }
         let (invoked, mut completed) = (Arguments::of(begun)?.unused, Arguments::of(ended)?);
-        let result = completed.result()?;
+        let result = match (completed.result()?, &operation) {
+            // A recorder may choose the label of a token before the request.
+            (None, AuthOperation::Login(_)) => Arguments::of(begun)?.result()?,
+            (result, _) => result,
+        };
         completed.reject_unless(
             |name, value| {
                 invoked

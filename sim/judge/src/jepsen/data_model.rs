@@ -58,12 +58,17 @@ impl DataModel {
     }
 
     /// Guesses which kind of data object the events test. If every call is a transaction, the result is
-    /// `MultiRegister`. Otherwise it is the kind that supports the operations of the most events. If several kinds tie,
+    /// `MultiRegister`. If every call is one of `Auth`, it is that.
+    ///
+    /// Otherwise it is the kind that supports the operations of the most events. If several kinds tie,
     /// the one that comes first in `ALL` is returned.
     pub(super) fn guess(events: &[JepsenEvent<'_>]) -> DataModel {
         let invoked = events
             .iter()
             .filter(|event| event.stage == JepsenEventType::Invoke);
+        if invoked.clone().next().is_some() && invoked.clone().all(super::auth::is_call) {
+            return DataModel::Auth;
+        }
         if invoked.map(transaction_length).sum::<Option<usize>>() > Some(0) {
             return DataModel::MultiRegister;
         }

@@ -138,7 +138,7 @@ impl<'t> JepsenEvent<'t> {
                     _ => &error,
                 };
                 match &first.kind {
-                    EdnValue::Word(word) => as_error_code(word).or_else(|| as_denial(word)),
+                    EdnValue::Word(word) => as_denial(word).or_else(|| as_error_code(word)),
                     EdnValue::Text(text) => as_denial(text),
                     _ => None,
                 }
@@ -155,10 +155,10 @@ pub(super) fn as_error_code(word: &str) -> Option<&str> {
 
 /// Returns the error code of the model `auth` that `text` names. JSON has no keywords, so these codes may be strings.
 pub(super) fn as_denial(text: &str) -> Option<&'static str> {
-    let name = text.trim_start_matches(':');
+    let name = text.trim_start_matches(':').replace('_', "-");
     [":denied", ":invalid-token"]
         .into_iter()
-        .find(|code| code[1..] == *name)
+        .find(|code| code[1..].eq_ignore_ascii_case(&name))
 }
 
 /// Escapes a text and truncates it for use in an error message.

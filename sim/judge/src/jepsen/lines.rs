@@ -126,6 +126,6 @@ fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>,
         index: None,
         time: None,
         error_code: error_code
-            .and_then(|word| as_error_code(word).or_else(|| as_denial(word.trim_matches('"')))),
+            .and_then(|word| as_denial(word.trim_matches('"')).or_else(|| as_error_code(word))),
     }))
 }

@@ -75,25 +75,24 @@ pub(crate) fn check_with_minimiser_limit<M: Model>(
     })
 }
 
-/// Checks a history like [`check`], but lists the calls that `select` returns as the counterexample, if it returns any.
+/// Checks a history like [`check`], but lists the calls that `select` returns as the counterexample, if they are fewer.
 /// It gets the call that has no place in the order, after the calls of its partition that were sent before it returned.
 pub(crate) fn check_with_counterexample<M: Model>(
     model: &M,
     history: &History<M>,
     select: impl Fn(&[usize], usize) -> Option<Vec<usize>>,
 ) -> Verdict {
-    check_and_explain(
-        model,
-        history,
-        BUDGET,
-        &|ids, blocked| match select(ids, blocked) {
-            Some(ids) => Counterexample {
-                ids,
-                is_minimal: false,
-            },
-            None => minimise(model, history, ids, blocked, STEPS_MAX),
-        },
-    )
+    check_and_explain(model, history, BUDGET, &|ids, blocked| {
+        let is_minimal = false;
+        let selected = select(ids, blocked).map(|ids| Counterexample { ids, is_minimal });
+        let is_pair = selected.as_ref().is_some_and(|it| it.ids.len() <= 2);
+        let generic = (!is_pair).then(|| minimise(model, history, ids, blocked, STEPS_MAX));
+        let shortest = selected
+            .into_iter()
+            .chain(generic)
+            .min_by_key(|it| it.ids.len());
+        shortest.expect("the minimiser runs if nothing is selected")
+    })
 }
 
 fn check_and_explain<M: Model>(

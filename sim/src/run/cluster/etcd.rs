@@ -48,6 +48,8 @@ pub(crate) struct EtcdMembers {
 #[derive(Default)]
 struct Processes {
     by_member: BTreeMap<u64, EtcdProcess>,
+    /// Number of processes that each member has had.
+    starts: BTreeMap<u64, u64>,
     /// The members whose raft node has started, in this or an earlier process.
     joined: BTreeSet<u64>,
     /// The log of each member, and the applied index that the history has for it.
@@ -91,6 +93,15 @@ impl EtcdMembers {
 
     pub(crate) fn start_stalls(&self, stalls: StallInjector) {
         self.state().stalls = Some(stalls);
+    }
+
+    pub(crate) fn may_stall(&self) -> bool {
+        self.state().stalls.is_some()
+    }
+
+    /// Returns a number that identifies the latest process of `member`.
+    pub(crate) fn process_number(&self, member: u64) -> Option<u64> {
+        self.state().starts.get(&member).copied()
     }
 
     /// Lets no further stall begin, and returns the time at which the last one ends.
@@ -199,6 +210,10 @@ impl EtcdMembers {
         let state = &mut *self.state();
         // The previous process holds locks on the member's files.
         state.by_member.remove(&member);
+        *state.starts.entry(member).or_default() += 1;
+        if let Some(stalls) = &mut state.stalls {
+            stalls.dying.remove(&member);
+        }
         let directory = match &mut state.directory {
             Some(directory) => directory,
             none => none.insert(self.etcd.run_directory()?),
@@ -306,7 +321,7 @@ impl EtcdMembers {
         let clock = Clock::simulated(sim_clock.clone());
         let (mut inputs, mut may_stall) = (Vec::new(), false);
         loop {
-            if may_stall != self.state().stalls.is_some() {
+            if may_stall != self.may_stall() {
                 may_stall = !may_stall;
                 inputs.push(Input::EnableStalls(may_stall));
             }

@@ -4,13 +4,12 @@
 //! sites at random is replaced by sections that name them, which is how a plan is minimised.
 
 use crate::etcd::process::StallDecision;
-use crate::run::delay_points::CrashTrigger;
 use crate::run::recorder::HistoryRecorder;
 use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::{InjectedStall, Plan, Stall};
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::StallFault;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -18,6 +17,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Sleep of a goroutine that waits for the crash of its member.
 const UNTIL_KILLED: Duration = Duration::from_hours(24);
+
+/// Kills the current process of a member after a delay, and restarts it.
+type CrashTrigger = Box<dyn Fn(u64, Duration) + Send>;
 
 /// The stalls of one run.
 pub(crate) struct StallInjector {
@@ -28,8 +30,8 @@ pub(crate) struct StallInjector {
     crash: CrashTrigger,
     /// For each member and site, the sections that can still stall there, with the passes that each has counted.
     passes: BTreeMap<(u64, String), Vec<(usize, u64)>>,
-    /// The time of each member's latest crash, which may be in the future.
-    crashes: BTreeMap<u64, Instant>,
+    /// The members whose current process waits for its crash.
+    pub(super) dying: BTreeSet<u64>,
     /// The time at which all stalls so far are over.
     pub(super) end: Instant,
 }
@@ -48,7 +50,7 @@ impl StallInjector {
             recorder: recorder.clone(),
             crash,
             passes: BTreeMap::new(),
-            crashes: BTreeMap::new(),
+            dying: BTreeSet::new(),
             end: Instant::now(),
         }
     }
@@ -67,7 +69,7 @@ impl StallInjector {
         if passes.is_empty() {
             return StallDecision::Never;
         }
-        let is_dying = self.crashes.get(&member) >= Some(&Instant::now());
+        let is_dying = self.dying.contains(&member);
         let mut due = None;
         passes.retain_mut(|(section, count)| {
             let Stall {
@@ -105,7 +107,7 @@ impl StallInjector {
         if !crash {
             return length;
         }
-        self.crashes.insert(member, Instant::now() + length);
+        self.dying.insert(member);
         (self.crash)(member, length);
         UNTIL_KILLED
     }

@@ -1,7 +1,6 @@
-//! The crash that a run's name selects, as in `1@12n2`, or that ends a stall of etcd.
+//! The crash that a run's name selects, as in `1@12n2`.
 
 use crate::run::context::RunContext;
-use crate::run::delay_points::CrashTrigger;
 use gatehouse_madsim::MachineRunState;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,20 +10,17 @@ pub(super) const CRASH_DOWNTIME: Duration = Duration::from_millis(10);
 
 /// Returns the function that crashes a member. It spawns its task only when it is called, because an earlier task would
 /// change the run before the crash.
-pub(in crate::run) fn trigger(context: &Arc<RunContext>) -> CrashTrigger {
+pub(in crate::run) fn trigger(context: &Arc<RunContext>) -> Box<dyn Fn(u64)> {
     let context = Arc::downgrade(context);
-    Box::new(move |member, delay| {
+    Box::new(move |member| {
         if let Some(context) = context.upgrade() {
             let clients = context.cluster.clients().clone();
-            clients.spawn(crash_and_restart(context, member, delay));
+            clients.spawn(crash_and_restart(context, member));
         }
     })
 }
 
-async fn crash_and_restart(context: Arc<RunContext>, member: u64, delay: Duration) {
-    if !delay.is_zero() {
-        tokio::time::sleep(delay).await;
-    }
+pub(super) async fn crash_and_restart(context: Arc<RunContext>, member: u64) {
     let is_down = || {
         context
             .cluster

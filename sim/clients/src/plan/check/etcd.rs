@@ -28,6 +28,9 @@ impl Plan {
                 let problem = format!("must be 1 to {STALL_MS_MAX}, or from 0 with `crash`");
                 return invalid(field("ms"), problem);
             }
+            if stall.ms.high > self.limit_ms / 4 {
+                return invalid(field("ms"), "must be at most a quarter of `limit_ms`");
+            }
             if stall.times == 0 {
                 return invalid(field("times"), "must be at least 1");
             }
@@ -51,6 +54,7 @@ mod tests {
                 "stall = [{ ms = 0, crash = true }, { ms = 10001 }]",
                 "stall 2, ms",
             ),
+            ("limit_ms = 9000\nstall = [{ ms = 3000 }]", "stall 1, ms"),
             ("stall = [{ ms = 1, member = 4 }]", "stall 1, member"),
             ("stall = [{ ms = 1, share = 1.5 }]", "stall 1, share"),
             ("stall = [{ ms = 1, times = 0 }]", "stall 1, times"),
