@@ -568,7 +568,7 @@ mod tests {
                     parsed.is_err_and(|error| error.kind() == ErrorKind::UnknownArgument);
                 let is_shown = help
                     .lines()
-                    .any(|line| line.split([' ', ',']).any(|word| word == option));
+                    .any(|line| line.split([' ', ',', '[']).any(|word| word == option));
                 assert_eq!(
                     is_shown,
                     shown.contains(&option[2..]),
