@@ -62,6 +62,10 @@ pub(super) fn plan(plan: Plan, rng: &mut Rng) -> Plan {
     }
     // A further fault would usually destroy the situation that a fault scenario sets up.
     let (kills, stalls) = match nemesis {
+        Nemesis::None | Nemesis::Healthy if topic == WritesAfterRevocations => {
+            at_steps::add_stalls_before_revocations(&mut builder.plan, rng);
+            (0, 0)
+        }
         _ if topic == WritesAfterRevocations => (0, 3),
         Nemesis::None | Nemesis::Healthy => {
             rng.one_of(&[(0, 0), (1, 0), (3, 0), (3, 0), (0, 2), (0, 3), (2, 2)])

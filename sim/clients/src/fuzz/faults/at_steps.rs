@@ -80,6 +80,26 @@ pub(in crate::fuzz) fn add_stall(plan: &mut Plan, member: Option<u64>, rng: &mut
     plan.stalls.push(stall);
 }
 
+/// Adds stalls that begin only just before each revocation, so that the steps after it overtake the stalled calls.
+pub(in crate::fuzz) fn add_stalls_before_revocations(plan: &mut Plan, rng: &mut Rng) {
+    for client in 0..plan.clients.len() {
+        for step in 1..plan.clients[client].steps.len() {
+            if matches!(plan.clients[client].steps[step].op, Op::RevokeRole { .. }) {
+                let mut stall = Stall::new(RandomRange {
+                    low: 120,
+                    high: 200,
+                });
+                rng.one_of(&["mvcc", "mvcc", "mvcc", "etcdserver", "auth"])
+                    .clone_into(&mut stall.site);
+                (stall.share, stall.times) = (0.15, 2);
+                stall.from = Some(label_of(plan, client, step - 1));
+                stall.until = Some(label_of(plan, client, step));
+                plan.stalls.push(stall);
+            }
+        }
+    }
+}
+
 /// Chooses a step, preferably one that changes much. Returns the positions of its client and of the step, and its label.
 fn label_step(plan: &mut Plan, rng: &mut Rng) -> Option<(usize, usize, String)> {
     let mut candidates = Vec::new();
@@ -92,9 +112,14 @@ fn label_step(plan: &mut Plan, rng: &mut Rng) -> Option<(usize, usize, String)> 
         return None;
     }
     let (client, step) = WeightedChoices::all_of(&candidates).choose(rng);
+    Some((client, step, label_of(plan, client, step)))
+}
+
+fn label_of(plan: &mut Plan, client: usize, step: usize) -> String {
     let label = &mut plan.clients[client].steps[step].when.label;
-    let label = label.get_or_insert_with(|| format!("step-{}-{}", client + 1, step + 1));
-    Some((client, step, label.clone()))
+    label
+        .get_or_insert_with(|| format!("step-{}-{}", client + 1, step + 1))
+        .clone()
 }
 
 fn weight(op: &Op) -> u64 {

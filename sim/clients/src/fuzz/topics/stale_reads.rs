@@ -120,7 +120,7 @@ pub(in crate::fuzz) fn add_writes_after_revocations(
         admin.steps.extend([
             after(60, 120, revoke_role("alice", ALICES_ROLE)),
             PlanStep::plain(plain_put("a", &format!("secret-{round}"))),
-            after(100, 300, plain_put("a", &format!("public-{round}"))),
+            after(250, 350, plain_put("a", &format!("public-{round}"))),
             PlanStep::plain(grant_role("alice", ALICES_ROLE)),
         ]);
     }
@@ -130,6 +130,6 @@ pub(in crate::fuzz) fn add_writes_after_revocations(
         requests.single_access("a", "b", rng),
     ] {
         let user = builder.add_client("alice", builder.random_member(rng), Vec::new());
-        user.steps.push(repeated(op, 12, 100));
+        user.steps.push(repeated(op, 24, 70));
     }
 }
