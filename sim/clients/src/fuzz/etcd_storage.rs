@@ -1,5 +1,5 @@
 //! Generates the plans that test etcd's storage, watches and recovery. Each combines a workload with a fault scenario, and
-//! then draws kills, stalls, small limits and the use of auth independently of both.
+//! then draws kills, stalls, small limits and the use of auth, with weights that depend on both.
 
 use super::choices::WeightedChoices;
 use super::faults::at_steps;
