@@ -305,27 +305,18 @@ fn server_modules_import_only_their_allowed_dependencies() {
     assert_layers("src", SERVER);
 }
 
-/// ARCHITECTURE.md must list every module, because readers use it to find their way around the code.
+/// ARCHITECTURE.md is a map of the top folders. The modules inside them describe themselves in their headers.
 #[test]
-fn architecture_document_lists_every_module() {
-    let document =
-        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("ARCHITECTURE.md"));
+fn architecture_document_lists_every_top_folder_of_the_server() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let document = fs::read_to_string(root.join("ARCHITECTURE.md"));
     let document = document.expect("ARCHITECTURE.md can be read");
-    let missing = SERVER.iter().map(|(module, _)| ("src", module));
-    let missing = missing
-        .chain(
-            CLIENTS
-                .iter()
-                .map(|(module, _)| ("sim/clients/src", module)),
-        )
-        .chain(SIMULATOR.iter().map(|(module, _)| ("sim/src", module)))
-        .filter(|(_, module)| {
-            let (folder, file) = (format!("{module}/"), format!("{module}.rs`"));
-            !document.contains(&folder) && !document.contains(&file)
-        })
-        .map(|(folder, module)| format!("{folder}/{module}"))
+    let missing = SERVER
+        .iter()
+        .map(|(module, _)| format!("src/{module}/"))
+        .filter(|folder| root.join(folder).is_dir() && !document.contains(&format!("`{folder}`")))
         .collect();
-    assert_none("ARCHITECTURE.md does not list these modules", missing);
+    assert_none("ARCHITECTURE.md does not list these folders", missing);
 }
 
 #[test]

@@ -29,7 +29,7 @@ impl DigestCheck {
             return;
         };
         self.checked_index = entry.index;
-        // `docs/terms.md`: the generation "increases with the auth revision and also with every AuthEnable".
+        // `ARCHITECTURE.md`: the generation "increases with the auth revision and also with every AuthEnable".
         let changes = meta.auth_revision.wrapping_sub(before.auth_revision)
             + u64::from(meta.auth_enabled && !before.auth_enabled);
         if meta.generation != before.generation.wrapping_add(changes) {
