@@ -1,5 +1,5 @@
 //! `gatehouse-live` runs concurrent clients against a real cluster and checks the responses that they receive. It uses
-//! the same test plans and client code as the simulator. `docs/live.md` describes its flags.
+//! the same test plans and client code as the simulator. `docs/testing-etcd.md` describes its use.
 //!
 //! ```console
 //! $ gatehouse-live --server /usr/bin/etcd --minutes 2

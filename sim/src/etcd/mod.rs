@@ -1,4 +1,4 @@
-//! Unmodified etcd as the server of a simulation (`docs/etcd-simulation.md`).
+//! Unmodified etcd as the server of a simulation (`docs/testing-etcd.md`).
 //!
 //! `build` compiles etcd with an `overlay` of Go's library, so that it has one thread, a virtual clock, seeded
 //! randomness and no sockets. Each member is a `process` of that program, which runs only when it is given a step. `wal`

@@ -268,7 +268,7 @@ mod tests {
             let path = format!("{}/../../docs/{page}", env!("CARGO_MANIFEST_DIR"));
             std::fs::read_to_string(path).unwrap()
         };
-        let tables = read("live.md") + &read("etcd-simulation.md");
+        let tables = read("testing-etcd.md");
         let differences = read("differences.md");
         for advisory in &PUBLISHED.advisory {
             let releases = advisory.since.iter().chain(&advisory.fixed_in);

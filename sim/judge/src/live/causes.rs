@@ -61,7 +61,7 @@ impl DetailedCause {
 const CALLS: &str = "kv watch lease lock cluster-info membership maintenance auth";
 
 /// The details that can follow a signature. Each element lists the alternatives for one place, which can be missing if it
-/// begins with `?`. `docs/live-checks.md` explains them.
+/// begins with `?`. `docs/testing-etcd.md` explains them.
 #[rustfmt::skip]
 pub(super) const DETAILS: &[(&str, &[&str])] = &[
     ("token/invalid-accepted", &[CALLS, "simple jwt", "? password-changed user-deleted auth-disabled expired forged"]),

@@ -1,5 +1,5 @@
 //! Checks the history of a real cluster, which holds only the clients' calls, or of a simulated etcd, which also holds
-//! the committed log. Violations are grouped by their cause, and each cause is reported once. `docs/live-checks.md`
+//! the committed log. Violations are grouped by their cause, and each cause is reported once. `docs/testing-etcd.md`
 //! describes the checks, and the rule sets that say what etcd and Gatehouse may do.
 //!
 //! ```

@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 /// The set of rules against which the history of a real cluster is checked: either etcd's documented behaviour or
-/// Gatehouse's. `docs/live-checks.md` lists the differences.
+/// Gatehouse's. `docs/testing-etcd.md` lists the differences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]

@@ -513,7 +513,7 @@ fn lock_is_granted_only_to_the_oldest_key() {
 
 #[test]
 fn manual_lists_every_signature_and_detail() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/live-checks.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/testing-etcd.md");
     let manual = std::fs::read_to_string(path).unwrap();
     let places = DETAILS.iter().flat_map(|(_, places)| *places);
     let details = places.flat_map(|place| place.trim_start_matches("? ").split(' '));
