@@ -1,4 +1,4 @@
-// Package robustness checks simulated histories and real clusters with etcd's robustness validators. See docs/robustness.md.
+// Package robustness checks simulated histories and real clusters with etcd's robustness validators. See docs/how-it-is-tested.md.
 package robustness
 
 import (

@@ -1,5 +1,5 @@
 //! `cargo mutate`: measures how many mechanical mutants of the server the simulator's generated plans detect
-//! (`docs/mutation-testing.md`).
+//! (`docs/how-it-is-tested.md`).
 
 mod args;
 mod build;

@@ -371,31 +371,26 @@ fn secret_types_do_not_implement_display() {
     assert_none("secret types must not implement Display", found);
 }
 
-/// An exemption is a behaviour that the history checker deliberately tolerates. Each row of `docs/exemptions.md` must
-/// quote the sentence of the documentation that allows the behaviour.
+/// An exemption is a behaviour that the history checker deliberately tolerates. Each entry of
+/// `sim/judge/exemptions.toml` must quote the sentence of the documentation that allows the behaviour.
 #[test]
 fn every_anomaly_tolerated_by_the_history_checker_is_justified_by_a_documentation_quote() {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
-    let read = |name: &str| fs::read_to_string(docs.join(name)).expect("the document exists");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let read = |path: &str| fs::read_to_string(root.join(path)).ok();
     let unwrapped = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let table = read("exemptions.md");
-    let rows: Vec<&str> = table
-        .lines()
-        .filter(|line| line.starts_with("| "))
-        .skip(1)
-        .collect();
-    assert!(
-        rows.len() > 10,
-        "too few rows were parsed from docs/exemptions.md"
-    );
-    let is_quoted = |row: &str| {
-        let (_, citation) = row.rsplit_once("](")?;
-        let (document, quotation) = citation.split_once("): \"")?;
-        Some(unwrapped(&read(document)).contains(quotation.strip_suffix("\" |")?))
+    let list = read("sim/judge/exemptions.toml").expect("the exemptions can be read");
+    let entries: Vec<&str> = list.split("[[exemption]]").skip(1).collect();
+    assert!(entries.len() > 10, "too few exemptions were parsed");
+    let is_quoted = |entry: &str| {
+        let field = |name: &str| {
+            let value = entry.lines().find_map(|line| line.strip_prefix(name))?;
+            value.strip_prefix(" = \"")?.strip_suffix('"')
+        };
+        Some(unwrapped(&read(field("page")?)?).contains(field("quote")?))
     };
-    let unquoted = rows.into_iter().filter(|row| is_quoted(row) != Some(true));
+    let unquoted = entries.into_iter().filter(|entry| is_quoted(entry) != Some(true));
     assert_none(
-        "these rows of docs/exemptions.md quote text that is not in the cited document",
+        "these entries of sim/judge/exemptions.toml quote text that is not in the cited page",
         unquoted.map(ToOwned::to_owned).collect(),
     );
 }

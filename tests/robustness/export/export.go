@@ -2,7 +2,34 @@
 //
 // etcd's model knows fewer kinds of requests than the simulator sends. A request outside the model is rewritten into one that has
 // the same effect at its position in the committed log. The state at that position comes from etcd's model, never from the
-// simulator's checker. docs/robustness.md lists the rewrites.
+// simulator's checker. The validators get the following for each kind of request:
+//
+//   - write without a response; lease expiry; automatic compaction; write of Lock or Election: its effect, with the
+//     revision that the members applied. Not checked: when a lease may expire; who holds a lock.
+//   - range delete: one delete for each key in the range.
+//   - prev_kv of a write: a range before the write.
+//   - ignore_value, ignore_lease: a put of the current value or lease.
+//   - nested transaction; condition other than an equal version or modification revision of one key: the executed
+//     operations. The response must name the branches that the conditions select on the log.
+//   - range at a given revision inside a transaction: a read just before the transaction.
+//   - serializable read: a read at the revision of its header, which may precede the call. Not checked: how stale it
+//     is.
+//   - sorted, filtered or counting range: a read of the whole range. Pairs that the response may omit come from the
+//     log. Not checked: order; which pairs a filter or limit selects.
+//   - watch with a filter, or on a range that is no prefix: a watch of all keys. Events that it must not receive come
+//     from the log.
+//   - response of Lock or Election: a read of the header's revision; for Leader, of the returned key. Not checked:
+//     which key leads.
+//
+// A write is given the part of its interval that the log and the linearizable reads allow. Otherwise the search could
+// try every order of many serializable reads.
+//
+// Calls that are not about keys are left out. So are rejected and unanswered calls, unless the log applied them.
+//
+// The validators do not see create revisions or the leases of returned pairs, and they allow a watch event without its
+// previous value. They detect a lost event only if a later event or progress notification follows. Histories do not
+// record where a watch response ends or whether an event created its key, so these two are checked on real members
+// only.
 package export
 
 import (
