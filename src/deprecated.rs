@@ -1,4 +1,4 @@
-//! Former names of public items, kept so that programs written against earlier releases still build (`docs/api.md`).
+//! Former names of public items, kept so that programs written against earlier releases still build (`CONTRIBUTING.md`).
 //!
 //! Each module here is re-exported by the module that used to define its items. Enums, traits and unit structs are
 //! re-exported under the old name, because a type alias can neither import variants nor be implemented or used as a value.

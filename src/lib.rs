@@ -25,7 +25,7 @@
 //! }
 //! ```
 //!
-//! [`pb`] has gRPC clients for etcd's services. `docs/api.md` states what stays compatible, and `ARCHITECTURE.md`
+//! [`pb`] has gRPC clients for etcd's services. `CONTRIBUTING.md` states what stays compatible, and `ARCHITECTURE.md`
 //! describes the internal modules.
 
 // The simulated tokio replaces the real one in this crate. Dependencies that are the same in both builds keep the real

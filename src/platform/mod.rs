@@ -43,7 +43,7 @@ pub use time::Clock;
 #[cfg(simulated)]
 pub use time::SimClock;
 
-// Public only for the other crates of this repository (`docs/api.md`).
+// Public only for the other crates of this repository (`CONTRIBUTING.md`).
 #[cfg(simulated)]
 #[doc(hidden)]
 pub use self::{

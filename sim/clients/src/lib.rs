@@ -12,7 +12,7 @@
 //! steps = [{ do = "put", key = "a", value = "1", expect = "ok" }]
 //! ```
 //!
-//! The Rust items are internal (see `docs/api.md`). The modules are:
+//! The Rust items are internal (see `CONTRIBUTING.md`). The modules are:
 //!
 //! - `plan`: the plan format;
 //! - `fuzz`: generates random plans;

@@ -1,4 +1,4 @@
-//! Types and functions of earlier releases, kept so that programs written against them still build (`docs/api.md`).
+//! Types and functions of earlier releases, kept so that programs written against them still build (`CONTRIBUTING.md`).
 //!
 //! The types in [`history`] are frozen, because callers construct them and match them exhaustively. The checker works on their
 //! successors in [`record`]; the functions here convert between the two through the JSON form that both share.

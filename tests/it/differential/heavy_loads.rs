@@ -1,6 +1,8 @@
 //! Sends generated heavy loads of one user to Gatehouse and to etcd. Gatehouse must serve each load that etcd serves.
 //!
 //! The loads stay within the limits that `docs/differences.md` lists.
+//!
+//! `GATEHOUSE_HEAVY_SEEDS=0..200` selects the loads; by default there are 8.
 
 use super::seeds;
 use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
