@@ -1,5 +1,5 @@
 //! Parses `--auth-token`: `simple`, or `jwt` with etcd's options (`server/auth/options.go`) and those for key sets and
-//! identity providers (`docs/jwt.md`).
+//! identity providers (`docs/auth.md`).
 
 use super::duration::duration;
 use gatehouse::credential::jwt::{Jwt, JwtClaimRequirements, JwtSettings, KeyFileReader};

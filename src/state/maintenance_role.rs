@@ -1,4 +1,4 @@
-//! The built-in roles that allow maintenance calls without the role `root`. `docs/maintenance-roles.md` describes them.
+//! The built-in roles that allow maintenance calls without the role `root`. `docs/auth.md` describes them.
 //!
 //! Data from etcd or from an earlier release may already contain a role with one of these names. Such a role must not
 //! gain new rights. A role therefore allows maintenance calls only if it was created at cluster version

@@ -1,4 +1,4 @@
-//! Tests of JWT keys that change while members run, and of tokens from an identity provider (`docs/jwt.md`).
+//! Tests of JWT keys that change while members run, and of tokens from an identity provider (`docs/auth.md`).
 
 use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcdctl::set_up_auth;

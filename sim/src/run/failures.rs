@@ -149,7 +149,7 @@ pub(super) fn extra_check_failure(
 fn no_progress_verdict(plan: &Plan, is_healthy: bool, sentence: String) -> Verdict {
     let round_trip_ms = plan.network.latency_ms.low + plan.network.latency_ms.high;
     if 2 * round_trip_ms > plan.cluster.election_ms {
-        // `docs/server.md`: "A cluster whose round trips take more than half of the election timeout may never keep a leader."
+        // `docs/running.md`: "A cluster whose round trips take more than half of the election timeout may never keep a leader."
         let sentence = format!(
             "{sentence}; the plan's election timeout (election_ms) is too short for network round trips of \
              {round_trip_ms} ms"

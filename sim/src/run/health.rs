@@ -51,9 +51,9 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                 if matches!(outcome, Outcome::Ok(_)) {
                     has_served.insert(member);
                 }
-                // `docs/server.md`: "With `--initial-corrupt-check`, a member makes this comparison before it serves clients."
+                // `docs/running.md`: "With `--initial-corrupt-check`, a member makes this comparison before it serves clients."
                 let is_starting = plan.cluster.compare_at_start && !has_served.contains(&member);
-                // `docs/server.md`: "A large store takes longer than `etcdctl` waits by default".
+                // `docs/running.md`: "A large store takes longer than `etcdctl` waits by default".
                 let may_time_out = matches!(op, Op::Defragment {});
                 if is_unanswered(outcome) && !is_starting && !may_time_out {
                     let (op, outcome) = (words::describe_op(op), words::outcome(outcome));

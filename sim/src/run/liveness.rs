@@ -5,7 +5,7 @@
 //! learners must catch up with that index. The plan's simulated costs (latency, bandwidth, disk sync time and CPU time)
 //! still apply, and the time limits grow with them.
 //!
-//! A member that was removed must stop instead. One whose data is damaged or lost is exempt. `docs/server.md`: "A member
+//! A member that was removed must stop instead. One whose data is damaged or lost is exempt. `docs/running.md`: "A member
 //! that was removed stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its
 //! data directory cannot start again under its old identity".
 
@@ -119,7 +119,7 @@ pub(crate) enum LivenessFailure {
     /// The cluster did not recover in time. The string describes the step that failed.
     TimedOut(String),
     /// The liveness check cannot log in, because the cluster already holds as many auth tokens as the plan allows.
-    /// `docs/etcd-users.md` describes this limit: "At that limit, a login that does not end one of its own user's
+    /// `docs/auth.md` describes this limit: "At that limit, a login that does not end one of its own user's
     /// tokens is refused with `too many requests`."
     TokenLimitReached,
 }
@@ -274,7 +274,7 @@ impl LivenessCheckClient {
     /// client per member, all as the same user. These clients then evict each other's tokens, even on a correct
     /// cluster.
     ///
-    /// `docs/etcd-users.md` describes the eviction: "The next login ends the token of this user that has been unused
+    /// `docs/auth.md` describes the eviction: "The next login ends the token of this user that has been unused
     /// for longest".
     fn relogin_timeout(&self) -> Duration {
         if self.context.plan.tokens.per_user_max < self.context.cluster.size() {
@@ -449,7 +449,7 @@ async fn record_hashes(
 /// Waits until every learner has applied the log entry at `index`.
 ///
 /// The liveness check requires nothing else of a learner, because a learner does not serve writes before it is
-/// promoted. `docs/behaviours.md` says: "Until then it answers only Status, Snapshot and serializable reads".
+/// promoted. `docs/running.md` says: "Until then it answers only Status, Snapshot and serializable reads".
 async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Result<(), String> {
     let start = Instant::now();
     let lags = |member: &u64| {

@@ -1,4 +1,4 @@
-//! The limits that keep one client from starving the others. `docs/server.md` lists them.
+//! The limits that keep one client from starving the others. `docs/running.md` lists them.
 
 use super::owner::Owner;
 use crate::node::NodeError;

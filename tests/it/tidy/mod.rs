@@ -133,37 +133,6 @@ fn history_checker_does_not_depend_on_server_or_simulator() {
     }
 }
 
-/// For each behaviour that it describes, `docs/behaviours.md` names the tests that cover the behaviour. This test
-/// verifies that every test named there exists.
-#[test]
-fn every_test_named_in_behaviours_document_exists() {
-    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/behaviours.md");
-    let document = fs::read_to_string(document).expect("docs/behaviours.md can be read");
-    let sources = sources(&["src", "tests"]);
-    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    let exists = |name: &str| {
-        let function = format!("fn {name}(");
-        let is_scenario = scenarios.join(format!("{name}.toml")).is_file();
-        is_scenario || sources.iter().any(|source| source.text.contains(&function))
-    };
-    let rows = document
-        .lines()
-        .filter(|line| line.starts_with("| ") && line.contains('`'));
-    let tests = rows.filter_map(|row| row.trim_end_matches('|').rsplit('|').next());
-    let names: Vec<&str> = tests
-        .flat_map(|cell| cell.split('`').skip(1).step_by(2))
-        .collect();
-    assert!(
-        names.len() > 20,
-        "too few test names were parsed from docs/behaviours.md"
-    );
-    let missing = names.into_iter().filter(|name| !exists(name));
-    assert_none(
-        "docs/behaviours.md names tests that do not exist",
-        missing.map(ToOwned::to_owned).collect(),
-    );
-}
-
 #[test]
 fn errors_are_mapped_to_grpc_status_codes_in_only_one_file() {
     let except = [

@@ -1,6 +1,6 @@
 //! Estimates how long a plan's work takes on its network, disks and CPUs, and decides whether the plan describes a
 //! healthy cluster. A healthy cluster may be slow, but has no faults and is configured as "Slow networks and disks" in
-//! `docs/server.md` recommends.
+//! `docs/running.md` recommends.
 
 use super::{Plan, PlanStep};
 use gatehouse_judge::record::Op;

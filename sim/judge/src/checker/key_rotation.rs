@@ -120,7 +120,7 @@ fn check_late_data(
     let ((end, _), (revision, write)) = (call.returned?, evidence.last_write_received(call)?);
     // While auth is disabled, a member ignores a JWT that it cannot verify, and the call is anonymous.
     let needs_token = match evidence.first_step_entry(call) {
-        // `docs/jwt.md`: "A call that it accepted before may still finish". A lock call waits only after it has joined.
+        // `docs/auth.md`: "A call that it accepted before may still finish". A lock call waits only after it has joined.
         Some(joined) => {
             let writer = write.call.map(|writer| evidence.run.call(writer));
             !joined.applied.user.is_empty()
@@ -150,7 +150,7 @@ fn check_late_data(
 }
 
 /// Returns a violation if `call` is a watch that stayed open long after its member had removed the key of its JWT,
-/// although the cluster was stable. `docs/jwt.md`: "A watch stream that was opened with such a token ends with
+/// although the cluster was stable. `docs/auth.md`: "A watch stream that was opened with such a token ends with
 /// `Unavailable`".
 fn check_watch_ends(
     evidence: &IndexedHistory<'_>,

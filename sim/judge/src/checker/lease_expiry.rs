@@ -231,7 +231,7 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         let due_us = self
             .disturbances
             .first_stable_for(lease.renewed.at_us, length_us);
-        // `docs/server.md`: "a lease that becomes due during the deletion expires no earlier than one election timeout
+        // `docs/running.md`: "a lease that becomes due during the deletion expires no earlier than one election timeout
         // after it".
         let due_us = due_us.and_then(|due_us| self.disturbances.extend_for_deletions(due_us));
         if lease.is_ttl_confirmed && due_us.is_some_and(|due_us| due_us < until.at_us) {

@@ -12,7 +12,7 @@ use crate::record::{Op, Outcome};
 /// room for clock drift.
 const REQUEST_TIMEOUT_US_MIN: u64 = 1_000_000;
 
-/// Number of changes of the user's credentials during one login after which a member may give up (`docs/behaviours.md`).
+/// Number of changes of the user's credentials during one login after which a member may give up (`docs/auth.md`).
 const CHANGES_TO_GIVE_UP: usize = 8;
 
 /// Reports each login that was never proposed and timed out before its deadline, unless the user's credentials changed

@@ -1,4 +1,4 @@
-//! Checks a RangeStream that its member allowed and later ended. `docs/behaviours.md` says: "It ends with an error if
+//! Checks a RangeStream that its member allowed and later ended. `docs/auth.md` says: "It ends with an error if
 //! the values that it has yet to read are compacted, or if it loses its permission or credential".
 
 use super::evidence::ClientCall;

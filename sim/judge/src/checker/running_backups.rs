@@ -1,4 +1,4 @@
-//! Checks backups that take a while (P16). `docs/maintenance-roles.md` says: "A backup that is still running fails as
+//! Checks backups that take a while (P16). `docs/auth.md` says: "A backup that is still running fails as
 //! soon as its member applies the revocation, a new password for the user, or the user's deletion. It does not fail
 //! when its token expires." This applies to callers who are not administrators.
 

@@ -52,7 +52,7 @@ pub(crate) fn signing_key(method: &str) -> Vec<u8> {
     }
 }
 
-/// Configures a member for `method` with one of several invalid combinations of keys, which `docs/behaviours.md` says
+/// Configures a member for `method` with one of several invalid combinations of keys, which `docs/auth.md` says
 /// "keep a member from starting".
 ///
 /// # Errors

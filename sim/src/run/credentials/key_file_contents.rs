@@ -11,7 +11,7 @@ pub(super) const PRIVATE_FILE: &str = "jwt.key";
 pub(super) const PUBLIC_FILE: &str = "jwt.pub";
 pub(super) const JWKS_FILE: &str = "provider.jwks";
 
-/// Maximum number of keys in a JWKS file, according to `docs/jwt.md`.
+/// Maximum number of keys in a JWKS file, according to `docs/auth.md`.
 const JWKS_KEYS_MAX: usize = 64;
 
 /// Numbers of the JWT keys in one member's key files. The member trusts the keys from `oldest` to `newest`, and signs

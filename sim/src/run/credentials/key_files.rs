@@ -41,7 +41,7 @@ struct MemberJwtKeyFiles {
     reader: Weak<()>,
 }
 
-/// The events that the members must have logged. `docs/jwt.md`: "Each reload increases
+/// The events that the members must have logged. `docs/auth.md`: "Each reload increases
 /// `gatehouse_jwt_key_reloads_total` and logs the keys".
 #[derive(Clone, Copy, Default)]
 pub(crate) struct ExpectedKeyLogLines {
@@ -97,7 +97,7 @@ impl JwtKeyState {
     }
 
     /// Returns the number of the cluster's key that signed `token`, which the login `call` returned. Also checks the
-    /// token's key id: "Logins name the `kid` of their signing key if `jwks` lists that key" (`docs/jwt.md`).
+    /// token's key id: "Logins name the `kid` of their signing key if `jwks` lists that key" (`docs/auth.md`).
     fn login_signer(&mut self, call: u64, token: &str) -> Option<u64> {
         let (message, signature) = token.rsplit_once('.')?;
         let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;

@@ -14,7 +14,7 @@ const AUDIENCE: &str = "gatehouse";
 /// Key id (`kid`) of the JWKS entries that members must skip.
 const UNUSABLE_KEY_ID: &str = "unusable";
 
-/// Time by which a token's `nbf` claim may be ahead of a member's clock (`docs/jwt.md`), in seconds.
+/// Time by which a token's `nbf` claim may be ahead of a member's clock (`docs/auth.md`), in seconds.
 const NOT_BEFORE_TOLERANCE_S: u64 = 60;
 
 /// Use of key ids (`kid`) in the provider's JWKS file.

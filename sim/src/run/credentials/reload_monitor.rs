@@ -1,4 +1,4 @@
-//! Checks that a member reloads its JWT key files as `docs/jwt.md` promises (property P7). A history does not contain
+//! Checks that a member reloads its JWT key files as `docs/auth.md` promises (property P7). A history does not contain
 //! the files or the metrics, so the simulator makes this check during the run.
 
 use std::time::Duration;

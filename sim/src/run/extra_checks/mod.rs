@@ -29,7 +29,7 @@ pub(super) async fn run(context: &Arc<RunContext>) -> Result<(), Verdict> {
             checked.map_err(violation_of(METRICS_AND_LOG))?;
         }
     }
-    // A member may notice damage only when a backup reads it. `docs/server.md`: "It refuses to start with a damaged or
+    // A member may notice damage only when a backup reads it. `docs/running.md`: "It refuses to start with a damaged or
     // outdated store".
     voters.retain(|member| !context.cluster.has_damaged_disk(*member));
     let Some(&member) = rng.pick(&voters) else {

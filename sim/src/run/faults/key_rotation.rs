@@ -1,4 +1,4 @@
-//! Rotates the JWT keys of a run in the order that `docs/jwt.md` gives, as an operator would.
+//! Rotates the JWT keys of a run in the order that `docs/auth.md` gives, as an operator would.
 
 use crate::run::context::RunContext;
 use crate::run::credentials::MemberJwtKeyIds;

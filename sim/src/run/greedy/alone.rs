@@ -59,7 +59,7 @@ impl GreedyRun {
         served.await.map(drop)
     }
 
-    /// `docs/behaviours.md`: a watch "without a user fails together with its stream (`Unavailable`) when authentication
+    /// `docs/auth.md`: a watch "without a user fails together with its stream (`Unavailable`) when authentication
     /// is enabled", and its client "resumes it without a gap".
     async fn enable_auth_under_watch(&self, session: &Session) -> Result<(), Status> {
         let mut anonymous = open_watches(session, "quiet", 1).await?;

@@ -39,7 +39,7 @@ const PEER_BYTES_PER_SECOND: u64 = 4_000_000;
 /// Time limit for the steps before and after the clients' calls.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// `docs/server.md`: a backup ends "if its client does not read for 60 s".
+/// `docs/running.md`: a backup ends "if its client does not read for 60 s".
 const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct GreedyRun {

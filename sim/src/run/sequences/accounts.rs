@@ -138,7 +138,7 @@ impl Change {
 }
 
 impl Accounts {
-    /// `docs/behaviours.md`: such a hash is rejected "unless the user was created without a password".
+    /// `docs/auth.md`: such a hash is rejected "unless the user was created without a password".
     fn error_of_malformed_hash(&self) -> Option<&'static str> {
         match self.user {
             None => Some("user name not found"),

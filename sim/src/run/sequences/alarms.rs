@@ -122,7 +122,7 @@ impl AlarmSequence {
         Ok(self.used_bytes().await? + added_bytes >= self.quota)
     }
 
-    /// Returns the errors of a write that adds `bytes`. `docs/server.md`: "A write that would reach the limit is
+    /// Returns the errors of a write that adds `bytes`. `docs/running.md`: "A write that would reach the limit is
     /// rejected and raises the alarm `NOSPACE`, and the cluster then rejects all writes that add data."
     async fn errors_of_growth(
         &mut self,
@@ -158,7 +158,7 @@ impl AlarmSequence {
         expect_errors(result, &errors).map(drop)
     }
 
-    /// `docs/behaviours.md`: a call without an identity "adds no log entry".
+    /// `docs/auth.md`: a call without an identity "adds no log entry".
     async fn write_without_user(
         &mut self,
         cluster: &mut SequenceCluster,
@@ -257,7 +257,7 @@ impl AlarmSequence {
             deleted.header.unwrap_or_default().revision,
             self.has(Nospace),
         );
-        // `docs/server.md`: every compaction waits for its end "while the alarm `NOSPACE` is raised".
+        // `docs/running.md`: every compaction waits for its end "while the alarm `NOSPACE` is raised".
         let compact = pb::CompactionRequest {
             revision,
             physical: !is_full,

@@ -156,7 +156,7 @@ impl ElectionSequence {
         Ok(())
     }
 
-    /// `docs/behaviours.md`: "If the server granted the lease because the client sent none, it keeps that lease alive,
+    /// `docs/auth.md`: "If the server granted the lease because the client sent none, it keeps that lease alive,
     /// and revokes it if the call fails". An alarm rejects the grant, or postpones the revocation.
     async fn wait_without_lease(
         &mut self,
@@ -238,7 +238,7 @@ impl ElectionSequence {
         .map(drop)
     }
 
-    /// `docs/behaviours.md`: Lock and Campaign "fail with the reason if the permission on the queue is revoked".
+    /// `docs/auth.md`: Lock and Campaign "fail with the reason if the permission on the queue is revoked".
     async fn revoke_role(&mut self, cluster: &mut SequenceCluster, place: usize) -> Checked {
         let mut waiter = self.queue.remove(place);
         let user = USERS[waiter.user];

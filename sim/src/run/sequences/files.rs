@@ -1,6 +1,6 @@
 //! The sequence of a data directory: a member starts with files from different times and stores, or with other flags.
 //!
-//! `docs/server.md`: "It refuses to start with a damaged or outdated store and says what is wrong with it." A member
+//! `docs/running.md`: "It refuses to start with a damaged or outdated store and says what is wrong with it." A member
 //! that does start must never serve other data than that of the files' common source, or else the newest data.
 
 use super::checked::{Checked, dump, expect, expect_errors};
@@ -81,7 +81,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
     .await
 }
 
-/// Replaces the large values of a running member, and reads them. `docs/server.md`: a member that finds a damaged value
+/// Replaces the large values of a running member, and reads them. `docs/running.md`: a member that finds a damaged value
 /// stops.
 async fn damage_while_running(
     cluster: &mut SequenceCluster,
@@ -159,7 +159,7 @@ async fn start_with_files(
     };
     member.crash();
     if store != blobs && !had_problem {
-        // `docs/server.md`: large values "are verified when they are read", so the member may have started.
+        // `docs/running.md`: large values "are verified when they are read", so the member may have started.
         let is_damaged_value = |it: &mut String| it.contains("checksum (member.blobs");
         member.problem.lock().take_if(is_damaged_value);
     }
@@ -212,7 +212,7 @@ async fn start_after_correction(
     expect("the data of the right files", &values, &newest.values)
 }
 
-/// Starts the member with some flags changed. `docs/server.md`: "The member recognises its data by its name or its peer
+/// Starts the member with some flags changed. `docs/running.md`: "The member recognises its data by its name or its peer
 /// URL."
 async fn start_with_flags(
     cluster: &mut SequenceCluster,

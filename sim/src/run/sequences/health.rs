@@ -11,7 +11,7 @@ use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 /// The condition of a member. The default is a healthy voter.
 #[derive(Default)]
 pub(super) struct Condition {
-    /// `docs/server.md`: "`/health`, `/readyz` and gRPC's health service report the member as not ready, and `/livez`
+    /// `docs/running.md`: "`/health`, `/readyz` and gRPC's health service report the member as not ready, and `/livez`
     /// succeeds".
     pub(super) is_starting: bool,
     pub(super) lacks_leader: bool,

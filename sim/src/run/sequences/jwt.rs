@@ -15,7 +15,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 use tokio::time::sleep;
 
-/// `docs/jwt.md`: "A member uses changed key files within a second."
+/// `docs/auth.md`: "A member uses changed key files within a second."
 const RELOAD_TIME: Duration = Duration::from_millis(1_100);
 
 /// Time for which files exist that a member must not load, because they may be half-written.

@@ -1,4 +1,4 @@
-//! Random JWT options, key files and tokens, with a model of `docs/jwt.md` that says which of them a member accepts.
+//! Random JWT options, key files and tokens, with a model of `docs/auth.md` that says which of them a member accepts.
 
 use super::checked::dump;
 use crate::run::credentials::jwt_key::{JwtKey, encode_jwt, sign_with_secret};

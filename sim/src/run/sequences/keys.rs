@@ -262,7 +262,7 @@ impl KeySequence {
             return Ok(());
         }
         self.model.compacted = revision;
-        // `docs/server.md`: a physical compaction "waits until the receiving member has finished".
+        // `docs/running.md`: a physical compaction "waits until the receiving member has finished".
         let [used] = self.session.metrics(["gatehouse_quota_used_bytes"]).await?;
         let kept = self.model.kept_versions(i64::MAX);
         let sizes = kept

@@ -73,7 +73,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, root: &Session, rng: &mut
         let url = rng.one_of(&URLS);
         cluster.step(format_args!("{change} the member {id:x} or {url}"));
         let error = match change {
-            // `docs/upgrading.md`: Unix peer URLs need cluster version 0.5.
+            // `docs/running.md`: Unix peer URLs need cluster version 0.5.
             "add" | "update" if url == UNIX_URL && !accepts_unix => Some("URLs are invalid"),
             "remove" | "promote" | "update" if id == NO_MEMBER => Some("member not found"),
             "add" | "update" if url == VOTER_URL => Some("Peer URLs already exists"),

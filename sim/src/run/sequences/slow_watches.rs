@@ -278,7 +278,7 @@ impl SlowStream {
         )
     }
 
-    /// Compares `responses` with the model. `docs/server.md`: a watch whose queue is full "reads its events from the
+    /// Compares `responses` with the model. `docs/running.md`: a watch whose queue is full "reads its events from the
     /// store, and is cancelled if they are compacted first".
     fn check_responses(&mut self, responses: Vec<pb::WatchResponse>) -> Checked {
         let (model, compacted) = (&self.model, self.model.compacted);

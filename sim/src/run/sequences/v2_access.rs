@@ -278,7 +278,7 @@ impl AccessSequence<'_> {
         Ok(())
     }
 
-    /// `docs/server.md`: the cluster "raises the alarm `CORRUPT` and rejects calls for data".
+    /// `docs/running.md`: the cluster "raises the alarm `CORRUPT` and rejects calls for data".
     async fn request_during_alarm(
         &mut self,
         cluster: &mut SequenceCluster,

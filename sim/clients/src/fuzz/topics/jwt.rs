@@ -65,7 +65,7 @@ fn random_config(cluster: &ClusterSpec, rng: &mut Rng) -> JwtConfig {
 }
 
 /// Returns whether `faults` permanently stop the only member that can sign JWTs. No login can succeed after that, as
-/// `docs/server.md` explains: "A member that has only the public key verifies tokens and does not issue them."
+/// `docs/auth.md` explains: "A member that has only the public key verifies tokens and does not issue them."
 fn loses_only_signer(config: &JwtConfig, cluster: &ClusterSpec, faults: &[Fault]) -> bool {
     let stops_member_1 = |fault: &Fault| match &fault.kind {
         FaultKind::Kill { member } | FaultKind::DiskRot { member, .. } => {

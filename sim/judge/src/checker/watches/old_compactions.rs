@@ -1,5 +1,5 @@
 //! Finds the compactions before cluster version 0.3, which also remove the deletions of the compacted revision.
-//! `docs/upgrading.md`: "A watch that starts at exactly that revision misses them."
+//! `docs/running.md`: "A watch that starts at exactly that revision misses them."
 
 use crate::checker::evidence::{AgreedLogEntry, ClientCall, IndexedHistory};
 use crate::record::{History, HistoryEventKind, Op};

@@ -152,7 +152,7 @@ async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Che
         }
     }
     cluster.step("grant the restored role, and ask for a backup");
-    // `docs/maintenance-roles.md`: a role from etcd is "an ordinary role, also after the upgrade".
+    // `docs/auth.md`: a role from etcd is "an ordinary role, also after the upgrade".
     session.add_user("user", false).await?;
     session.grant_role("user", ROLE).await?;
     session.enable_auth(&["root"]).await?;

@@ -60,7 +60,7 @@ impl RestartSequence<'_> {
         Ok(())
     }
 
-    /// `docs/server.md`: "A member that has lost its data directory cannot start again under its old identity".
+    /// `docs/running.md`: "A member that has lost its data directory cannot start again under its old identity".
     pub(super) async fn lose_data(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster
             .step(format_args!("start n{} without its data", at + 1));
@@ -95,7 +95,7 @@ impl RestartSequence<'_> {
         self.replace(at, rng).await
     }
 
-    /// Replaces the stopped member at `at` by a learner, and promotes that. `docs/behaviours.md`: changes are refused
+    /// Replaces the stopped member at `at` by a learner, and promotes that. `docs/running.md`: changes are refused
     /// while too many members "are unreachable", and a learner "can be promoted once it has caught up".
     async fn replace(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster.step(format_args!(
@@ -141,7 +141,7 @@ impl RestartSequence<'_> {
         )
     }
 
-    /// `docs/behaviours.md`: a removed member "stops by itself" and "cannot come back".
+    /// `docs/running.md`: a removed member "stops by itself" and "cannot come back".
     pub(super) async fn remove(&mut self, at: usize, rng: &mut Rng) -> Checked {
         let is_left_alone = rng.chance(0.5);
         // Only a leader is certain to apply its own removal.
@@ -197,7 +197,7 @@ impl RestartSequence<'_> {
         self.cluster.wait_until_idle().await
     }
 
-    /// `docs/behaviours.md`: MemberAdd is refused while one of three members is down, except with
+    /// `docs/running.md`: MemberAdd is refused while one of three members is down, except with
     /// `--strict-reconfig-check=false`, and "a member joins only a cluster to which it was added".
     pub(super) async fn add_while_one_is_down(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster

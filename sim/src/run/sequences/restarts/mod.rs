@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep};
 const LEASE: i64 = 7;
 const LEASE_TTL: i64 = 100_000;
 
-/// `docs/behaviours.md`: with lease checkpoints, "A restart extends a lease by at most five minutes".
+/// `docs/running.md`: with lease checkpoints, "A restart extends a lease by at most five minutes".
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(300);
 
 struct RestartSequence<'a> {
@@ -145,7 +145,7 @@ impl RestartSequence<'_> {
         expect("the hashes", &hashes[..], &[hashes[0]; 3])
     }
 
-    /// `docs/server.md`: a member that starts for the first time serves when "it has caught up with a quorum once".
+    /// `docs/running.md`: a member that starts for the first time serves when "it has caught up with a quorum once".
     async fn start_for_the_first_time(&mut self, rng: &mut Rng) -> Checked {
         let first = rng.one_of(&[0, 1, 2]);
         self.cluster.step(format_args!(
@@ -182,7 +182,7 @@ impl RestartSequence<'_> {
         self.check_v2_statistics().await
     }
 
-    /// `docs/behaviours.md`: a shutdown "transfers leadership first, immediately ends watches".
+    /// `docs/running.md`: a shutdown "transfers leadership first, immediately ends watches".
     async fn stop_one(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster
             .step(format_args!("stop n{} by a signal", at + 1));
@@ -229,7 +229,7 @@ impl RestartSequence<'_> {
         Ok(())
     }
 
-    /// `docs/server.md`: a member that was stopped by SIGTERM "needs no quorum" to serve from its own log, "unless its log
+    /// `docs/running.md`: a member that was stopped by SIGTERM "needs no quorum" to serve from its own log, "unless its log
     /// ends in entries that it did not know to be committed".
     async fn stop_all(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster.step(format_args!(
@@ -278,7 +278,7 @@ impl RestartSequence<'_> {
         Ok(())
     }
 
-    /// `docs/behaviours.md`: watches with `hasleader` "end after three election timeouts without a leader".
+    /// `docs/running.md`: watches with `hasleader` "end after three election timeouts without a leader".
     async fn lose_quorum(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster
             .step(format_args!("cut the power of all members but n{}", at + 1));
@@ -333,7 +333,7 @@ impl RestartSequence<'_> {
         self.start([at + 1, at + 2]).await
     }
 
-    /// `docs/server.md`: a member with `--initial-corrupt-check` serves when "a majority also agrees with its data".
+    /// `docs/running.md`: a member with `--initial-corrupt-check` serves when "a majority also agrees with its data".
     async fn start_with_corruption_check(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster.step(format_args!(
             "start n{} alone, with the initial corruption check",

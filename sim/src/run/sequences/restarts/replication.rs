@@ -122,7 +122,7 @@ impl RestartSequence<'_> {
         disturbed?;
         if let Some(task) = defragmentation {
             let result = task.await.map_err(|error| error.to_string())?;
-            // `docs/server.md`: "the member continues even if the call times out".
+            // `docs/running.md`: "the member continues even if the call times out".
             if result.is_err() {
                 expect_errors(result, &["no response"])?;
             }
