@@ -1,8 +1,8 @@
-//! Checks that `docs/troubleshooting.md` quotes messages that the server really has.
+//! Checks that `docs/recovery.md` quotes messages that the server really has.
 
 use super::{assert_none, sources};
 
-/// Error message that `docs/troubleshooting.md` quotes although it is not in the server's source. gRPC client libraries
+/// Error message that `docs/recovery.md` quotes although it is not in the server's source. gRPC client libraries
 /// produce this message.
 const CLIENT_MESSAGE: &str = "context deadline exceeded";
 
@@ -13,7 +13,7 @@ fn every_message_in_the_troubleshooting_document_exists_in_the_source_code() {
         // Join the parts of string literals that continue on the next line.
         source.extend(file.text.split("\\\n").map(str::trim_start));
     }
-    let page = include_str!("../../../docs/troubleshooting.md");
+    let page = include_str!("../../../docs/recovery.md");
     let rows = page.lines().filter(|line| line.starts_with("| `"));
     let first_cells = rows.filter_map(|row| row.split(" | ").next());
     let quoted = first_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
@@ -22,7 +22,7 @@ fn every_message_in_the_troubleshooting_document_exists_in_the_source_code() {
     let is_missing = |message: &&str| *message != CLIENT_MESSAGE && !source.contains(*message);
     let missing = quoted.into_iter().filter(is_missing);
     assert_none(
-        "these messages of docs/troubleshooting.md are not in the source",
+        "these messages of docs/recovery.md are not in the source",
         missing.map(ToOwned::to_owned).collect(),
     );
 }

@@ -70,7 +70,7 @@ impl RestartSequence<'_> {
         self.replace(at, rng).await
     }
 
-    /// `docs/troubleshooting.md`: a member whose "directory is an old copy" stops with `the disk has lost synced data`.
+    /// `docs/recovery.md`: a member whose "directory is an old copy" stops with `the disk has lost synced data`.
     pub(super) async fn start_from_old_copy(&mut self, rng: &mut Rng) -> Checked {
         let at = (self.leader().await? + 1) % 3;
         self.cluster.step(format_args!(
