@@ -1,6 +1,6 @@
 //! Metrics of one member. Any task can update them concurrently without locking, allocating or waiting. They are not
 //! global, because a simulation runs several members in one process. [`MetricsResponse`] renders them in the Prometheus text
-//! format, and `docs/metrics.md` lists their names.
+//! format, and `src/api/service/metrics/names.txt` lists their names.
 
 mod calls;
 mod checks;

@@ -11,7 +11,6 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
-use std::path::Path;
 use std::process::Command;
 
 /// A single member that has ports and a directory but is not started yet. The test starts it with a custom command
@@ -387,7 +386,7 @@ fn http2_tuning_flags_apply_to_client_connections() {
 }
 
 #[test]
-fn every_flag_in_etcd_help_output_is_listed_in_the_flags_document() {
+fn every_flag_in_etcd_help_output_is_listed_in_the_help_of_gatehouse() {
     let Some(EtcdVersion(_)) = EtcdVersion::installed() else {
         return;
     };
@@ -404,11 +403,11 @@ fn every_flag_in_etcd_help_output_is_listed_in_the_flags_document() {
     };
     let flags: Vec<String> = help.lines().filter_map(flag).collect();
     assert!(flags.len() > 60, "{help}");
-    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/flags.md");
-    let document = fs::read_to_string(document).unwrap();
-    let missing = flags
-        .iter()
-        .filter(|flag| !document.contains(&format!("| `--{flag}` |")));
+    let own_help = gatehouse().arg("--help").output().unwrap();
+    let own_help = String::from_utf8(own_help.stdout).unwrap();
+    let own_help = own_help.replace("-V, --", "--").replace("-h, --", "--");
+    let listed: Vec<String> = own_help.lines().filter_map(flag).collect();
+    let missing = flags.iter().filter(|flag| !listed.contains(flag));
     assert_eq!(missing.collect::<Vec<_>>(), [""; 0]);
 }
 

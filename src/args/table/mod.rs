@@ -1,4 +1,4 @@
-//! The table of all etcd flags and how Gatehouse handles each. The parser, `--help` and `docs/flags.md` are all based
+//! The table of all etcd flags and how Gatehouse handles each. The parser, `--help` and `docs/flags-and-metrics.md` are all based
 //! on it. A supported flag also has an argument of the same name in [`super::Args`]. For all other flags, the table row
 //! is the only definition.
 
@@ -16,7 +16,7 @@ mod value;
 pub(crate) use flag::{FlagDefinition, FlagSupportLevel};
 pub(crate) use value::FlagValueType;
 
-/// All flags, in groups. Each group has the heading under which it appears in `docs/flags.md`, and the groups are in
+/// All flags, in groups. Each group has the heading under which it appears in `docs/flags-and-metrics.md`, and the groups are in
 /// the same order as in that file.
 const TABLES: [(&str, &[FlagDefinition]); 6] = [
     ("Members and their cluster", member::FLAGS),

@@ -1,4 +1,4 @@
-//! Tests that the flag table, the clap arguments and `docs/flags.md` agree.
+//! Tests that the flag table, the clap arguments and `docs/flags-and-metrics.md` agree.
 
 use super::*;
 use crate::args::Args;
@@ -6,23 +6,20 @@ use clap::CommandFactory as _;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Returns the name and help text of each clap argument.
-fn arguments() -> Vec<(String, String)> {
+/// Returns the name of each clap argument.
+fn arguments() -> BTreeSet<String> {
     let mut command = Args::command();
     command.build();
-    let arguments = command.get_arguments().filter_map(|argument| {
-        let help = argument.get_help().map(ToString::to_string);
-        Some((argument.get_long()?.to_owned(), help.unwrap_or_default()))
-    });
-    arguments.filter(|(name, _)| name != "help").collect()
+    let names = command.get_arguments().filter_map(clap::Arg::get_long);
+    let names = names.filter(|name| *name != "help");
+    names.map(str::to_owned).collect()
 }
 
 #[test]
 fn supported_flags_in_the_flag_table_match_the_clap_arguments() {
-    let arguments: BTreeSet<String> = arguments().into_iter().map(|(name, _)| name).collect();
     let works = flags().filter(|flag| matches!(flag.support, FlagSupportLevel::Supported));
     let works: BTreeSet<String> = works.map(|flag| flag.name.to_owned()).collect();
-    assert_eq!(works, arguments);
+    assert_eq!(works, arguments());
 }
 
 #[test]
@@ -74,40 +71,29 @@ fn tolerated_values_of_unsupported_flags_have_valid_syntax() {
     }
 }
 
-/// Generates the Markdown tables of `docs/flags.md`.
-fn tables() -> String {
-    let arguments = arguments();
-    let row = |flag: &FlagDefinition| {
-        let help = arguments.iter().find(|(name, _)| name == flag.name);
-        let here = match (&flag.support, help) {
-            (FlagSupportLevel::Supported, Some((_, help))) => format!("works: {help}"),
-            (here, _) => here.to_string(),
+/// Generates the rows of the table of flags in `docs/flags-and-metrics.md`.
+fn documented_rows() -> String {
+    let row = |(topic, flags): &(&str, &[FlagDefinition])| {
+        let names = |is_listed: fn(&FlagDefinition) -> bool| {
+            let listed = flags.iter().filter(|flag| is_listed(flag));
+            let names: Vec<_> = listed.map(|flag| format!("`--{}`", flag.name)).collect();
+            names.join(", ")
         };
-        let releases = flag.releases;
-        format!(
-            "| `--{}` | {releases} | {} |\n",
-            flag.name,
-            here.replace('|', "\\|")
-        )
+        let own = names(|flag| flag.releases.to_string() == "none");
+        let refused = names(|flag| matches!(flag.support, FlagSupportLevel::Rejected { .. }));
+        let ignored = names(|flag| matches!(flag.support, FlagSupportLevel::Ignored { .. }));
+        format!("| {topic} | {own} | {refused} | {ignored} |")
     };
-    let table = |(heading, flags): &(&str, &[FlagDefinition])| {
-        let rows: String = flags.iter().map(row).collect();
-        format!("## {heading}\n\n| flag | etcd | here |\n|---|---|---|\n{rows}")
-    };
-    TABLES.iter().map(table).collect::<Vec<_>>().join("\n")
+    TABLES.iter().map(row).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
 fn generated_flag_documentation_is_up_to_date() {
     let project = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let document = std::fs::read_to_string(project.join("docs/flags.md")).unwrap_or_default();
-    let tables = tables();
-    if !document.ends_with(&tables) {
-        let made = project.join("target/flags.md");
-        std::fs::write(&made, tables).unwrap();
-        panic!(
-            "docs/flags.md is out of date: it must end with the contents of {}",
-            made.display()
-        );
-    }
+    let document = std::fs::read_to_string(project.join("docs/flags-and-metrics.md")).unwrap();
+    let rows = documented_rows();
+    assert!(
+        document.contains(&rows),
+        "docs/flags-and-metrics.md is out of date: its table of flags must have these rows:\n{rows}"
+    );
 }

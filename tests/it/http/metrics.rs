@@ -68,23 +68,16 @@ impl MetricsScrape {
     }
 }
 
-/// Parses the table in `docs/metrics.md` whose header line starts with `head`. Returns two lists for each row. They
-/// hold the names that appear in backticks in the row's first cell and in its second cell.
-fn documented_rows(head: &str) -> Vec<(Vec<String>, Vec<String>)> {
-    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/metrics.md");
+/// Returns the patterns of etcd's metrics that `docs/flags-and-metrics.md` lists as missing.
+fn documented_missing_metrics() -> Vec<String> {
+    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/flags-and-metrics.md");
     let document = fs::read_to_string(document).unwrap();
+    let head = "| etcd's name |";
     let lines = document.lines().skip_while(|line| !line.starts_with(head));
     let rows = lines.skip(2).take_while(|line| line.starts_with('|'));
-    let quoted = |cell: &str| {
-        let names = cell.split('`').skip(1).step_by(2);
-        names.map(ToOwned::to_owned).collect()
-    };
-    let rows = rows.map(|row| {
-        let mut cells = row.trim_matches('|').split('|');
-        let names = quoted(cells.next().unwrap());
-        (names, quoted(cells.next().unwrap()))
-    });
-    rows.collect()
+    let first_cells = rows.filter_map(|row| row.split('|').nth(1));
+    let names = first_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
+    names.map(str::to_owned).collect()
 }
 
 #[test]
@@ -95,10 +88,11 @@ fn documented_metrics_match_served_metrics() {
     let metrics = MetricsScrape::fetch(&address);
     let served = metrics.schemas.iter();
     let served = served.map(|(name, (_, labels))| (name.clone(), labels.clone()));
-    let listed = documented_rows("| name | labels |").into_iter();
-    let listed = listed.flat_map(|(names, labels)| {
-        let labels: BTreeSet<String> = labels.into_iter().collect();
-        names.into_iter().map(move |name| (name, labels.clone()))
+    let listed = include_str!("../../../src/api/service/metrics/names.txt").lines();
+    let listed = listed.filter(|line| !line.starts_with('#')).map(|line| {
+        let mut words = line.split(' ').map(str::to_owned);
+        let name = words.next().unwrap();
+        (name, words.collect::<BTreeSet<String>>())
     });
     let (served, listed): (BTreeMap<_, _>, BTreeMap<_, _>) = (served.collect(), listed.collect());
     assert_eq!(served, listed);
@@ -129,10 +123,7 @@ fn every_etcd_metric_is_served_or_documented_as_missing() {
         let name = "etcd_network_peer_round_trip_time_seconds";
         metrics.schemas.contains_key(name).then_some(metrics)
     });
-    let explained: Vec<String> = documented_rows("| etcd's name |")
-        .into_iter()
-        .flat_map(|(names, _)| names)
-        .collect();
+    let explained = documented_missing_metrics();
     for (name, shape) in theirs.schemas {
         match own.schemas.get(&name) {
             Some(own) => assert_eq!(*own, shape, "{name}"),
@@ -149,7 +140,7 @@ fn every_etcd_metric_is_served_or_documented_as_missing() {
             .find(|name| matches_pattern(name, pattern));
         assert_eq!(
             served, None,
-            "{pattern} is served, but docs/metrics.md lists it as missing"
+            "{pattern} is served, but docs/flags-and-metrics.md lists it as missing"
         );
     }
 }

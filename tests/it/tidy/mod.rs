@@ -357,7 +357,9 @@ fn every_anomaly_tolerated_by_the_history_checker_is_justified_by_a_documentatio
         };
         Some(unwrapped(&read(field("page")?)?).contains(field("quote")?))
     };
-    let unquoted = entries.into_iter().filter(|entry| is_quoted(entry) != Some(true));
+    let unquoted = entries
+        .into_iter()
+        .filter(|entry| is_quoted(entry) != Some(true));
     assert_none(
         "these entries of sim/judge/exemptions.toml quote text that is not in the cited page",
         unquoted.map(ToOwned::to_owned).collect(),

@@ -1,4 +1,4 @@
-//! Compares a member's `/metrics` with the manual, the history and the member's state (P27).
+//! Compares a member's `/metrics` with the list of metrics, the history and the member's state (P27).
 //!
 //! The check runs when all clients have left, so gauges of open watches and pending calls must return to zero. That
 //! also detects leaks.
@@ -13,7 +13,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
-const MANUAL: &str = include_str!("../../../../docs/metrics.md");
+const NAMES: &str = include_str!("../../../../src/api/service/metrics/names.txt");
 
 /// Prefixes of the documented metrics that a simulated member need not have. They depend on the real process, on a
 /// flag, on an earlier request, or on having peers.
@@ -105,13 +105,10 @@ fn first_problem(page: &str, expected: &ExpectedValues) -> Option<String> {
     ))
 }
 
-/// Returns the names in the manual's table of metrics.
+/// Returns the names in the server's list of metrics.
 fn documented_names() -> impl Iterator<Item = &'static str> {
-    let table = MANUAL.lines().take_while(|line| !line.starts_with("## "));
-    let cells = table.filter_map(|line| line.strip_prefix("| `")?.split(" |").next());
-    let names = cells
-        .flat_map(|cell| cell.split(", "))
-        .map(|name| name.trim_matches('`'));
+    let lines = NAMES.lines().filter(|line| !line.starts_with('#'));
+    let names = lines.filter_map(|line| line.split_whitespace().next());
     names.filter(|name| !OPTIONAL.iter().any(|prefix| name.starts_with(prefix)))
 }
 

@@ -1,5 +1,5 @@
 //! The contents of `/metrics`. Metrics have etcd's names, so dashboards and alerts made for etcd work unchanged.
-//! `docs/metrics.md` describes each metric. Labels never contain user-supplied values.
+//! `names.txt` lists the metrics. Labels never contain user-supplied values.
 
 mod audit;
 mod data;
