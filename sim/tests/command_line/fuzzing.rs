@@ -45,7 +45,7 @@ fn plan_saved_by_the_fuzzer_can_be_replayed_without_a_seed_argument() {
     assert_eq!(json_lines(&again)[0]["trace_hash"], found["trace_hash"]);
 }
 
-/// `docs/v2.md` lists the auth anomalies that etcd's v2 API can show. This array holds, for each anomaly, the phrase
+/// `docs/differences.md` lists the auth anomalies that etcd's v2 API can show. This array holds, for each anomaly, the phrase
 /// that appears in the checker's verdict when it finds that anomaly.
 const V2_ANOMALIES: [&str; 7] = [
     "a read was decided by outdated permissions",

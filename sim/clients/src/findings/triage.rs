@@ -281,7 +281,7 @@ mod tests {
                 let is_known = is_known_signature(signature) || covers(CRASH, signature);
                 assert!(is_known, "{signature}");
             }
-            let rows = differences.lines();
+            let rows = differences.lines().filter(|line| line.starts_with("| `"));
             for row in rows.filter(|row| row.contains(&advisory.id)) {
                 let fixes = row.split("before ").nth(1).unwrap().split(' ').next();
                 assert!(

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// `docs/v2.md`: "A path may have 128 segments."
+/// `docs/differences.md`: "A path may have 128 segments."
 const SEGMENTS_MAX: usize = 128;
 
 /// etcd's error code.
@@ -144,8 +144,8 @@ fn remove_field(object: &mut Value, name: &str) {
     object.as_object_mut().map(|fields| fields.remove(name));
 }
 
-/// `docs/v2.md`: the pattern `/app/*` allows a read of `/app/` "only if `/app` is not a plain key. It always allows a
-/// watch".
+/// `docs/differences.md`: the pattern `/app/*` allows a read of `/app/` "only if `/app` neither is nor becomes a plain
+/// key. It always allows a watch".
 async fn read_directory_or_plain_key(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
     let mode = rng.one_of(&[
         V2PermissionCheckMode::Apply,

@@ -118,7 +118,7 @@ impl AccessSequence<'_> {
         let mut write = random_write(random_path(rng), self.model, rng);
         write.ttl = write.ttl.map(|_| 1_000_000);
         let (method, mut target) = (write.method, query(&write));
-        // `docs/v2.md`: the pattern allows `/app/` "only if `/app` neither is nor becomes a plain key".
+        // `docs/differences.md`: the pattern allows `/app/` "only if `/app` neither is nor becomes a plain key".
         let is_of_user = write.path == "/a" && self.has_role && rng.chance(0.6);
         let is_plain_key = self.model.is_plain_key("/a");
         if is_of_user {
@@ -150,7 +150,7 @@ impl AccessSequence<'_> {
             let path = watch.target.trim_end_matches('/');
             let mut events = self.model.watch(path, watch.is_recursive, watch.next_index);
             watch.next_index = self.model.index + 1;
-            // `docs/v2.md`: the watch of `/app/` "reports no change of such a key".
+            // `docs/differences.md`: the watch of `/app/` "reports no change of such a key".
             let is_plain = |node: &Value| node["key"] == "/a" && node["dir"] != true;
             for events in events.iter_mut().filter(|_| watch.target == "/a/") {
                 events.retain(|event| !is_plain(&event["node"]) && !is_plain(&event["prevNode"]));
@@ -220,7 +220,7 @@ impl AccessSequence<'_> {
             return self.add_record(call, "user", decision).await;
         }
         let mut expected = self.model.read(path, is_recursive);
-        // `docs/v2.md`: "its listing shows only the keys that other patterns cover". `docs/differences.md` lists etcd's
+        // `docs/differences.md`: "its listing shows only the keys that other patterns cover". `docs/differences.md` lists etcd's
         // full listing, which `receiver` keeps.
         for listing in expected.iter_mut().filter(|_| target == "/ab") {
             if let Some(node) = listing["node"]
@@ -236,7 +236,7 @@ impl AccessSequence<'_> {
             .await
     }
 
-    /// `docs/v2.md`: with `apply`, "A watch is cancelled when its user loses the permission."
+    /// `docs/differences.md`: with `apply`, "A watch is cancelled when its user loses the permission."
     async fn change_user(&mut self, cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
         let (change, denial) = if self.has_role && rng.chance(0.6) {
             self.password += "!";

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, VecDeque};
 
-/// `docs/v2.md`: "A watch can begin at any of the last 1,000 changes".
+/// `docs/differences.md`: "A watch can begin at any of the last 1,000 changes".
 pub(super) const EVENTS_MAX: usize = 1_000;
 
 /// The TTL of the keys that expire in a sequence, in seconds. All of them expire during the same step.
