@@ -1,6 +1,19 @@
 //! Applies changes of the source to the destination, unless they would undo what another client has done there.
 //!
 //! The mirror reads the keys, decides about each change, and writes on condition that the keys are still the same.
+//!
+//! In these cases, the mirror cannot tell what a client of the destination has done:
+//!
+//! - A client moves before `0 revisions behind`, and deletes a key whose creation has not been copied yet. The mirror
+//!   may still create the key. It sees only an uncompacted deletion that precedes its read, of an existing key without
+//!   a lease that has ended since. An etcd 3.4 destination may hide even that.
+//! - A key expires in the new cluster while the mirror is interrupted, and loses its lease in the old one. The mirror
+//!   cannot tell the expiry from a client's deletion. It does not copy the key, and reports a conflict.
+//! - A client deletes a key whose lease is still renewed in the old cluster. The mirror may restore the key after an
+//!   interruption, or after a compaction of the new cluster or the expiry of that lease there.
+//! - Both clusters have compacted the history that tells who wrote a key. This needs a position from an earlier
+//!   release, or so many writes in both clusters that the mirror's record of about 500 changes of writer overflows. The
+//!   mirror keeps the key, and reports a conflict.
 
 use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
 use super::copied_ranges::CopiedRanges;

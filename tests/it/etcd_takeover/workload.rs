@@ -1,6 +1,6 @@
 //! Random requests for etcd. They use only a few keys, leases, users and roles, so that many requests reach etcd's
 //! write-ahead log and then fail when they are applied. Requests that early and current patch releases decide
-//! differently are sent only to current ones, because Gatehouse follows those (`docs/moving.md`).
+//! differently are sent only to current ones, because Gatehouse follows those (`src/storage/snapshot/backup/etcd_dir/`).
 
 use crate::client::GrpcTestClient;
 use crate::etcd::EtcdVersion;
