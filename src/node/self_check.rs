@@ -1,4 +1,13 @@
 //! The checks that a member makes of itself in a simulation. They report to the observer, and never stop the member.
+//!
+//! | when | what must hold | property |
+//! |---|---|---|
+//! | after each start and each installed snapshot, and on `HashKV`, which every voter receives at the end of a plan | The state and the raft log in memory equal those that a restart would load. The key index is a valid tree. Its counts, the size of all key versions and the reference count of each block of `member.blobs` equal a recount. Every large value matches its checksum. | P10 |
+//! | whenever the member has waited for a commit to become durable, after each start, and after a defragmentation | A power cut cannot lose any write to the journal, to the large values that the commit refers to, or to a store that the commit has synced. | P11 |
+//!
+//! The checks take no simulated time, draw no random numbers, and do not count towards a scheduled power cut. The
+//! recount reads through redb's cache, so on a store that exceeds the cache (1 MiB) it can change which pages are
+//! evicted.
 
 use super::apply::LogEntryApplier;
 use super::failure::MemberError;

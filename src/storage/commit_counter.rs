@@ -5,6 +5,16 @@
 //! The file has two slots, each of which holds one copy of the counter. A transaction's number is written there only
 //! once the transaction is durable, so the counter never runs ahead of the store. It can lag behind, by at most the
 //! transactions committed during the last two syncs of the counter file.
+//!
+//! Layout of the slots:
+//!
+//! | offset | contents |
+//! |---|---|
+//! | 0 and 4096 | `GHCOMMIT` |
+//! | + 8 | 4 bytes, big-endian: the format version of the slot, 1 |
+//! | + 12 | 8 bytes: `store_id` |
+//! | + 20 | 8 bytes: a commit number |
+//! | + 28 | 8 bytes: XXH3 of the preceding 28 bytes |
 
 use super::StorageError;
 use crate::platform::{CommitRegisterSlot, DatabaseCommitCounterFileHandle, REGISTER_BYTES};

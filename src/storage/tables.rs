@@ -15,6 +15,9 @@
 //! Every value is followed by its checksum, see `rows/row_checksum.rs`. A row of `log` or `kv` may refer to data in the
 //! blob file, see `blobs/reference.rs`.
 //!
+//! A large role has up to 256 pages, whose keys are the name, a zero byte and the page number in two digits. A zero
+//! byte in a name is doubled.
+//!
 //! Invariants:
 //! - `log` has no gap from `first_index` on.
 //! - `applied_index` of `state` ≤ `commit` of `hard_state` ≤ last index of `log`.

@@ -3,6 +3,12 @@
 //! Every member decodes every committed entry. A member that cannot must stop, because skipping an entry would make the
 //! replicas diverge. An entry is therefore appended to the log only if it was encoded here or has been decoded
 //! successfully.
+//!
+//! A membership change (`member` with `add`, `remove` or `promote`) is a raft entry of the type `ConfChangeV2`, whose
+//! `context` holds the version byte and the request. It changes one member at a time. If apply accepts it, it is
+//! recorded in `members`, from which the member gives raft its voters and learners at start. With
+//! `--strict-reconfig-check=false`, the request is followed by `MemberChangeOptions` (field 2011), and neither the
+//! leader nor apply checks that a quorum remains.
 
 use super::member::{member_from_pb, member_to_pb};
 use super::permission::{permission_from_pb, permission_to_pb};

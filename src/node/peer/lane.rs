@@ -2,6 +2,10 @@
 //!
 //! All messages use the main connection until it carries bulk data. From then on, heartbeats and ReadIndex messages use
 //! a second connection, because within one TCP connection they cannot overtake data that has already been written.
+//!
+//! The metadata `gatehouse-lane` (`main` or `heartbeat`) names a stream's connection, and asks the receiver for empty
+//! frames at regular intervals. Either end closes a connection only when it has received no byte for too long, because
+//! a ping may wait behind data.
 
 use raft::eraftpb::{Message, MessageType};
 use tonic::metadata::{MetadataMap, MetadataValue};

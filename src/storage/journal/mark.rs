@@ -5,6 +5,13 @@
 //! the next generation is therefore written and synced before the store is synced. It is placed after the records of
 //! the previous generation, which are still needed, and far enough from the start that the first new record does not
 //! overwrite it. Until that record is durable, only the marker shows that the journal belongs to the store.
+//!
+//! A marker consists of `GHJMARK1`, the store's id and the generation (8 bytes each, big-endian), and the XXH3 of
+//! these. It begins at a multiple of 4 KiB after the last record, and not before byte 524,288. If the first new record
+//! would reach the marker, the member first writes the marker again beyond it.
+//!
+//! A journal must contain a record or the marker of the store's generation, and no record of a later one. One later
+//! marker without records is allowed, and then removed: it means that the power failed before the store was synced.
 
 use super::record::{COMMIT_TAG, HEADER_BYTES, record_at, seed};
 use crate::storage::load::DatabaseCommitAndSyncPosition;

@@ -1,5 +1,11 @@
 //! Encoding of a write-ahead log (journal) record: its length, a checksum and the protobuf message. The checksum is
 //! valid only at the record's file offset, and only until the journal starts over at the next sync of the store.
+//!
+//! | bytes | contents |
+//! |---|---|
+//! | 4 | length of the message, big-endian |
+//! | 8 | checksum, big-endian: XXH3 of the message, seeded with XXH3 of the record's offset (8 bytes, big-endian), seeded with XXH3 of the generation (encoded the same way), seeded with `store_id` |
+//! | length | `gatehousepb.JournalRecord`: transaction number, hard state, entries. If the entries of 1 KiB or more add up to 64 KiB, the member first writes and syncs them to `member.blobs`, and the record holds the same references as their rows in `log` |
 
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};

@@ -1,5 +1,12 @@
 //! Wire format of one part of a snapshot transfer: its rows as protobuf, and a running checksum over this part and all
 //! earlier ones.
+//!
+//! - Part 0 holds raft's message. The other parts hold rows, ordered by table and key. A part ends with the row that
+//!   brings it to 1 MiB, and each side holds one part in memory.
+//! - The `checksum` of a part is the XXH3 of its rows (the table's number; key and value, each with its length as 8
+//!   bytes, little-endian), seeded with the checksum of the previous part. The last checksum thus covers the whole
+//!   snapshot.
+//! - The leader does not announce the total size and checksum, because it would have to read everything first.
 
 pub(crate) use super::{EncodedSnapshotRow, SnapshotRowTable};
 use crate::pb::gatehousepb as pb;

@@ -1,5 +1,11 @@
 //! Computes the minimum cluster version that a log entry requires: the newest version that introduced any of its fields
 //! or enum values.
+//!
+//! - Before it rejects a request for a low cluster version, a member waits for one election timeout, because a new
+//!   cluster sets its version right after it starts. The leader checks again when it appends the entry.
+//! - The version is part of the replicated state, which the leader raises with `cluster_version_set`. A new cluster of
+//!   one member begins with that member's version, and any other with 0.1. A restored cluster begins with 0.1, or with
+//!   0.5 if the backup has an active maintenance role.
 
 mod table;
 

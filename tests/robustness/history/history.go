@@ -1,4 +1,4 @@
-// Package history reads the simulator's history files. docs/design.md describes the format. Events and fields that this
+// Package history reads the simulator's history files. sim/judge/src/record defines them. Events and fields that this
 // package does not know are ignored.
 package history
 

@@ -8,7 +8,7 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// The layout of member.journal, as docs/design.md describes it.
+// The layout of member.journal, as src/storage/journal describes it.
 const (
 	markMagic       = "GHJMARK1"
 	markBytes       = 32

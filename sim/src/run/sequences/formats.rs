@@ -1,4 +1,4 @@
-//! A second implementation of the formats of rows, journals, snapshots and legacy backups, from `docs/design.md`.
+//! A second implementation of the formats of rows, journals, snapshots and legacy backups, as `src/storage` describes them.
 
 use super::key_model::KeyModel;
 use gatehouse::config::Version;
