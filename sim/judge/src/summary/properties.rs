@@ -1,4 +1,4 @@
-//! Names and one-line rules of the properties that verdicts refer to. `scenarios/README.md` has the full definitions.
+//! Names and one-line rules of the properties that verdicts refer to. `scenarios/README.md` describes them for users.
 
 /// Texts that describe one correctness property in a verdict. They are the property's id, its name, a headline for a
 /// violation, and the rule that the property states.
