@@ -9,9 +9,8 @@
 //! - If a lease has ended in the destination, the mirror copies its keys again only after a client has renewed it in
 //!   the source, or has put the key there with another lease.
 //!
-//! If a lease expires in the destination while the mirror is interrupted, or a client revokes it there, its keys are
-//! copied again when a client next renews the lease in the source, or puts them there with another lease. A lease whose
-//! keys are missing in the destination counts as one revision of lag, unless the mirror saw a client revoke it there.
+//! A lease whose keys are missing in the destination counts as one revision of lag, unless the mirror saw a client
+//! revoke it there.
 
 use super::error::MirrorError;
 use super::lease_observation::{LeaseObservation, seconds};
