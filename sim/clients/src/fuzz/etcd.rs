@@ -37,7 +37,7 @@ pub fn etcd_plan(profile: FuzzProfile, seed: u64) -> Plan {
 
 /// Like [`etcd_plan`], for a release that has RangeStream.
 ///
-/// In the default profile, three plans in five test storage and watches. Of the rest, a quarter are short and call the
+/// In the default profile, three plans in five test storage and watches. Of the rest, a fifth are short and call the
 /// whole v3 API, and an eighth are broad, half of them with JWTs. The others are focused on one topic.
 pub fn etcd_plan_with_range_stream(profile: FuzzProfile, seed: u64) -> Plan {
     let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Focus);
@@ -46,9 +46,11 @@ pub fn etcd_plan_with_range_stream(profile: FuzzProfile, seed: u64) -> Plan {
     let mut plan = match (profile, seed % 16) {
         _ if is_about_storage => etcd_storage::plan(base, rng),
         (FuzzProfile::Default, 8) => broad_plan(FuzzProfile::Jwt, seed),
-        (FuzzProfile::Default, 2 | 6 | 10 | 14) => short_plan(seed),
-        (_, 4 | 12) => focused::plan_about(Some(AccessSweep), profile, base, rng),
-        (FuzzProfile::Default, 9) => focused::plan_about(Some(LeaseSweep), profile, base, rng),
+        (FuzzProfile::Default, 2 | 6 | 10) => short_plan(seed),
+        (_, 4 | 12) | (FuzzProfile::Default, 14) => {
+            focused::plan_about(Some(AccessSweep), profile, base, rng)
+        }
+        (FuzzProfile::Default, 9 | 15) => focused::plan_about(Some(LeaseSweep), profile, base, rng),
         (FuzzProfile::Default, 13) => focused::plan_about(Some(WatchSweep), profile, base, rng),
         (FuzzProfile::Default | FuzzProfile::Auth, 3) => {
             faster(focused::token_lifetime_plan(profile, base, rng))
@@ -69,7 +71,7 @@ pub fn etcd_plan_with_range_stream(profile: FuzzProfile, seed: u64) -> Plan {
     if let Some(jwt) = &mut plan.cluster.signed_tokens {
         // etcd 3.5 lacks this method.
         jwt.method = jwt.method.replace("EdDSA", "ES256");
-        if rng.chance(0.3) {
+        if rng.chance(0.6) {
             jwt::add_issuer(&mut plan, rng);
         }
     }

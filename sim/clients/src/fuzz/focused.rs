@@ -9,8 +9,8 @@ use super::focused_builder::SingleFeaturePlanBuilder;
 use super::initial_state::InitialKeysAndPermissions;
 use super::profile::FuzzProfile;
 use super::topics::{
-    auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers, revisions,
-    running_backups, stale_reads, sweeps, token_lifetime, tokens, watches,
+    access_sweep, auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers,
+    revisions, running_backups, stale_reads, sweeps, token_lifetime, tokens, watches,
 };
 use crate::plan::{ClusterSpec, NetworkSpec, Plan, RandomRange};
 use crate::rng::Rng;
@@ -151,7 +151,7 @@ pub(super) fn combine(
         FeatureUnderTest::RunningBackups => running_backups::add_focused(&mut builder, rng),
         FeatureUnderTest::Administration => auth::administration::add_focused(&mut builder, rng),
         FeatureUnderTest::TokenLifetime => token_lifetime::add_focused(&mut builder, rng),
-        FeatureUnderTest::AccessSweep => sweeps::add_access(&mut builder, rng),
+        FeatureUnderTest::AccessSweep => access_sweep::add_focused(&mut builder, rng),
         FeatureUnderTest::WatchSweep => sweeps::add_watches(&mut builder, rng),
         FeatureUnderTest::LeaseSweep => sweeps::add_leases(&mut builder, rng),
         FeatureUnderTest::Revisions => revisions::add_focused(&mut builder, rng),

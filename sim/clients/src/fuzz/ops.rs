@@ -26,6 +26,15 @@ pub(super) fn plain_put(key: &str, value: &str) -> Op {
     }
 }
 
+pub(super) fn leased_put(key: &str, lease: i64) -> Op {
+    Op::Put {
+        key: key.into(),
+        value: format!("lease-{lease}").into(),
+        prev_kv: false,
+        lease,
+    }
+}
+
 pub(super) fn plain_delete(key: &str) -> Op {
     Op::Delete {
         key: key.into(),

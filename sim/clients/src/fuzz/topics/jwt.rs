@@ -140,6 +140,7 @@ pub(in crate::fuzz) fn add_issuer(plan: &mut Plan, rng: &mut Rng) {
         );
         if let Some(issue) = &mut step.when.issue {
             issue.flaw = rng.chance(0.3).then_some(ProviderTokenFlaw::MissingClaim);
+            issue.forged = rng.chance(0.2);
         }
         steps.extend([login_step("root"), step, PlanStep::plain(plain_get("a"))]);
     }

@@ -8,6 +8,7 @@
 //!   their numbers.
 //! - `add_focused` adds the workload to a focused plan (one workload, one fault scenario).
 
+pub(super) mod access_sweep;
 pub(super) mod audit;
 pub(super) mod auth;
 pub(super) mod jwt;
