@@ -3,7 +3,7 @@
 //	go run plant.go CHECKOUT AREA=FILE...
 //
 // The changes are mechanical: a condition is always false or always true, a comparison is off by one, or a statement is
-// left out. All bugs are in one build. The package in switch.go.txt selects one when a member starts.
+// left out. All bugs are in one build. The package in switch.go.txt selects among them when a member starts.
 package main
 
 import (
