@@ -47,8 +47,9 @@ pub trait ClientEnvironment: Send + Sync + 'static {
         None
     }
 
-    /// Returns whether the history gets the remaining time of a lease, which only the checks of a simulated etcd read.
-    fn records_remaining_ttl(&self) -> bool {
+    /// Returns whether the members are a simulated etcd. Only its checks read the remaining time of a lease, and the single
+    /// responses on a watch stream.
+    fn is_simulated_etcd(&self) -> bool {
         false
     }
 

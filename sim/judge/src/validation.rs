@@ -140,6 +140,7 @@ impl EventValidator {
             | HistoryEventKind::Signed(_)
             | HistoryEventKind::SignedWith { .. }
             | HistoryEventKind::Healed
+            | HistoryEventKind::WatchStream { .. }
             | HistoryEventKind::Committed { .. }
             | HistoryEventKind::Annotations { .. }
             | HistoryEventKind::Over { .. } => return Ok(()),

@@ -124,23 +124,28 @@ impl Etcd {
 
     /// Passes `limits` to a member. A flag of the user takes precedence.
     pub(crate) fn set_limits(&self, limits: &BTreeMap<EtcdLimit, u64>, command: &mut Command) {
+        // etcd 3.6 rejects the two names of such a flag together.
+        let renamed = |name: &str, value: String| match self.binary.has_experimental_flags {
+            _ if self.has_user_flag(name) => None,
+            true => Some(format!("--experimental-{name}={value}")),
+            false => Some(format!("--{name}={value}")),
+        };
         for (limit, value) in limits {
             match limit {
                 EtcdLimit::BackendBatch => command.arg(format!("--backend-batch-limit={value}")),
                 EtcdLimit::BackendBatchMs => {
                     command.arg(format!("--backend-batch-interval={value}ms"))
                 }
-                // etcd 3.6 rejects the two names of this flag together.
-                EtcdLimit::CompactionBatch if self.has_user_flag("compaction-batch-limit") => {
-                    continue;
-                }
-                EtcdLimit::CompactionBatch if self.binary.has_experimental_flags => {
-                    command.arg(format!("--experimental-compaction-batch-limit={value}"))
-                }
                 EtcdLimit::CompactionBatch => {
-                    command.arg(format!("--compaction-batch-limit={value}"))
+                    command.args(renamed("compaction-batch-limit", value.to_string()))
                 }
+                EtcdLimit::ProgressNotifyMs => command.args(renamed(
+                    "watch-progress-notify-interval",
+                    format!("{value}ms"),
+                )),
                 EtcdLimit::WatchBuffer => command.env("GATEHOUSE_WATCH_BUFFER", value.to_string()),
+                EtcdLimit::WatchBatch => command.env("GATEHOUSE_WATCH_BATCH", value.to_string()),
+                EtcdLimit::RequestBytes => command.arg(format!("--max-request-bytes={value}")),
                 _ => unreachable!("every limit is listed above"),
             };
         }

@@ -137,7 +137,7 @@ impl ClientEnvironment for RunContext {
         )
     }
 
-    fn records_remaining_ttl(&self) -> bool {
+    fn is_simulated_etcd(&self) -> bool {
         self.cluster.etcd().is_some()
     }
 

@@ -6,6 +6,7 @@ use gatehouse::pb::mvccpb::event::EventType;
 use gatehouse::pb::mvccpb::{Event, KeyValue};
 use gatehouse_judge::record::{
     GetOptions, Grant, GrantKind, Op, ReceivedWatchEvent, Reply, ReturnedKeyValue,
+    WatchEventMetadata, WatchResponse,
 };
 use gatehouse_judge::text::Text;
 use pb::response_op::Response as TxnOp;
@@ -119,6 +120,23 @@ pub(super) fn change(event: &Event) -> ReceivedWatchEvent {
         key: text(&kv.key),
         value: is_put.then(|| text(&kv.value)),
     }
+}
+
+pub(super) fn watch_response(response: &pb::WatchResponse) -> WatchResponse {
+    let metadata = |kv: &KeyValue| {
+        let mut event = WatchEventMetadata::default();
+        (event.key, event.version, event.lease) = (text(&kv.key), kv.version, kv.lease);
+        (event.create_revision, event.mod_revision) = (kv.create_revision, kv.mod_revision);
+        event
+    };
+    let mut recorded = WatchResponse::default();
+    recorded.watch_id = response.watch_id;
+    recorded.revision = header(response.header.as_ref()).revision;
+    (recorded.created, recorded.canceled) = (response.created, response.canceled);
+    recorded.compact_revision = Some(response.compact_revision).filter(|it| *it != 0);
+    let kvs = response.events.iter().flat_map(|event| &event.kv);
+    recorded.events = kvs.map(metadata).collect();
+    recorded
 }
 
 /// Converts a permission to the form that histories store.

@@ -5,7 +5,9 @@ use super::{CallContext, code_name, reply};
 use futures_util::stream::{self, Stream, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::Refusal;
-use gatehouse_judge::record::{NormalisedWatch, Reply, WatchOptions};
+use gatehouse_judge::record::{
+    HistoryEventKind, NormalisedWatch, Reply, WatchOptions, WatchResponse,
+};
 use gatehouse_judge::text::Text;
 use pb::watch_create_request::FilterType;
 use pb::watch_request::RequestUnion;
@@ -28,7 +30,7 @@ impl CallContext<'_> {
     /// Opens one watch on a new stream and collects its events. Once the watch has been created, the call counts as
     /// successful, even if the stream later fails.
     pub(super) async fn watch(&self, watch: NormalisedWatch<'_>) -> Result<Reply, Status> {
-        let options = watch.options;
+        let (options, is_etcd) = (watch.options, self.environment.is_simulated_etcd());
         let filters = [
             options.no_put.then_some(FilterType::Noput),
             options.no_delete.then_some(FilterType::Nodelete),
@@ -38,17 +40,23 @@ impl CallContext<'_> {
             range_end: bytes(watch.range_end),
             start_revision: watch.start_revision,
             prev_kv: options.prev_kv,
+            progress_notify: is_etcd && options.progress,
+            fragment: is_etcd && options.prev_kv,
             filters: filters.into_iter().flatten().map(Into::into).collect(),
             ..Default::default()
         };
         let listening = Duration::from_millis(watch.for_ms);
         // The stream is cancelled only when both of its directions are dropped, so the requests end with this call.
         let (_is_open, closed) = oneshot::channel::<()>();
-        let mut request = self.request(requests(create, options, listening).take_until(closed));
+        let mut request =
+            self.request(requests(create, options, listening, is_etcd).take_until(closed));
         request.set_timeout(self.timeout.saturating_add(listening));
         let mut watches = self.watches.clone().max_decoding_message_size(usize::MAX);
         let opened = async {
-            let mut responses = watches.watch(request).await?.into_inner();
+            let mut responses = ResponseReader {
+                stream: watches.watch(request).await?.into_inner(),
+                recorded: is_etcd.then(Vec::new),
+            };
             if options.twin {
                 next_create_response(&mut responses).await?;
             }
@@ -72,15 +80,46 @@ impl CallContext<'_> {
         )
         .await;
         reply.watched.get_or_insert_default().left = collected.is_err();
+        if let Some(recorded) = responses.recorded {
+            let (call, responses) = (self.number, recorded.into());
+            self.environment
+                .event(HistoryEventKind::WatchStream { call, responses });
+        }
         Ok(reply)
     }
 }
 
-/// Returns the request stream of a watch. The stream does not end by itself, because that would end the watch.
+struct ResponseReader {
+    stream: Streaming<pb::WatchResponse>,
+    /// The responses so far, if the history gets them.
+    recorded: Option<Vec<WatchResponse>>,
+}
+
+impl ResponseReader {
+    /// Returns the next response. Like etcd's client, it joins fragments, and drops those whose last one never arrives.
+    async fn message(&mut self) -> Result<Option<pb::WatchResponse>, Status> {
+        let mut events = Vec::new();
+        while let Some(mut response) = self.stream.message().await? {
+            events.append(&mut response.events);
+            if !response.fragment {
+                response.events = events;
+                if let Some(recorded) = &mut self.recorded {
+                    recorded.push(reply::watch_response(&response));
+                }
+                return Ok(Some(response));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns the request stream of a watch. The stream does not end by itself, because that would end the watch. With
+/// `repeats_ids`, each twin is requested again while its ID is taken.
 fn requests(
     create: pb::WatchCreateRequest,
     options: WatchOptions,
     listening: Duration,
+    repeats_ids: bool,
 ) -> impl Stream<Item = pb::WatchRequest> {
     let mut timed = Vec::new();
     let ids = [
@@ -93,8 +132,10 @@ fn requests(
             watch_id,
             ..create.clone()
         };
-        timed.push((Duration::ZERO, RequestUnion::CreateRequest(create)));
+        let create = RequestUnion::CreateRequest(create);
+        timed.push((Duration::ZERO, create.clone()));
         if watch_id != 0 {
+            timed.extend(repeats_ids.then_some((listening / 4, create)));
             let cancel = pb::WatchCancelRequest { watch_id };
             timed.push((listening / 2, RequestUnion::CancelRequest(cancel)));
         }
@@ -119,9 +160,7 @@ fn requests(
 }
 
 /// Returns the next response that confirms or rejects the creation of a watch, skipping all other responses.
-async fn next_create_response(
-    responses: &mut Streaming<pb::WatchResponse>,
-) -> Result<pb::WatchResponse, Status> {
+async fn next_create_response(responses: &mut ResponseReader) -> Result<pb::WatchResponse, Status> {
     while let Some(response) = responses.message().await? {
         if response.created {
             return Ok(response);
@@ -131,11 +170,7 @@ async fn next_create_response(
 }
 
 /// Records the watch's events and progress notifications in `reply` until the watch ends.
-async fn collect_events(
-    responses: &mut Streaming<pb::WatchResponse>,
-    options: WatchOptions,
-    reply: &mut Reply,
-) {
+async fn collect_events(responses: &mut ResponseReader, options: WatchOptions, reply: &mut Reply) {
     let watched = reply.watched.get_or_insert_default();
     loop {
         let response = match responses.message().await {
@@ -155,7 +190,8 @@ async fn collect_events(
         if response.created || DUPLICATE_WATCH_IDS.contains(&response.watch_id) {
             continue;
         }
-        if response.watch_id == STREAM_WIDE_WATCH_ID {
+        let is_periodic = options.progress && response.events.is_empty() && !response.canceled;
+        if response.watch_id == STREAM_WIDE_WATCH_ID || is_periodic {
             reply.responses.push(Reply {
                 count: i64::try_from(watched.changes.len())
                     .expect("the number of watch events fits in i64"),

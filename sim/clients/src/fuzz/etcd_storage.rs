@@ -36,11 +36,13 @@ const TOPICS: [(u64, FeatureUnderTest); 8] = [
 ];
 
 /// Each limit with the probability that a plan sets it, and its values.
-const LIMITS: [(EtcdLimit, f64, [u64; 3]); 4] = [
+const LIMITS: [(EtcdLimit, f64, [u64; 3]); 6] = [
     (EtcdLimit::CompactionBatch, 0.7, [1, 1, 3]),
     (EtcdLimit::BackendBatch, 0.15, [1, 2, 5]),
     (EtcdLimit::BackendBatchMs, 0.4, [20, 500, 1_000]),
     (EtcdLimit::WatchBuffer, 0.4, [1, 1, 4]),
+    (EtcdLimit::WatchBatch, 0.25, [1, 2, 3]),
+    (EtcdLimit::ProgressNotifyMs, 0.3, [100, 100, 300]),
 ];
 
 /// Fills an empty plan.
@@ -62,11 +64,11 @@ pub(super) fn plan(plan: Plan, rng: &mut Rng) -> Plan {
     }
     // A further fault would usually destroy the situation that a fault scenario sets up.
     let (kills, stalls) = match nemesis {
-        Nemesis::None | Nemesis::Healthy if topic == WritesAfterRevocations => {
-            at_steps::add_stalls_before_revocations(&mut builder.plan, rng);
+        Nemesis::None | Nemesis::Healthy if rng.chance(if is_about_auth { 0.9 } else { 0.1 }) => {
+            at_steps::add_overtaken_stalls(&mut builder.plan, rng);
             (0, 0)
         }
-        _ if topic == WritesAfterRevocations => (0, 3),
+        _ if is_about_auth => (0, 3),
         Nemesis::None | Nemesis::Healthy => {
             rng.one_of(&[(0, 0), (1, 0), (3, 0), (3, 0), (0, 2), (0, 3), (2, 2)])
         }

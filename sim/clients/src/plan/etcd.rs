@@ -19,6 +19,12 @@ pub enum EtcdLimit {
     CompactionBatch,
     /// Number of responses that wait for one watch stream before its watches count as slow.
     WatchBuffer,
+    /// Number of revisions in one response to a watch that is catching up.
+    WatchBatch,
+    /// Time between two progress notifications of an idle watch, in milliseconds.
+    ProgressNotifyMs,
+    /// Size of the largest request, in bytes. Watch responses are split into fragments of 512 KiB more.
+    RequestBytes,
 }
 
 /// Makes goroutines of etcd sleep at some sites. A *site* is a call of a lock or a sync, and is named by its function

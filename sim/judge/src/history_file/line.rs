@@ -6,7 +6,7 @@
 use crate::record::{
     Annotation, CommittedEntry, EntryAppliedEvent, Event, Failure, HistoryEventKind, IssuedJwt,
     LeaseExpiryDetails, Op, Outcome, RaftMessageGroup, RefreshedOrExpiredToken,
-    SnapshotInstalledEvent,
+    SnapshotInstalledEvent, WatchResponse,
 };
 use crate::text::Text;
 use serde::Deserialize;
@@ -39,6 +39,7 @@ enum EventKind {
     AuditLog,
     AuditLagged,
     Received,
+    WatchStream,
     Committed,
     Reached,
     Over,
@@ -92,6 +93,7 @@ pub(super) struct EventLine {
     failure: Option<Box<Failure>>,
     entry: Option<Box<CommittedEntry>>,
     snapshot: Option<bool>,
+    responses: Option<Box<[WatchResponse]>>,
 }
 
 /// Moves the value out of `field` and returns it. If `field` is `None`, returns an error message which says that the
@@ -187,6 +189,7 @@ impl EventLine {
             EventKind::AuditLog => self.take_audit_log()?,
             EventKind::AuditLagged => self.take_audit_lagged()?,
             EventKind::Received => self.take_received()?,
+            EventKind::WatchStream => self.take_watch_stream()?,
             EventKind::Committed => HistoryEventKind::Committed {
                 entry: take_required("entry", &mut self.entry)?,
             },
@@ -220,6 +223,13 @@ impl EventLine {
         Ok(HistoryEventKind::Received {
             member: self.take_member()?,
             call: take_required("call", &mut self.call)?,
+        })
+    }
+
+    fn take_watch_stream(&mut self) -> Result<HistoryEventKind, String> {
+        Ok(HistoryEventKind::WatchStream {
+            call: take_required("call", &mut self.call)?,
+            responses: take_required("responses", &mut self.responses)?,
         })
     }
 
@@ -315,6 +325,7 @@ impl EventLine {
         let fields = [
             ("call", self.call.is_some()),
             ("entry", self.entry.is_some()),
+            ("responses", self.responses.is_some()),
             ("snapshot", self.snapshot.is_some()),
             ("client", self.client.is_some()),
             ("member", self.member.is_some()),

@@ -265,7 +265,9 @@ fn etcd_events() -> Vec<HistoryEventKind> {
         index: 1,
         snapshot: true,
     };
-    vec![HistoryEventKind::Committed { entry }, reached]
+    let responses = [crate::record::WatchResponse::default()].into();
+    let stream = HistoryEventKind::WatchStream { call: 1, responses };
+    vec![HistoryEventKind::Committed { entry }, reached, stream]
 }
 
 #[test]

@@ -72,6 +72,7 @@ pub(super) const DETAILS: &[(&str, &[&str])] = &[
     ("order/none/rejected-write-applied", &["unreadable-revision"]),
     ("watch/wrong-events", &["missing-put missing-deletion before-start out-of-order unexpected previous-value", "? compacted", "? overdue"]),
     ("watch/wrong-progress", &["before-events out-of-order unexpected overdue"]),
+    ("watch/wrong-response", &["duplicate-id not-open not-cancelled compact-revision header metadata"]),
     ("watch/wrong-end", &["? overdue"]),
     ("lease/wrong-keys", &["? missing-key"]),
 ];
@@ -457,6 +458,13 @@ pub(super) const WATCH_PROGRESS: ViolationCause = ViolationCause {
     headline: "a progress notification was wrong or missing",
 };
 
+pub(super) const WATCH_RESPONSE: ViolationCause = ViolationCause {
+    signature: "watch/wrong-response",
+    property: "P11",
+    impact: ViolationImpact::StaleRead,
+    headline: "a response on a watch stream had a wrong ID or revision, or was missing",
+};
+
 pub(super) const LEASE_REPORTED_GONE: ViolationCause = ViolationCause {
     signature: "lease/reported-gone",
     property: "P21",
@@ -557,6 +565,7 @@ pub(super) const ALL: &[ViolationCause] = &[
     LOGIN_REJECTED,
     WATCH_END,
     WATCH_PROGRESS,
+    WATCH_RESPONSE,
     LEASE_REPORTED_GONE,
     LEASE_REPORTED_LIVE,
     LEASE_WRONG_LIST,

@@ -21,6 +21,7 @@ mod simulated_etcd;
 mod stall;
 mod v2;
 mod v2_extended;
+mod watch_stream;
 
 pub use annotation::{Annotation, AnnotationKind};
 pub use compare::{Compare, CompareOperatorKind, CompareTargetValue, RangeOrInequalityCompare};
@@ -39,6 +40,7 @@ pub use simulated_etcd::{ClusterTiming, CommittedEntry, SimulatedEtcd};
 pub use stall::StallFault;
 pub use v2::V2Ask;
 pub use v2_extended::{V2ExtendedAsk, V2ExtendedCall};
+pub use watch_stream::{WatchEventMetadata, WatchResponse};
 
 pub use crate::deprecated::record_aliases::*;
 
@@ -444,6 +446,13 @@ pub enum HistoryEventKind {
         member: u64,
         /// Number that identifies the call. It is the number in the call's `Invoke` event.
         call: u64,
+    },
+    /// The responses that a watch call to a simulated etcd has received.
+    WatchStream {
+        /// The number in the call's `Invoke` event.
+        call: u64,
+        /// The responses, in their order on the stream.
+        responses: Box<[WatchResponse]>,
     },
     /// The first member of etcd learned that a log entry is committed.
     Committed {

@@ -41,7 +41,7 @@ func main() {
 	runtime.MemProfileRate = 0
 	runtime.SimStart(seed)
 	installNetwork()
-	setWatchBuffer()
+	setLimits()
 	receive()
 	go func() {
 		etcdmain.Main(os.Args)

@@ -5,6 +5,7 @@ package main
 import (
 	"os"
 	"strconv"
+	"strings"
 	"unsafe"
 )
 
@@ -22,6 +23,12 @@ var watchBuffer int
 //go:linkname watchBufferBefore36 go.etcd.io/etcd/server/v3/mvcc.chanBufLen
 var watchBufferBefore36 int
 
+//go:linkname watchBatch go.etcd.io/etcd/server/v3/storage/mvcc.watchBatchMaxRevs
+var watchBatch int
+
+//go:linkname watchBatchBefore36 go.etcd.io/etcd/server/v3/mvcc.watchBatchMaxRevs
+var watchBatchBefore36 int
+
 // Returns the last index of the last batch that this process has applied completely, or 0 if that is unknown.
 func lastAppliedBatch() uint64 {
 	if appliedGauge.value == nil {
@@ -30,15 +37,20 @@ func lastAppliedBatch() uint64 {
 	return uint64(*appliedGauge.value)
 }
 
-// etcd has no flag for this limit.
-func setWatchBuffer() {
-	length, err := strconv.Atoi(os.Getenv("GATEHOUSE_WATCH_BUFFER"))
+// etcd has no flags for these limits.
+func setLimits() {
+	setLimit("watch_buffer", "chanBufLen", &watchBuffer, &watchBufferBefore36)
+	setLimit("watch_batch", "watchBatchMaxRevs", &watchBatch, &watchBatchBefore36)
+}
+
+func setLimit(field, variable string, current, before36 *int) {
+	value, err := strconv.Atoi(os.Getenv("GATEHOUSE_" + strings.ToUpper(field)))
 	if err != nil {
 		return
 	}
-	if watchBuffer == 0 && watchBufferBefore36 == 0 {
-		println("the plan sets etcd.watch_buffer, but this etcd has no variable mvcc.chanBufLen")
+	if *current == 0 && *before36 == 0 {
+		println("the plan sets etcd." + field + ", but this etcd has no variable mvcc." + variable)
 		os.Exit(2)
 	}
-	watchBuffer, watchBufferBefore36 = length, length
+	*current, *before36 = value, value
 }

@@ -20,6 +20,8 @@ const PACKAGES: [&str; 10] = [
     "wal",
 ];
 
+const OVERTAKING_STEPS_MAX: usize = 16;
+
 /// Kills the member that a random step calls, before its periodic work has caught up with that step.
 pub(in crate::fuzz) fn add_kill(plan: &mut Plan, rng: &mut Rng) {
     let Some((client, step, label)) = label_step(plan, rng) else {
@@ -80,22 +82,23 @@ pub(in crate::fuzz) fn add_stall(plan: &mut Plan, member: Option<u64>, rng: &mut
     plan.stalls.push(stall);
 }
 
-/// Adds stalls that begin only just before each revocation, so that the steps after it overtake the stalled calls.
-pub(in crate::fuzz) fn add_stalls_before_revocations(plan: &mut Plan, rng: &mut Rng) {
-    for client in 0..plan.clients.len() {
-        for step in 1..plan.clients[client].steps.len() {
-            if matches!(plan.clients[client].steps[step].op, Op::RevokeRole { .. }) {
-                let mut stall = Stall::new(RandomRange {
-                    low: 120,
-                    high: 200,
-                });
-                rng.one_of(&["mvcc", "mvcc", "mvcc", "etcdserver", "auth"])
-                    .clone_into(&mut stall.site);
-                (stall.share, stall.times) = (0.15, 2);
-                stall.from = Some(label_of(plan, client, step - 1));
-                stall.until = Some(label_of(plan, client, step));
-                plan.stalls.push(stall);
-            }
+/// Adds stalls that begin only in the pauses of one client, so that its next steps overtake the stalled calls of the others.
+pub(in crate::fuzz) fn add_overtaken_stalls(plan: &mut Plan, rng: &mut Rng) {
+    let Some((client, ..)) = label_step(plan, rng) else {
+        return;
+    };
+    for step in 1..plan.clients[client].steps.len().min(OVERTAKING_STEPS_MAX) {
+        let steps = &plan.clients[client].steps[step - 1..=step];
+        if steps[1].when.after_ms.is_some() && steps.iter().all(|step| step.times() == 1) {
+            let mut stall = Stall::new(RandomRange {
+                low: 120,
+                high: 200,
+            });
+            rng.one_of(&PACKAGES).clone_into(&mut stall.site);
+            (stall.share, stall.times) = (if stall.site.is_empty() { 0.04 } else { 0.15 }, 2);
+            stall.from = Some(label_of(plan, client, step - 1));
+            stall.until = Some(label_of(plan, client, step));
+            plan.stalls.push(stall);
         }
     }
 }

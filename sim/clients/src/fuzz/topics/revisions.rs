@@ -139,6 +139,26 @@ pub(in crate::fuzz) fn add_slow_watcher(builder: &mut SingleFeaturePlanBuilder, 
         steps.extend(rng.chance(0.4).then(|| compaction(rng)));
     }
     steps.push(after(unread_ms / 2, unread_ms, plain_delete("large")));
+    if rng.chance(0.4) {
+        // One response with all the large values needs fragments.
+        let request_bytes = 2 * LARGE_VALUE_BYTES as u64;
+        builder
+            .plan
+            .etcd
+            .insert(EtcdLimit::RequestBytes, request_bytes);
+        let options = WatchOptions {
+            prev_kv: true,
+            ..WatchOptions::default()
+        };
+        let watch = Op::WatchWith {
+            key: "large".into(),
+            range_end: "".into(),
+            start_revision: 1,
+            for_ms: CATCH_UP_MS,
+            options,
+        };
+        steps.insert(2, PlanStep::plain(watch));
+    }
     builder
         .add_client("root", builder.up_to_date_members(), Vec::new())
         .steps

@@ -8,6 +8,7 @@ mod queues;
 mod reads;
 mod responses;
 mod timeouts;
+mod watch_streams;
 mod watches;
 
 use super::findings::FindingCollector;

@@ -1,6 +1,7 @@
 //! Checks watches against the log, by the rules that also apply to Gatehouse. An open watch of etcd does not depend on
 //! its user's permissions, so only a compaction may end it.
 
+use super::watch_streams;
 use crate::calls::Call;
 use crate::checker::watches::events::{self, WrongEvent};
 use crate::checker::watches::options::{self, WrongOption};
@@ -10,7 +11,7 @@ use crate::live::findings::FindingCollector;
 use crate::live::indexed_history::IndexedHistory;
 use crate::live::log::ReplayedLog;
 use crate::model::{KeyRange, Refusal};
-use crate::record::{NormalisedWatch, ReceivedWatchEvent, Reply, WatchCallResult};
+use crate::record::{NormalisedWatch, ReceivedWatchEvent, Reply, WatchCallResult, WatchResponse};
 use crate::words;
 
 /// The cause of a violation, the objection to the watch, and the revision that it concerns.
@@ -21,6 +22,7 @@ pub(super) fn check(
     log: &ReplayedLog<'_>,
     findings: &mut FindingCollector,
 ) {
+    let streams = watch_streams::by_call(indexed.history);
     for call in indexed.calls.values() {
         let Some(watch) = Watch::of(log, call) else {
             continue;
@@ -28,7 +30,8 @@ pub(super) fn check(
         let wrong = (watch.check_events())
             .or_else(|| watch.check_options())
             .or_else(|| watch.check_end())
-            .or_else(|| watch.check_delivery());
+            .or_else(|| watch.check_delivery())
+            .or_else(|| watch.check_stream(streams.get(&call.number)?));
         if let Some((cause, objection, revision)) = wrong {
             let mut snapshots = log.members.snapshots(call.member, call.interval());
             let cause = cause.with_if(snapshots.next().is_some(), "after-snapshot");
@@ -149,20 +152,30 @@ impl<'l, 'h> Watch<'l, 'h> {
         Some((causes::WATCH_END.into(), objection, None))
     }
 
-    /// Checks that a watch that stayed open has received all that was due: events, the end that a compaction causes, and
-    /// a response to its progress requests.
-    fn check_delivery(&self) -> Option<WrongWatch> {
+    fn check_stream(&self, responses: &[WatchResponse]) -> Option<WrongWatch> {
+        let are_twins_cancelled = self.is_due(self.middle_us());
+        let (detail, objection) = watch_streams::check(self.log, responses, are_twins_cancelled)?;
+        Some((causes::WATCH_RESPONSE.with(detail), objection, None))
+    }
+
+    fn middle_us(&self) -> u64 {
+        self.call.sent_us.midpoint(self.call.ended_us)
+    }
+
+    /// Whether the watch stayed open until it had to receive what its member knew at `since_us`.
+    fn is_due(&self, since_us: u64) -> bool {
         let (log, call) = (self.log, self.call);
         // The client does not notice that its connection is dead while the member is unreachable.
         let mut starts = log.members.starts(call.member).iter();
         let has_restarted = starts.any(|(event, _)| (call.sent..call.ended).contains(event));
-        if !self.watched.left || has_restarted {
-            return None;
-        }
-        let is_due = |since_us: u64| {
-            let due_us = log.stability.delivered_by(since_us.max(call.sent_us));
-            due_us.is_some_and(|due_us| due_us <= call.ended_us)
-        };
+        let due_us = log.stability.delivered_by(since_us.max(call.sent_us));
+        self.watched.left && !has_restarted && due_us.is_some_and(|due_us| due_us <= call.ended_us)
+    }
+
+    /// Checks that a watch that stayed open has received all that was due: events, the end that a compaction causes, and
+    /// a response to its progress requests.
+    fn check_delivery(&self) -> Option<WrongWatch> {
+        let (log, call) = (self.log, self.call);
         let left = words::seconds(call.ended_us);
         if let Some(next) = self.expected.get(self.watched.changes.len()) {
             let index = log.index_of_revision(next.revision);
@@ -173,7 +186,9 @@ impl<'l, 'h> Watch<'l, 'h> {
                 "had not received {change} by {left}, which its member had applied at {applied}"
             );
             let cause = self.missing(next).with("overdue");
-            return is_due(applied_us).then_some((cause, objection, Some(next.revision)));
+            return self
+                .is_due(applied_us)
+                .then_some((cause, objection, Some(next.revision)));
         }
         let at_start = HistoryEventInterval {
             to: call.sent + 1,
@@ -185,20 +200,20 @@ impl<'l, 'h> Watch<'l, 'h> {
             .model
             .keys()
             .compacted();
-        if self.first_revision < compacted && is_due(call.sent_us) {
+        if self.first_revision < compacted && self.is_due(call.sent_us) {
             let objection =
                 format!("stayed open, and the revisions before {compacted} were compacted");
             return Some((causes::WATCH_END.with("overdue"), objection, None));
         }
         // The last progress request is sent after seven eighths of the watch's time. A watch that waits for a future
         // revision gets no response.
-        let middle_us = call.sent_us + (call.ended_us - call.sent_us) / 2;
+        let middle_us = self.middle_us();
         let first = log.index_of_revision(self.first_revision).max(1);
         let mut reached = log.members.times_reaching(call.member, first);
         let is_unanswered = self.request.options.progress
             && self.reply.responses.is_empty()
             && reached.any(|at_us| at_us <= middle_us)
-            && is_due(middle_us);
+            && self.is_due(middle_us);
         let objection = format!("had no response to its progress requests by {left}");
         is_unanswered.then(|| (causes::WATCH_PROGRESS.with("overdue"), objection, None))
     }

@@ -406,6 +406,36 @@ fn watch_delivers_exactly_the_events_from_its_start() {
 }
 
 #[test]
+fn each_response_on_a_watch_stream_is_checked() {
+    let event = |version, lease| json!([{"key": "a", "mod_revision": 3, "create_revision": 2, "version": version, "lease": lease}]);
+    let rows = [
+        (json!({"revision": 3, "events": event(2, 0)}), ""),
+        (json!({"created": true, "canceled": true}), ""),
+        (json!({"revision": 3, "events": event(1, 0)}), "metadata"),
+        (json!({"revision": 3, "events": event(2, 5)}), "metadata"),
+        (json!({"revision": 2, "events": event(2, 0)}), "header"),
+        (json!({"revision": 4, "events": event(2, 0)}), "header"),
+        (json!({"watch_id": 7, "events": event(2, 0)}), "not-open"),
+        (json!({"created": true}), "duplicate-id"),
+        (json!({"watch_id": 7, "created": true}), "not-cancelled"),
+        (json!({"compact_revision": 2}), "compact-revision"),
+    ];
+    for (response, detail) in rows {
+        let mut cluster = Cluster::new();
+        let call = cluster.send(&json!({"do": "watch", "key": "a", "for_ms": 4_000}));
+        cluster.ok(&put("a", "2")).wait(4);
+        let responses = serde_json::from_value(json!([{"created": true}, response])).unwrap();
+        cluster.push(HistoryEventKind::WatchStream { call, responses });
+        let watched = json!({"changes": [{"revision": 3, "key": "a", "value": "2"}], "left": true});
+        cluster.answer(call, &json!({"revision": 2, "watched": watched}));
+        match detail {
+            "" => cluster.finds(""),
+            _ => cluster.finds(&format!("watch/wrong-response/{detail}")),
+        }
+    }
+}
+
+#[test]
 fn progress_notification_follows_the_events_before_it() {
     let watch =
         json!({"do": "watch-with", "key": "a", "for_ms": 4_000, "options": {"progress": true}});

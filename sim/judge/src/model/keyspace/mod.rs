@@ -197,6 +197,11 @@ impl Keyspace {
         self.keys.get(key)?.last()?.pair.as_deref()
     }
 
+    /// Returns the lease of `key`, or 0 if it has none.
+    pub(crate) fn lease_of(&self, key: &str) -> i64 {
+        self.leases.of(key)
+    }
+
     /// Returns the key-value pairs in a key range at `revision`, in key order.
     pub(crate) fn pairs(
         &self,

@@ -1,0 +1,86 @@
+//! Checks the single responses on the stream of a watch call: the life cycle of each watch ID, the headers, and the
+//! revisions and leases in the events.
+
+use crate::live::log::ReplayedLog;
+use crate::record::{History, HistoryEventKind, WatchEventMetadata, WatchResponse};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The detail of the signature, and the objection to the watch.
+type WrongResponse = (&'static str, String);
+
+/// Returns the responses of each watch call that has them, by its number.
+pub(super) fn by_call(history: &History) -> BTreeMap<u64, &[WatchResponse]> {
+    let streams = history.events.iter().filter_map(|event| match &event.what {
+        HistoryEventKind::WatchStream { call, responses } => Some((*call, &**responses)),
+        _ => None,
+    });
+    streams.collect()
+}
+
+/// Checks `responses`. If `are_twins_cancelled`, the member must have confirmed the cancellation of each twin.
+pub(super) fn check(
+    log: &ReplayedLog<'_>,
+    responses: &[WatchResponse],
+    are_twins_cancelled: bool,
+) -> Option<WrongResponse> {
+    let mut open = BTreeSet::new();
+    for response in responses {
+        let id = response.watch_id;
+        if response.created && !response.canceled && !open.insert(id) {
+            return Some(("duplicate-id", format!("had two watches with the ID {id}")));
+        }
+        if !response.events.is_empty() && !open.contains(&id) {
+            let objection = format!("received events for the ID {id}, which no open watch had");
+            return Some(("not-open", objection));
+        }
+        if response.canceled && !response.created {
+            open.remove(&id);
+        }
+        if let Some(wrong) = check_revisions(log, response) {
+            return Some(wrong);
+        }
+    }
+    let twin = open.last().filter(|id| are_twins_cancelled && **id > 0)?;
+    let objection = format!("had no response to its cancellation of the watch with the ID {twin}");
+    Some(("not-cancelled", objection))
+}
+
+fn check_revisions(log: &ReplayedLog<'_>, response: &WatchResponse) -> Option<WrongResponse> {
+    let mut compactions = log.states.iter().map(|it| it.model.keys().compacted());
+    if let Some(reported) = response.compact_revision
+        && !compactions.any(|revision| revision == reported)
+    {
+        let objection = format!("was told of a compaction at revision {reported}, which had none");
+        return Some(("compact-revision", objection));
+    }
+    let (header, last) = (response.revision, response.events.last()?.mod_revision);
+    if header < last || log.index_of_revision(header) == log.states.len() {
+        let objection = format!("received revision {last} with revision {header} in the header");
+        return Some(("header", objection));
+    }
+    // A transaction can write a key twice, and the state has only the last write.
+    let events = response.events.iter();
+    let events = BTreeMap::from_iter(events.map(|it| ((it.mod_revision, &it.key), it)));
+    events.values().find_map(|event| check_event(log, event))
+}
+
+fn check_event(log: &ReplayedLog<'_>, event: &WatchEventMetadata) -> Option<WrongResponse> {
+    let (key, revision) = (&event.key, event.mod_revision);
+    let keys = log
+        .states
+        .get(log.index_of_revision(revision))?
+        .model
+        .keys();
+    let received = [event.create_revision, event.version, event.lease];
+    // The filters of the watch can hide a put that followed this deletion in its transaction.
+    let pair = keys.pair(key).filter(|_| received != [0; 3])?;
+    let expected = [pair.create_revision, pair.version, keys.lease_of(key)];
+    (received != expected).then(|| {
+        let objection = format!(
+            "received the put of {} at revision {revision} with the creation revision, version and lease \
+             {received:?} instead of {expected:?}",
+            key.escape_debug()
+        );
+        ("metadata", objection)
+    })
+}
