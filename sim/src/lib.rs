@@ -36,6 +36,9 @@ pub mod shrink;
 #[doc(hidden)]
 pub mod why;
 
+mod sequences;
+mod support;
+
 // Plans and their generator are in a separate crate, because they are also used with real clusters.
 #[doc(hidden)]
 pub use gatehouse_clients::{fuzz, plan};

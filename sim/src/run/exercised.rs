@@ -106,7 +106,7 @@ pub(super) fn exercised(
         "P36",
         plan.mirror
             .as_ref()
-            .is_some_and(super::mirror::has_calm_period),
+            .is_some_and(super::workload::mirror::has_calm_period),
     );
     let is_alone = plan.greedy.as_ref().map(|greedy| greedy.alone);
     scan.note("P32", is_alone == Some(false));

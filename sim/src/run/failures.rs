@@ -2,10 +2,11 @@
 
 use super::credentials::key_files::ExpectedKeyLogLines;
 use super::expectations::{CallOutcomeCounts, longest_gap};
-use super::extra_checks::server_log::CapturedLog;
 use super::log_lines::{DEADLOCK_PANIC, TIME_LIMIT_PANIC};
+use super::probes::{liveness, server_log};
 use super::recorder::{EVENTS_MAX, MemberStopReason, RecordedRun};
-use super::{health, liveness, watchdog};
+use super::{health, watchdog};
+use crate::support::captured_log::CapturedLog;
 use gatehouse_clients::client::SetupFailure;
 use gatehouse_clients::plan::{ExtraCheck, Plan};
 use gatehouse_judge::marks::CoverageCounts;
@@ -141,7 +142,8 @@ pub(super) fn extra_check_failure(
         }
     }
     let log = plan.checks.contains(&ExtraCheck::Log).then_some(log);
-    let check_log = || log?.check(&record.events, &record.tokens, results.key_log_lines);
+    let check_log =
+        || server_log::check(log?, &record.events, &record.tokens, results.key_log_lines);
     results.extra_checks.err().or_else(check_log)
 }
 

@@ -5,7 +5,6 @@
 //! A violation that the checker finds takes precedence over failures that the simulator detects itself (a panic, no
 //! progress, insufficient coverage).
 
-mod backup_file;
 mod batch;
 mod cluster;
 mod context;
@@ -15,35 +14,29 @@ mod delay_windows;
 mod etcd_verdict;
 mod exercised;
 mod expectations;
-mod extra_checks;
 mod failures;
 mod faults;
-mod greedy;
 mod health;
-mod liveness;
 pub mod log_lines;
-mod mirror;
-mod plain_cluster;
-mod plain_session;
+mod probes;
 mod recorder;
-mod reference_hashes;
-mod resources;
-mod sequences;
 mod watchdog;
+mod workload;
 
+pub use crate::sequences::SEQUENCES;
 pub use batch::{RunSpec, run_all, run_each};
 pub use credentials::password::PASSWORD_MARKER;
 pub use etcd_verdict::omitted_parts;
 pub use exercised::PROPERTY_SITUATIONS;
 pub use recorder::{InjectedDelay, MemberState, RunDiagnostics};
-pub use sequences::SEQUENCES;
 
 use crate::etcd::Etcd;
+use crate::sequences;
+use crate::support::captured_log::{self, CapturedLog};
 use cluster::{EtcdMembers, SimulatedCluster, latency_range};
 use context::RunContext;
 use credentials::key_files::ExpectedKeyLogLines;
 use delay_windows::InjectedDelayTracker;
-use extra_checks::server_log::{self, CapturedLog};
 use failures::{
     PANIC, SetupAndLivenessResults, extra_check_failure, failure_verdict, simulator_failure,
     unmet_run_expectation, unmet_step_expectation,
@@ -59,11 +52,13 @@ use gatehouse_judge::record::{Header, History, HistoryEventKind, RuleSet};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::{Judgement, assess, assess_briefly};
 use gatehouse_madsim::syscall_shim;
+use probes::{liveness, resources};
 use recorder::HistoryRecorder;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 use tracing::Dispatch;
+use workload::{greedy, mirror};
 
 pub use crate::deprecated::run::*;
 
@@ -176,7 +171,7 @@ impl FinishedRun {
 /// Simulates `plan` with `seed`, checks the history, and returns the result.
 pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     syscall_shim::install();
-    server_log::prepare_process();
+    captured_log::prepare_process();
     let start = Instant::now();
     let plan_bug = || {
         plan.bug
@@ -453,7 +448,7 @@ async fn run_phases(
         context.cluster.record_audit_logs(&context.plan).await;
         if context.plan.has_checks_of_its_cluster() {
             let context = Arc::clone(&context);
-            let checks = clients.spawn(async move { extra_checks::run(&context).await });
+            let checks = clients.spawn(async move { probes::run(&context).await });
             // The task is never aborted, and its panic would end the whole simulation.
             extra_checks = extra_checks.and(checks.await.unwrap_or(Ok(())));
         }

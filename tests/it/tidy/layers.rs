@@ -231,7 +231,9 @@ const CLIENTS: &ModuleLayerTable = &[
 /// reaches the other modules through the library crate `gatehouse_sim`.
 const SIMULATOR: &ModuleLayerTable = &[
     ("etcd", &[]),
-    ("run", &["etcd"]),
+    ("support", &[]),
+    ("sequences", &["support"]),
+    ("run", &["etcd", "sequences", "support"]),
     ("shrink", &["run"]),
     ("why", &["run", "shrink"]),
     ("explore", &["run"]),

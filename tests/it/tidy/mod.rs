@@ -298,14 +298,14 @@ fn modules_that_have_their_own_folder_are_defined_in_mod_rs() {
 fn simulator_output_does_not_use_debug_formatting() {
     // Debug output is hard to read and changes whenever a field does. It is allowed as a map key (`problem.rs`), as the
     // name of a gRPC code (`outcome.rs`), in test diagnostics (`order/`), for the fields of captured log lines
-    // (`server_log.rs`), to read an option that has no getter (`client.rs`), and to show every field of a wrong response
+    // (`captured_log.rs`), to read an option that has no getter (`client.rs`), and to show every field of a wrong response
     // (`checked.rs`).
     let except = [
         "sim/judge/src/search/problem.rs",
         "sim/judge/src/search/order/mod.rs",
         "sim/clients/src/calls/outcome.rs",
-        "sim/src/run/extra_checks/server_log.rs",
-        "sim/src/run/sequences/checked.rs",
+        "sim/src/support/captured_log.rs",
+        "sim/src/sequences/checked.rs",
         "sim/members/src/client.rs",
     ];
     let mut found = Vec::new();

@@ -12,7 +12,7 @@ use crate::record::{Event, HistoryEventKind};
 /// The time starts when all faults are healed, or when the revocation is acknowledged if that is later.
 ///
 /// In measurements, recovery from faults took at most 3 s, mostly to detect dead connections (see
-/// `sim/src/run/liveness.rs`). The limit also leaves time for a leader election and a few heartbeats.
+/// `sim/src/run/probes/liveness.rs`). The limit also leaves time for a leader election and a few heartbeats.
 const AFTER_HEALING_MAX_US: u64 = 10_000_000;
 
 /// Measures for how long clients could still read after their access had been revoked. This can happen when a lagging

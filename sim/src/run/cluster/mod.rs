@@ -9,6 +9,7 @@ mod etcd_network;
 mod etcd_stalls;
 mod member;
 mod recovery;
+pub(super) mod unobserved;
 
 pub(crate) use etcd::{EtcdMembers, MemberFailure};
 pub(crate) use etcd_stalls::StallInjector;

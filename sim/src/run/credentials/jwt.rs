@@ -1,7 +1,7 @@
 //! JWTs in etcd's format: the keys of members that have no key files, and an external issuer that signs tokens outside
 //! the cluster.
 
-use super::jwt_key::{
+use crate::support::jwt_key::{
     FormatChooser, JwtKey, KEYS_ARE_VALID, UNTRUSTED_KEY, encode_jwt, sign_with_secret,
 };
 use base64::Engine as _;

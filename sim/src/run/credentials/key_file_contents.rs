@@ -1,7 +1,7 @@
 //! Contents of a member's simulated JWT key files, both valid and invalid.
 
-use super::jwt_key::{FormatChooser, JwtKey, PROVIDER_KEY, SHORT_RSA_KEY, UNTRUSTED_KEY};
 use super::provider::{IdentityProvider, unusable_entry};
+use crate::support::jwt_key::{FormatChooser, JwtKey, PROVIDER_KEY, SHORT_RSA_KEY, UNTRUSTED_KEY};
 use gatehouse_clients::plan::JwtConfig;
 use serde_json::json;
 use std::collections::BTreeMap;

@@ -5,12 +5,12 @@
 //! contained when a member loaded them. It does not record which keys the member parsed from them.
 
 use super::jwt;
-use super::jwt_key::{FormatChooser, JwtKey};
 use super::key_file_contents::{
     InvalidKeyFile, JWKS_FILE, KeyFileContents, MemberJwtKeyIds, PRIVATE_FILE, PUBLIC_FILE,
 };
 use super::provider::{IdentityProvider, clock_lag_s};
 use super::reload_monitor::{ExpectedKeyMetrics, KeyReloadMonitor};
+use crate::support::jwt_key::{FormatChooser, JwtKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use gatehouse::credential::jwt::{Jwt, JwtSettings, KeyFileReader};

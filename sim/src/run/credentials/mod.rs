@@ -1,7 +1,6 @@
 //! Credentials of simulated members and clients: passwords, JWT keys and TLS certificates. All are fixed at build time.
 
 mod jwt;
-pub(super) mod jwt_key;
 mod key_file_contents;
 pub(crate) mod key_files;
 pub(crate) mod password;

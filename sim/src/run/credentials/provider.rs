@@ -1,6 +1,6 @@
 //! A simulated identity provider: its keys, its JWKS file, and its valid and invalid tokens.
 
-use super::jwt_key::{
+use crate::support::jwt_key::{
     FormatChooser, JwtKey, PROVIDER_KEY, UNTRUSTED_KEY, UNUSABLE_KEY, encode_jwt, sign_with_secret,
 };
 use gatehouse::credential::jwt::JwtClaimRequirements;

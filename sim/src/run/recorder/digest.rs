@@ -1,6 +1,6 @@
 //! Compares the digest and the auth hash with their second implementation (P9).
 
-use crate::run::reference_hashes;
+use crate::support::reference_hashes;
 use gatehouse::state::{AppliedEntry, Caller, State, StateMeta};
 use std::collections::BTreeMap;
 

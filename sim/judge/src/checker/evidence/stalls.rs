@@ -11,7 +11,7 @@ use crate::words::seconds;
 use std::collections::BTreeSet;
 
 /// Maximum time, in microseconds, that a member may take to catch up with the other members after the simulator has
-/// healed all faults. Every member must serve requests again within this time (see `sim/src/run/liveness.rs`).
+/// healed all faults. Every member must serve requests again within this time (see `sim/src/run/probes/liveness.rs`).
 const CATCH_UP_LIMIT_US: u64 = 7_000_000;
 
 /// Reports a violation for each member that is stalled at the end of the history. A member is stalled if it is running

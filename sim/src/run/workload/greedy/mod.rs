@@ -1,0 +1,273 @@
+//! Runs a plan with the section `[greedy]`, and checks that no client starves the others (P32), or that
+//! clients without a competitor are served completely (P35).
+//!
+//! The members' large limits are divided by [`LIMIT_DIVISOR`], and their CPU is slow, so that hundreds of requests have
+//! the effect of tens of thousands. The history gets only one call, the starts of the greedy clients and the verdict.
+
+mod alone;
+mod clients;
+mod ordinary;
+mod setup;
+
+use crate::run::cluster::unobserved::{record_first_put, shut_down, start_members};
+use crate::run::recorder::HistoryRecorder;
+use crate::support::session::Session;
+use futures_util::future::{join_all, try_join_all};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::{limit_bandwidth, scale_limits, set_read_cost, set_row_costs};
+use gatehouse_clients::calls::fetch_metrics;
+use gatehouse_clients::plan::{GreedyClient, GreedyKind, GreedySpec, GreedyToken, Plan};
+use gatehouse_judge::verdict::Verdict;
+use gatehouse_madsim::Members;
+use madsim::runtime::Handle;
+use ordinary::{OrdinaryUser, WATCHED_VALUE_BYTES, in_time};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const FAIRNESS: &str = "P32";
+const PROGRESS: &str = "P35";
+
+const LIMIT_DIVISOR: usize = 64;
+
+/// CPU time for writing a row, and for reading one.
+const WRITE_COST: Duration = Duration::from_micros(200);
+const READ_COST: Duration = Duration::from_micros(100);
+
+const PEER_BYTES_PER_SECOND: u64 = 4_000_000;
+
+/// Time limit for the steps before and after the clients' calls.
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// `docs/running.md`: a backup ends "if its client does not read for 60 s".
+const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+struct GreedyRun {
+    spec: GreedySpec,
+    members: Members,
+    size: u64,
+    /// Time within which each of the ordinary user's calls must succeed: one election timeout.
+    limit: Duration,
+    heartbeat: Duration,
+    recorder: HistoryRecorder,
+}
+
+/// Runs the greedy clients of `plan`, which are `spec`, beside an ordinary user.
+pub(crate) async fn run(
+    plan: &Plan,
+    spec: &GreedySpec,
+    recorder: HistoryRecorder,
+) -> Result<(), Verdict> {
+    scale_limits(LIMIT_DIVISOR);
+    set_row_costs(vec![WRITE_COST]);
+    set_read_cost(READ_COST);
+    let addresses = || {
+        (1..=u8::MAX)
+            .zip(0..plan.cluster.members)
+            .map(|(last, _)| [10, 0, 0, last].into())
+    };
+    for from in addresses() {
+        addresses().for_each(|to| limit_bandwidth(from, to, PEER_BYTES_PER_SECOND));
+    }
+    let run = Arc::new(GreedyRun {
+        spec: spec.clone(),
+        members: start_members(plan, 0).await,
+        size: plan.cluster.members,
+        limit: Duration::from_millis(plan.cluster.election_ms),
+        heartbeat: Duration::from_millis(plan.cluster.heartbeat_ms),
+        recorder,
+    });
+    let handle = Handle::current();
+    let clients = handle.create_node().name("clients");
+    let clients = clients.ip([10, 0, 1, 1].into()).build();
+    // The task is never aborted, and a panic would end the whole simulation.
+    let (property, checked) = match spec.alone {
+        true => (
+            PROGRESS,
+            clients.spawn(Arc::clone(&run).check_alone()).await,
+        ),
+        false => (FAIRNESS, clients.spawn(Arc::clone(&run).check()).await),
+    };
+    run.recorder.add_to_trace(&[madsim::rand::random()]);
+    run.recorder.note_time();
+    handle.kill(clients.id());
+    shut_down(&[&run.members], run.size).await;
+    let violation = |sentence| Verdict::violation(property, sentence, Vec::new());
+    checked.unwrap_or(Ok(())).map_err(violation)
+}
+
+impl GreedyRun {
+    async fn check(self: Arc<Self>) -> Result<(), String> {
+        let session = self.connect(1, None);
+        record_first_put(&self.recorder, session.channel.clone()).await;
+        let prepared = in_time("set-up call", ADMIN_TIMEOUT, async {
+            setup::prepare(&session, &self.spec).await?;
+            let mut tokens = [None, None, None];
+            for (token, user) in tokens.iter_mut().zip(["root", "app", "greedy"]) {
+                *token = session.log_in(user, user).await?.token;
+            }
+            Ok(tokens)
+        });
+        let [root, app, greedy] = prepared.await?;
+        let admin = self.connect(1, root.as_deref());
+        let before = in_time("status call", self.limit, admin.status()).await?;
+        for client in &self.spec.clients {
+            tokio::spawn(Arc::clone(&self).run_greedy(client.clone(), greedy.clone()));
+        }
+        let until = Instant::now() + Duration::from_millis(self.spec.duration_ms);
+        let ordinary =
+            (1..=self.size).map(|member| self.run_ordinary(member, app.as_deref(), until));
+        let entries = try_join_all(ordinary).await?.into_iter().sum();
+        let after = in_time("status call", self.limit, admin.status()).await?;
+        if after.raft_term != before.raft_term {
+            return Err("no fault was injected, but there was an election".to_owned());
+        }
+        self.check_log_growth(after.raft_index - before.raft_index, entries)?;
+        for member in 1..=self.size {
+            self.check_queued_events(member).await?;
+        }
+        if setup::needs_bulk_keys(&self.spec) {
+            self.check_store(root.as_deref()).await?;
+        }
+        Ok(())
+    }
+
+    fn connect(&self, member: u64, token: Option<&str>) -> Session {
+        Session {
+            channel: self.members.tonic_channel_to(member),
+            token: token.map(ToOwned::to_owned),
+        }
+    }
+
+    async fn run_greedy(self: Arc<Self>, client: GreedyClient, valid_token: Option<String>) {
+        sleep(Duration::from_millis(client.at_ms)).await;
+        let GreedyClient {
+            kind,
+            member,
+            connections,
+            count,
+            ..
+        } = client;
+        let (token, credential) = match client.token {
+            GreedyToken::Valid => (valid_token.as_deref(), "a valid token"),
+            GreedyToken::Forged => (Some("aaaaaaaaaaaaaaaa.1000000000"), "a forged token"),
+            _ => (None, "no token"),
+        };
+        let requests = serde_json::json!(kind);
+        self.recorder.fault(format!(
+            "a greedy client with {credential} starts {count} {requests} on each of {connections} connections to n{member}"
+        ));
+        let count = usize::try_from(count).expect("a validated plan has a small count");
+        join_all((0..connections).map(|_| clients::run(self.connect(member, token), kind, count)))
+            .await;
+    }
+
+    async fn run_ordinary(
+        &self,
+        member: u64,
+        token: Option<&str>,
+        until: Instant,
+    ) -> Result<u64, String> {
+        let user = OrdinaryUser {
+            session: self.connect(member, token),
+            limit: self.limit,
+            until,
+            makes_large_puts: setup::has_kind(&self.spec, &[GreedyKind::UnfinishedPuts]),
+        };
+        let result = user.run().await;
+        result.map_err(|problem| format!("the ordinary user was starved on n{member}: {problem}"))
+    }
+
+    /// Checks that clients without a valid token have added no entries to the log.
+    fn check_log_growth(&self, growth: u64, ordinary_entries: u64) -> Result<(), String> {
+        let writes = |client: &GreedyClient| {
+            client.token == GreedyToken::Valid
+                && matches!(
+                    client.kind,
+                    GreedyKind::Puts | GreedyKind::LargePuts | GreedyKind::Renewals
+                )
+        };
+        let valid = self.spec.clients.iter().filter(|client| writes(client));
+        let greedy_entries: u64 = valid.map(|client| client.connections * client.count).sum();
+        // In each heartbeat interval, a member may report the use of tokens.
+        let heartbeats = (Duration::from_millis(self.spec.duration_ms) + self.limit)
+            .div_duration_f64(self.heartbeat);
+        let expected = (ordinary_entries + greedy_entries) as f64 + self.size as f64 * heartbeats;
+        if growth as f64 > expected {
+            return Err(format!(
+                "the log grew by {growth} entries, but the calls with a valid token explain at most {expected:.0}"
+            ));
+        }
+        Ok(())
+    }
+
+    async fn check_queued_events(&self, member: u64) -> Result<(), String> {
+        let page = fetch_metrics(self.members.tonic_channel_to(member))
+            .await
+            .unwrap_or_default();
+        let gauge = |name: &str| {
+            let value = page
+                .lines()
+                .find_map(|line| line.strip_prefix(name)?.trim().parse::<usize>().ok());
+            value.ok_or_else(|| format!("n{member} did not report {name}"))
+        };
+        // One event exceeds the limit of a simulated stream, so the watches of a stream can hold only the one that they
+        // share.
+        let queued = gauge("etcd_debugging_mvcc_pending_events_total")?;
+        let watches = gauge("etcd_debugging_mvcc_watcher_total")?;
+        if queued > watches {
+            return Err(format!(
+                "n{member} has queued {queued} events of {WATCHED_VALUE_BYTES} bytes for {watches} watches, above its limit"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks that streams that nobody reads keep neither root from taking a backup, nor a store from shrinking.
+    async fn check_store(&self, root: Option<&str>) -> Result<(), String> {
+        let admins: Vec<Session> = (1..=self.size)
+            .map(|member| self.connect(member, root))
+            .collect();
+        for admin in &admins {
+            let backup = in_time("backup by root", ADMIN_TIMEOUT, async {
+                let request = admin.request(pb::SnapshotRequest {});
+                let mut chunks = admin.maintenance().snapshot(request).await?.into_inner();
+                while chunks.message().await?.is_some() {}
+                Ok(())
+            });
+            backup.await?;
+        }
+        if setup::has_kind(&self.spec, &[GreedyKind::UnreadBackups]) {
+            sleep(BACKUP_IDLE_TIMEOUT).await;
+        }
+        for (member, admin) in (1..).zip(&admins) {
+            let size = in_time("maintenance call", ADMIN_TIMEOUT, shrink(admin)).await?;
+            if usize::try_from(size).is_ok_and(|size| size >= setup::BULK_BYTES) {
+                return Err(format!(
+                    "n{member} has no keys, but {size} bytes after a defragmentation"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Deletes all keys and their history, defragments the member, and returns the size of its store.
+async fn shrink(admin: &Session) -> Result<i64, tonic::Status> {
+    let all = pb::DeleteRangeRequest {
+        key: "\0".into(),
+        range_end: "\0".into(),
+        ..Default::default()
+    };
+    admin.kv().delete_range(admin.request(all)).await?;
+    let (revision, physical) = (admin.put("last", 1).await?, true);
+    admin
+        .kv()
+        .compact(admin.request(pb::CompactionRequest { revision, physical }))
+        .await?;
+    admin
+        .maintenance()
+        .defragment(admin.request(pb::DefragmentRequest {}))
+        .await?;
+    Ok(admin.status().await?.db_size)
+}

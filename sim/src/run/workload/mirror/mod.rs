@@ -1,0 +1,185 @@
+//! Runs a plan with the section `[mirror]`: the real mirror copies keys between two simulated clusters, while clients
+//! move from one to the other.
+//!
+//! The history file describes one cluster, so it gets only one call, the faults, the mirror's output and the verdict.
+//! The checks (P30, P31, P36) read the separate [`evidence`], which `replay --verbose` prints.
+
+mod check;
+mod client;
+mod context;
+mod evidence;
+mod faults;
+mod process;
+mod progress;
+mod watcher;
+
+pub(crate) use progress::has_calm_period;
+
+use crate::run::cluster::unobserved::{record_first_put, shut_down, start_members};
+use crate::run::recorder::HistoryRecorder;
+use client::Client;
+use context::{MirrorContext, MirroredCluster, RETRY_PAUSE, now};
+use evidence::{ClientRequest, PREFIX};
+use gatehouse_clients::plan::{MirrorSide, MirrorSpec, Plan};
+use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use madsim::runtime::{Handle, NodeHandle};
+use madsim::task::NodeId;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// Time after the last fault and the last call within which the mirror must report `0 revisions behind`. It covers a
+/// call's timeout, the longest backoff, and the expiry of the longest lease in both clusters.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(100);
+
+/// A simulated connection carries only about 500 calls a second.
+const HOLDERS_PER_CONNECTION: usize = 50;
+
+const SIDES: [MirrorSide; 2] = [MirrorSide::Source, MirrorSide::Destination];
+
+/// Runs the mirror of `plan`, which is `spec`, and checks the run.
+///
+/// # Errors
+/// Returns the first violation, or the verdict `stuck` if the mirror exits or does not catch up.
+pub(crate) async fn run(
+    plan: &Plan,
+    spec: &MirrorSpec,
+    seed: u64,
+    recorder: HistoryRecorder,
+) -> Result<(), Verdict> {
+    let handle = Handle::current();
+    let context = Arc::new(MirrorContext {
+        spec: spec.clone(),
+        clusters: [start_cluster(plan, 2).await, start_cluster(plan, 3).await],
+        recorder,
+        evidence: Mutex::default(),
+    });
+    let clients = handle.create_node().name("clients");
+    let clients = clients.ip([10, 0, 1, 1].into()).build();
+    // The tasks are never aborted, and a panic would end the whole simulation.
+    let _ = clients.spawn(prepare(Arc::clone(&context), seed)).await;
+    let mirror = process::boot(&context, &clients);
+    let start = now();
+    run_clients_and_faults(&context, &clients, mirror, seed).await;
+    let caught_up = timeout(
+        CATCH_UP_LIMIT,
+        clients.spawn(catch_up(Arc::clone(&context))),
+    )
+    .await;
+    handle.kill(mirror);
+    let _ = clients
+        .spawn(complete_histories(Arc::clone(&context)))
+        .await;
+    context.recorder.add_to_trace(&[madsim::rand::random()]);
+    handle.kill(clients.id());
+    shut_down(
+        &context.clusters.each_ref().map(|cluster| &cluster.members),
+        plan.cluster.members,
+    )
+    .await;
+    let evidence = context.evidence();
+    check::check(&evidence)?;
+    progress::check(&evidence, spec, start)?;
+    let sentence = match (&evidence.exit, caught_up) {
+        (Some(reason), _) => format!("the mirror exited: {reason}"),
+        (None, Err(_)) => {
+            "the mirror did not report `0 revisions behind` after the faults".to_owned()
+        }
+        (None, Ok(_)) => return Ok(()),
+    };
+    Err(Verdict {
+        kind: VerdictKind::Stuck,
+        ..Verdict::violation("P17", sentence, Vec::new())
+    })
+}
+
+async fn start_cluster(plan: &Plan, network: u8) -> MirroredCluster {
+    let members = start_members(plan, network).await;
+    let channels = (1..=plan.cluster.members).map(|member| members.tonic_channel_to(member));
+    MirroredCluster {
+        channels: channels.collect(),
+        members,
+    }
+}
+
+/// Starts recording, and writes the keys that the first comparison has to copy, replace and delete.
+async fn prepare(context: Arc<MirrorContext>, seed: u64) {
+    for side in SIDES {
+        tokio::spawn(watcher::record(Arc::clone(&context), side));
+    }
+    record_first_put(
+        &context.recorder,
+        context.cluster(MirrorSide::Source).channels[0].clone(),
+    )
+    .await;
+    let mut client = Client::new(&context, 0, seed);
+    let sides = if context.spec.overwrite { 2 } else { 1 };
+    for side in SIDES.into_iter().take(sides) {
+        let put = |name| (format!("{PREFIX}{name}"), Some((side.name().to_owned(), 0)));
+        client.side = side;
+        // The call is not repeated, because an earlier attempt could then take effect after the mirror has started.
+        let write = ClientRequest::Write(vec![put("both"), put(side.name())]);
+        client.call(write).await;
+    }
+}
+
+async fn run_clients_and_faults(
+    context: &Arc<MirrorContext>,
+    clients: &NodeHandle,
+    mirror: NodeId,
+    seed: u64,
+) {
+    let mut rng = Rng::new(seed, RngPurpose::Faults);
+    let mut tasks = Vec::new();
+    for fault in &context.spec.faults {
+        let member = rng.between(1, context.cluster(fault.cluster).channels.len() as u64);
+        tasks.push(clients.spawn(faults::run(
+            Arc::clone(context),
+            fault.clone(),
+            member,
+            mirror,
+        )));
+    }
+    for (number, spec) in (1..).zip(&context.spec.clients) {
+        tasks.push(clients.spawn(Client::new(context, number, seed).run(spec.clone(), now())));
+        let holders = Vec::from_iter(0..spec.held_leases.unwrap_or(0));
+        for holders in holders.chunks(HOLDERS_PER_CONNECTION) {
+            let channel = context
+                .cluster(MirrorSide::Source)
+                .members
+                .tonic_channel_to(1);
+            for holder in holders {
+                let holder = Client::new(context, number * 100_000 + holder, seed);
+                let ttl_s = spec.lease_s.unwrap_or(0);
+                tasks.push(clients.spawn(holder.hold_lease(ttl_s, channel.clone())));
+            }
+        }
+    }
+    for task in tasks {
+        let _ = task.await;
+    }
+}
+
+/// Waits until the leases that the clients have left in the source have expired, and the mirror has caught up.
+async fn catch_up(context: Arc<MirrorContext>) {
+    let ttls = context
+        .spec
+        .clients
+        .iter()
+        .filter_map(|client| client.lease_s);
+    sleep(Duration::from_secs(ttls.max().unwrap_or(0))).await;
+    let revision = context.revision(MirrorSide::Source).await;
+    context.evidence().source_reads.push((now(), revision));
+    context.wait_for_zero_lag(0).await;
+}
+
+/// Waits until the recorded histories reach the clusters' current revisions.
+async fn complete_histories(context: Arc<MirrorContext>) {
+    for side in SIDES {
+        let revision = context.revision(side).await;
+        while context.with_history(side, |history| history.revision()) < revision {
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! The age of a lease across restarts and partitions.
+
+use super::{CHECKPOINT_INTERVAL, LEASE, LEASE_TTL, RestartSequence};
+use crate::sequences::checked::Checked;
+use crate::sequences::client::call;
+use crate::sequences::cluster::set_latency;
+use crate::support::session::Session;
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::pb::gatehousepb::{DigestRequest, peer_client::PeerClient};
+use gatehouse_clients::rng::Rng;
+use madsim::net::NetSim;
+use prost::Message;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until};
+use tonic::metadata::MetadataValue;
+
+/// The lease deadline that members exchange in the metadata of `Digest`.
+#[derive(Message)]
+struct PeerDeadline {
+    #[prost(int64, tag = "1")]
+    id: i64,
+    #[prost(uint64, tag = "3")]
+    remaining_nanos: u64,
+}
+
+impl RestartSequence<'_> {
+    /// Returns the time that has passed of the lease's TTL, according to the cluster.
+    pub(super) async fn lease_age(session: &Session) -> Checked<Duration> {
+        let request = pb::LeaseTimeToLiveRequest {
+            id: LEASE,
+            keys: false,
+        };
+        let left = call!(
+            session,
+            lease_client::LeaseClient,
+            lease_time_to_live,
+            request
+        )
+        .await?
+        .ttl;
+        Ok(Duration::from_secs(LEASE_TTL.abs_diff(left)))
+    }
+
+    /// Returns the lease's age by the deadline that a member reports to its peers.
+    async fn uncorrected_lease_age(&mut self, at: usize) -> Checked<Duration> {
+        const KEY: &str = "gatehouse-lease-bin";
+        let member = self.member(at);
+        let cluster_id = member.config.cluster_id;
+        let mut request = tonic::Request::new(DigestRequest {
+            cluster_id,
+            index: 0,
+        });
+        let query = PeerDeadline {
+            id: LEASE,
+            remaining_nanos: 0,
+        };
+        let query = MetadataValue::from_bytes(&query.encode_to_vec());
+        request.metadata_mut().insert_bin(KEY, query);
+        let response = PeerClient::new(member.connect_as_peer())
+            .digest(request)
+            .await;
+        let response = response.map_err(|status| status.to_string())?;
+        let deadline = (response.metadata().get_bin(KEY))
+            .and_then(|value| PeerDeadline::decode(value.to_bytes().ok()?).ok())
+            .ok_or("the member reports no deadline to its peers")?;
+        let ttl = Duration::from_secs(LEASE_TTL.unsigned_abs());
+        Ok(ttl.abs_diff(Duration::from_nanos(deadline.remaining_nanos)))
+    }
+
+    /// Renews the lease while a member is down or cut off, and lets the member return only after the next checkpoint.
+    pub(super) async fn miss_renewal(&mut self, at: usize, stops: bool) -> Checked {
+        let absence = if stops { "down" } else { "cut off" };
+        self.cluster.step(format_args!(
+            "renew the lease while n{} is {absence}",
+            at + 1
+        ));
+        if stops {
+            self.member(at).stop().await?;
+        } else {
+            NetSim::current().clog_node(self.member(at).machine.node());
+        }
+        self.lease_started = Instant::now();
+        self.log_in(at + 1).await?.renew(LEASE).await?;
+        sleep(CHECKPOINT_INTERVAL + 2 * self.election).await;
+        if stops {
+            self.start([at]).await?;
+        } else {
+            NetSim::current().unclog_node(self.member(at).machine.node());
+            sleep(2 * self.election).await;
+        }
+        let session = self.log_in(at).await?;
+        session.read_all(false).await?;
+        // A client's call would make the member correct its deadline by those of its peers.
+        let own_age = self.uncorrected_lease_age(at).await?;
+        match own_age.min(Self::lease_age(&session).await?) {
+            age if age + self.election < CHECKPOINT_INTERVAL => {
+                Err(format!("the lease is only {} s old there", age.as_secs()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Renews the lease, and does so again over a slow network when its checkpoint is about to be written.
+    pub(super) async fn renew_near_checkpoint(&mut self, at: usize, rng: &mut Rng) -> Checked {
+        self.cluster
+            .step("renew the lease just before its checkpoint");
+        self.log_in(at).await?.renew(LEASE).await?;
+        let checkpoint = Instant::now() + CHECKPOINT_INTERVAL;
+        sleep_until(checkpoint - Duration::from_millis(rng.between(1_000, 4_000))).await;
+        let session = self.log_in(at).await?;
+        set_latency(Some(Duration::from_secs(1)));
+        self.lease_started = Instant::now();
+        session.renew(LEASE).await?;
+        set_latency(None);
+        sleep(self.election / 4).await;
+        Ok(())
+    }
+}
