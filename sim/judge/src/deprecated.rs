@@ -574,9 +574,13 @@ fn freeze_generated(history: &record::History) -> History {
 fn freeze(history: &record::History) -> Result<History, (usize, serde_json::Error)> {
     let header = freeze_header(&history.header).map_err(|cause| (1, cause))?;
     let events = (2..).zip(&history.events);
-    // No check reads annotations.
-    let events = events
-        .filter(|(_, event)| !matches!(event.what, record::HistoryEventKind::Annotations { .. }));
+    // These events only explain a verdict.
+    let events = events.filter(|(_, event)| {
+        !matches!(
+            event.what,
+            record::HistoryEventKind::Annotations { .. } | record::HistoryEventKind::Found { .. }
+        )
+    });
     let events = events.map(|(line, event)| convert(event).map_err(|cause| (line, cause)));
     Ok(History {
         header,

@@ -2,6 +2,7 @@
 //! clients' responses are checked against those events. Otherwise they are checked on their own.
 
 use crate::checker::{ParsedHistory, RevokedAccessStats};
+use crate::finding::RunFinding;
 use crate::live;
 use crate::record::History;
 use crate::recovery::ForceNewClusterRecovery;
@@ -36,16 +37,46 @@ pub fn verdict_of(history: &History) -> Verdict {
 /// - A history that also has the members' own events is checked by comparing the clients' calls with those events. The
 ///   search is then used only to explain violations, and to double-check a sample of the histories that pass.
 pub fn assess(history: &History) -> Judgement {
-    assess_with(history, examine_v3)
+    judgement(diagnose(history))
 }
 
-fn assess_with(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
-    match history.header.rules {
-        Some(rules) => Judgement {
-            verdict: live::check(history, rules).verdict,
-            staleness: RevokedAccessStats::default(),
-        },
-        None => with_run_failure(history, with_recovery(history, examine)),
+/// Checks a run like [`assess`], but faster. Unlike `assess`, this function does not confirm the verdict with a
+/// [search](crate::search) for a linearization. That search takes longer than all other checks together.
+pub fn assess_briefly(history: &History) -> Judgement {
+    judgement(diagnose_briefly(history))
+}
+
+/// Checks a run like [`assess`], and also returns the subjects of the verdict.
+pub fn diagnose(history: &History) -> (RunFinding, RevokedAccessStats) {
+    diagnose_with(history, examine_v3)
+}
+
+/// Checks a run like [`assess_briefly`], and also returns the subjects of the verdict.
+pub fn diagnose_briefly(history: &History) -> (RunFinding, RevokedAccessStats) {
+    diagnose_with(history, examine_v3_briefly)
+}
+
+type Diagnosis = (RunFinding, RevokedAccessStats);
+
+fn judgement((RunFinding { verdict, .. }, staleness): Diagnosis) -> Judgement {
+    Judgement { verdict, staleness }
+}
+
+fn diagnose_with(history: &History, examine: fn(&History) -> Diagnosis) -> Diagnosis {
+    if let Some(rules) = history.header.rules {
+        let verdict = live::check(history, rules).verdict;
+        return (verdict.into(), RevokedAccessStats::default());
+    }
+    followed_by(with_recovery(history, examine), || {
+        history.recorded_finding()
+    })
+}
+
+/// Adds the result of a further check. The check is skipped after a violation, over which nothing takes precedence.
+fn followed_by((first, staleness): Diagnosis, check: impl FnOnce() -> RunFinding) -> Diagnosis {
+    match first.verdict.kind {
+        VerdictKind::Violation => (first, staleness),
+        _ => (first.or(check()), staleness),
     }
 }
 
@@ -54,91 +85,51 @@ fn assess_with(history: &History, examine: fn(&History) -> Judgement) -> Judgeme
 /// The function `examine` checks the events before that restart, or all events if there is no such restart. The events
 /// after the restart are checked as a separate history. They must also satisfy property P25 (forced recovery): the new
 /// cluster keeps every entry that the restarted member had applied, and accepts no token from before the restart.
-fn with_recovery(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
+fn with_recovery(history: &History, examine: fn(&History) -> Diagnosis) -> Diagnosis {
     let Some(recovery) = ForceNewClusterRecovery::find(history) else {
         return with_v2(history, examine);
     };
     let before = recovery.former_history();
     let former = before.map(|before| with_v2(&before, examine));
-    let former = former.unwrap_or_else(|| Judgement {
-        verdict: Verdict::ok(),
-        staleness: RevokedAccessStats::default(),
-    });
-    if former.verdict.kind == VerdictKind::Violation {
-        return former;
-    }
     // The search for a linearization is left out, because it cannot explain why all tokens became invalid.
-    let verdict = match recovery.recovered_history() {
-        Ok(after) => examine_v3_briefly(&after).verdict,
-        Err(verdict) => verdict,
-    };
-    match verdict.kind {
-        VerdictKind::Ok => former,
-        _ => Judgement { verdict, ..former },
-    }
+    followed_by(former.unwrap_or_default(), || {
+        match recovery.recovered_history() {
+            Ok(after) => examine_v3_briefly(&after).0,
+            Err(finding) => finding,
+        }
+    })
 }
 
 /// Checks a history that may contain calls to etcd's v2 API. The v2 calls are checked on their own, and the function
-/// `examine` checks all other events. If both checks find a violation, the one from `examine` is reported.
-fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
+/// `examine` checks all other events.
+fn with_v2(history: &History, examine: fn(&History) -> Diagnosis) -> Diagnosis {
     let Some(split) = v2::split(history) else {
         return examine(history);
     };
-    let rest = split.rest.as_ref().map(examine);
-    let rest = rest.unwrap_or_else(|| Judgement {
-        verdict: Verdict::ok(),
-        staleness: RevokedAccessStats::default(),
-    });
-    if rest.verdict.kind == VerdictKind::Violation {
-        return rest;
-    }
-    let verdict = split.check_v2();
-    match verdict.kind {
-        VerdictKind::Ok => rest,
-        _ => Judgement { verdict, ..rest },
-    }
+    let rest = split.rest.as_ref().map(examine).unwrap_or_default();
+    followed_by(rest, || about_its_calls(split.check_v2()))
 }
 
-/// Returns the final judgement of a run. The last event of `history` may record a failure that was detected during the
-/// run, such as a stuck cluster. That failure replaces the checker's verdict in `judgement`, unless the checker found a
-/// violation.
-fn with_run_failure(history: &History, judgement: Judgement) -> Judgement {
-    match history.end() {
-        Some(Err(failure)) if judgement.verdict.kind != VerdictKind::Violation => Judgement {
-            verdict: Verdict::from(failure),
-            ..judgement
-        },
-        _ => judgement,
+fn examine_v3(history: &History) -> Diagnosis {
+    let (mut finding, staleness) = examine_v3_briefly(history);
+    if !search::is_client_only(history) {
+        finding.verdict = search::cross_check(history, finding.verdict);
     }
+    (finding, staleness)
 }
 
-fn examine_v3(history: &History) -> Judgement {
-    let first = examine_v3_briefly(history);
-    if search::is_client_only(history) {
-        return first;
-    }
-    Judgement {
-        verdict: search::cross_check(history, first.verdict),
-        ..first
-    }
-}
-
-/// Checks a run like [`assess`], but faster. Unlike `assess`, this function does not confirm the verdict with a
-/// [search](crate::search) for a linearization. That search takes longer than all other checks together.
-pub fn assess_briefly(history: &History) -> Judgement {
-    assess_with(history, examine_v3_briefly)
-}
-
-fn examine_v3_briefly(history: &History) -> Judgement {
-    let (verdict, staleness) = match ParsedHistory::parse(history) {
-        Err(malformed) => (malformed, RevokedAccessStats::default()),
-        Ok(_) if search::is_client_only(history) => (
-            search::check_client_only(history),
-            RevokedAccessStats::default(),
-        ),
-        Ok(case) => case.check(),
+fn examine_v3_briefly(history: &History) -> Diagnosis {
+    let finding = match ParsedHistory::parse(history) {
+        Err(malformed) => malformed.into(),
+        Ok(_) if search::is_client_only(history) => search::check_client_only(history).into(),
+        Ok(case) => return case.check(),
     };
-    Judgement { verdict, staleness }
+    (finding, RevokedAccessStats::default())
+}
+
+fn about_its_calls(verdict: Verdict) -> RunFinding {
+    let calls = verdict.calls.clone();
+    RunFinding::from(verdict).about(calls)
 }
 
 #[cfg(test)]

@@ -60,7 +60,11 @@ mod random;
 pub mod text;
 
 // Verdicts.
+pub mod property;
 pub mod verdict;
+
+// A verdict with its subjects.
+pub mod finding;
 
 // The generic linearizability checker and its models.
 pub mod linearizability;
@@ -126,6 +130,6 @@ pub use deprecated::checker_aliases::*;
 pub use deprecated::root_aliases::*;
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use deprecated::{examine, examine_briefly, history, judge};
-pub use judgement::{Judgement, assess, assess_briefly, verdict_of};
+pub use judgement::{Judgement, assess, assess_briefly, diagnose, diagnose_briefly, verdict_of};
 #[doc(hidden)]
 pub use model::{KeyRange, Refusal};

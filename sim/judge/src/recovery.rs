@@ -7,16 +7,15 @@
 //! The module also checks the transition. The new log must hold every entry that the survivor had applied, and no token
 //! of the former cluster may be valid in the new cluster.
 
+use crate::finding::{RunFinding, Subjects};
+use crate::property::Property;
 use crate::record::{
     EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, History,
     HistoryEventKind, IssuedJwt, Outcome,
 };
 use crate::v2;
-use crate::verdict::{Verdict, VerdictKind};
 use crate::words::{describe_op, seconds};
 use std::collections::{BTreeMap, BTreeSet};
-
-const PROPERTY: &str = "P25";
 
 /// A history in which the cluster was stopped and one member was then restarted with `--force-new-cluster`. The struct
 /// also identifies that member and the event that stopped the cluster.
@@ -79,17 +78,19 @@ impl<'h> ForceNewClusterRecovery<'h> {
     /// Returns a violation of P25 (forced recovery) in three cases: the new cluster lost an entry that the restarted
     /// member had applied, it accepted a token from before the recovery, or it reused an auth revision. Returns
     /// `Undecided` if the new cluster cannot be checked.
-    pub(crate) fn recovered_history(&self) -> Result<History, Verdict> {
+    pub(crate) fn recovered_history(&self) -> Result<History, RunFinding> {
         if v2::split(self.history).is_some() {
-            return Err(undecided(
+            return Err(RunFinding::undecided(
+                Property::History,
                 "cannot check v2 calls in a history that uses `--force-new-cluster`".to_owned(),
             ));
         }
         let survivor = self.survivor;
         let start = self.successful_start().ok_or_else(|| {
-            undecided(format!(
-                "the history ends before n{survivor} has forced a new cluster"
-            ))
+            RunFinding::undecided(
+                Property::History,
+                format!("the history ends before n{survivor} has forced a new cluster"),
+            )
         })?;
         let shared_index = self.last_shared_index(&start);
         let former_calls = self.former_calls(&start);
@@ -176,7 +177,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
         calls.collect()
     }
 
-    fn check_nothing_lost(&self, shared_index: u64) -> Result<(), Verdict> {
+    fn check_nothing_lost(&self, shared_index: u64) -> Result<(), RunFinding> {
         let survivor = self.survivor;
         let lost = self.before().iter().find_map(|event| {
             let (member, index) = reached_index(&event.what)?;
@@ -190,7 +191,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
              index {shared_index}",
             seconds(at_us)
         );
-        Err(violation(&sentence, Vec::new()))
+        Err(violation(&sentence, Subjects::at(&[survivor], Some(index))))
     }
 
     /// Checks that tokens from before `--force-new-cluster` do not work in the new cluster. No put, get, delete or
@@ -202,7 +203,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
         &self,
         start: &ForceNewClusterRestart<'_>,
         former_calls: &BTreeSet<u64>,
-    ) -> Result<(), Verdict> {
+    ) -> Result<(), RunFinding> {
         let former = self.former_members();
         // The new cluster may have handled a login that was sent before the restart. The second loop removes such
         // logins from this set.
@@ -246,7 +247,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
                             describe_op(op),
                             self.survivor
                         );
-                        return Err(violation(&sentence, vec![*call, *login]));
+                        return Err(violation(&sentence, vec![*call, *login].into()));
                     }
                 }
                 _ => {}
@@ -258,7 +259,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
     /// Checks that the cluster created by `--force-new-cluster` starts at a higher auth revision than the old cluster
     /// ever reached. A JWT contains an auth revision but no cluster id, so reusing a revision could make an old JWT
     /// valid again.
-    fn check_auth_revision(&self, start: &ForceNewClusterRestart<'_>) -> Result<(), Verdict> {
+    fn check_auth_revision(&self, start: &ForceNewClusterRestart<'_>) -> Result<(), RunFinding> {
         let earlier = self.former_entries().chain(start.entries.iter().copied());
         let used = earlier.map(|entry| entry.auth_revision).max().unwrap_or(0);
         let first = start.first_entry.auth_revision;
@@ -270,7 +271,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
              revision {used}, so its tokens can be valid again",
             self.survivor
         );
-        Err(violation(&sentence, Vec::new()))
+        Err(violation(&sentence, Subjects::at(&[self.survivor], None)))
     }
 
     /// Rewrites the history's events so that they describe only the raft log that survived `--force-new-cluster`.
@@ -344,15 +345,6 @@ fn reporting_member(what: &HistoryEventKind) -> Option<u64> {
     }
 }
 
-fn violation(sentence: &str, calls: Vec<u64>) -> Verdict {
-    Verdict::violation(PROPERTY, format!("{sentence} [{PROPERTY}]"), calls)
-}
-
-fn undecided(sentence: String) -> Verdict {
-    Verdict {
-        kind: VerdictKind::Undecided,
-        property: Some("history".to_owned()),
-        sentence,
-        ..Verdict::ok()
-    }
+fn violation(sentence: &str, subjects: Subjects) -> RunFinding {
+    RunFinding::violation(Property::P25, format!("{sentence} [P25]")).about(subjects)
 }

@@ -143,6 +143,7 @@ impl EventValidator {
             | HistoryEventKind::WatchStream { .. }
             | HistoryEventKind::Committed { .. }
             | HistoryEventKind::Annotations { .. }
+            | HistoryEventKind::Found { .. }
             | HistoryEventKind::Over { .. } => return Ok(()),
         };
         let members = self.members;

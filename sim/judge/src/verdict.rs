@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Result of a check, with a description of any failure.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
     /// Category of the result.
     pub kind: VerdictKind,
@@ -17,7 +17,7 @@ pub struct Verdict {
     pub calls: Vec<u64>,
     /// Further details, one line of text each. They list a small set of calls that cannot be linearized. They also show
     /// the state that the checker expected before and after the offending call.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub explanation: Vec<String>,
 }
 

@@ -16,19 +16,21 @@ const JUDGE: &ModuleLayerTable = &[
     ("random", &[]),
     ("input_file", &[]),
     ("verdict", &[]),
+    ("property", &[]),
+    ("finding", &["property", "verdict"]),
     ("linearizability", &["random", "text", "verdict"]),
     ("objects", &["linearizability", "text", "verdict"]),
     ("auth", &["linearizability", "text", "verdict"]),
-    ("record", &["text", "verdict"]),
+    ("record", &["finding", "text", "verdict"]),
     ("operations", &["record"]),
     ("validation", &["record", "dense_map", "operations", "text"]),
     (
         "history_file",
-        &["record", "input_file", "validation", "text"],
+        &["finding", "record", "input_file", "validation", "text"],
     ),
     ("words", &["abbreviate", "record"]),
     ("calls", &["record", "words"]),
-    ("summary", &["record", "verdict", "words"]),
+    ("summary", &["property", "record", "verdict", "words"]),
     (
         "jepsen",
         &[
@@ -64,6 +66,8 @@ const JUDGE: &ModuleLayerTable = &[
     (
         "checker",
         &[
+            "finding",
+            "property",
             "audit_records",
             "calls",
             "clocks",
@@ -97,7 +101,10 @@ const JUDGE: &ModuleLayerTable = &[
             "words",
         ],
     ),
-    ("recovery", &["record", "v2", "verdict", "words"]),
+    (
+        "recovery",
+        &["finding", "property", "record", "v2", "verdict", "words"],
+    ),
     (
         "live",
         &[
@@ -118,7 +125,7 @@ const JUDGE: &ModuleLayerTable = &[
     (
         "judgement",
         &[
-            "checker", "live", "record", "recovery", "search", "v2", "verdict",
+            "finding", "checker", "live", "record", "recovery", "search", "v2", "verdict",
         ],
     ),
     (

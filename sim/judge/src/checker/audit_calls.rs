@@ -11,6 +11,7 @@ use super::findings::CheckFindings;
 use crate::audit_records::{AuditLevel, CallRecords, ExpectedRecord, Reception, escaped};
 use crate::inconclusive_errors::is_inconclusive;
 use crate::model::Refusal;
+use crate::property::Property;
 use crate::record::{Op, Outcome};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -47,7 +48,7 @@ pub(super) fn check(
                 missing.describe(),
                 records.near_miss(missing).unwrap_or_default()
             );
-            findings.violation(event, "P24", &sentence, vec![missing.call]);
+            findings.violation(event, Property::P24, &sentence, vec![missing.call]);
         }
     }
 }

@@ -10,12 +10,14 @@
 use super::evidence::{AgreedLogEntry, IndexedHistory};
 use super::findings::CheckFindings;
 use crate::audit_records::{WRITE_DELAY_US, member_with_disk_fault};
+use crate::finding::Subjects;
+use crate::property::Property;
 use crate::record::{Event, FORCE_NEW_CLUSTER_FAULT, HistoryEventKind, Op, V2Ask};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-const PROPERTY: &str = "P24";
+const PROPERTY: Property = Property::P24;
 
 /// The v3 API's RPCs that change the auth state. Each pair holds the RPC's name as an audit record shows it, and the
 /// name that a history uses for the RPC's raft log entry.
@@ -117,7 +119,8 @@ pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
         if let Some((problem, index)) = problem {
             let calls = evidence.log.entry(index).and_then(|entry| entry.call);
             let sentence = format!("the audit log of n{member} {problem}");
-            findings.violation(event, PROPERTY, &sentence, calls.into_iter().collect());
+            let subjects = Subjects::at(&[member], Some(index)).with_calls(calls);
+            findings.violation(event, PROPERTY, &sentence, subjects);
         }
     }
 }

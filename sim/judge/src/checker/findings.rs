@@ -1,7 +1,8 @@
 //! Collects the problems that the checks find. The verdict reports the one that occurs first in the history, so that it
 //! names the cause and not a consequence.
 
-use crate::verdict::{Verdict, VerdictKind};
+use crate::finding::{RunFinding, Subjects};
+use crate::property::Property;
 
 /// A violation that one of the checks has found. It names the violated correctness property, such as `P4`, and the
 /// calls that are involved.
@@ -9,9 +10,9 @@ use crate::verdict::{Verdict, VerdictKind};
 pub(crate) struct PropertyViolation {
     /// Index of the history event that reveals the violation.
     pub(crate) event: usize,
-    pub(crate) property: &'static str,
+    pub(crate) property: Property,
     pub(crate) sentence: String,
-    pub(crate) calls: Vec<u64>,
+    pub(crate) subjects: Subjects,
 }
 
 /// The problems that the checks have found in a history so far. Only two problems are kept: the violation that occurs
@@ -19,8 +20,8 @@ pub(crate) struct PropertyViolation {
 /// verdict if there is no violation.
 #[derive(Debug, Default)]
 pub(crate) struct CheckFindings {
-    first_violation: Option<(usize, Verdict)>,
-    first_undecided: Option<(usize, Verdict)>,
+    first_violation: Option<(usize, RunFinding)>,
+    first_undecided: Option<(usize, RunFinding)>,
 }
 
 impl CheckFindings {
@@ -29,52 +30,40 @@ impl CheckFindings {
             event,
             property,
             sentence,
-            calls,
+            subjects,
         } = violation;
-        self.violation(event, property, &sentence, calls);
+        self.violation(event, property, &sentence, subjects);
     }
 
     /// Records a violation of `property`. `event` is the index of the history event that reveals it.
     pub(crate) fn violation(
         &mut self,
         event: usize,
-        property: &str,
+        property: Property,
         sentence: &str,
-        calls: Vec<u64>,
+        subjects: impl Into<Subjects>,
     ) {
         let sentence = format!("{sentence} [{property}]");
-        let verdict = Verdict::violation(property, sentence, calls);
-        keep_first(&mut self.first_violation, event, verdict);
+        let finding = RunFinding::violation(property, sentence).about(subjects);
+        keep_first(&mut self.first_violation, event, finding);
     }
 
     /// Records that the checker cannot decide whether the history is correct, because information is missing. `event`
     /// is the index of the history event that cannot be checked, and `sentence` explains why.
     pub(crate) fn undecided(&mut self, event: usize, sentence: String, calls: Vec<u64>) {
-        keep_first(&mut self.first_undecided, event, undecided(sentence, calls));
+        let finding = RunFinding::undecided(Property::History, sentence).about(calls);
+        keep_first(&mut self.first_undecided, event, finding);
     }
 
-    /// Returns the final verdict. If both a violation and a reason for `Undecided` were recorded, the violation is
-    /// reported.
-    pub(crate) fn verdict(self) -> Verdict {
-        self.first_violation
-            .or(self.first_undecided)
-            .map_or_else(Verdict::ok, |(_, verdict)| verdict)
-    }
-}
-
-/// Returns an `Undecided` verdict for a history that is incomplete or inconsistent.
-pub(crate) fn undecided(sentence: String, calls: Vec<u64>) -> Verdict {
-    Verdict {
-        kind: VerdictKind::Undecided,
-        property: Some("history".to_owned()),
-        sentence,
-        calls,
-        explanation: Vec::new(),
+    pub(crate) fn into_finding(self) -> RunFinding {
+        let kept = self.first_violation.into_iter().chain(self.first_undecided);
+        kept.map(|(_, finding)| finding)
+            .fold(RunFinding::default(), RunFinding::or)
     }
 }
 
-fn keep_first(kept: &mut Option<(usize, Verdict)>, event: usize, verdict: Verdict) {
+fn keep_first(kept: &mut Option<(usize, RunFinding)>, event: usize, finding: RunFinding) {
     if kept.as_ref().is_none_or(|(first, _)| event < *first) {
-        *kept = Some((event, verdict));
+        *kept = Some((event, finding));
     }
 }

@@ -7,6 +7,7 @@
 use super::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{RaftLogReplayState, TokenUse};
+use crate::property::Property;
 use crate::record::{IssuedJwt, Op};
 
 /// Tolerance for comparisons with a member's clock, in microseconds. A tolerance is needed for two reasons. A member
@@ -87,7 +88,7 @@ fn check_use(
     );
     Some(violation_at(
         detected_at,
-        "P17",
+        Property::P17,
         sentence,
         vec![call.number, signed.call],
     ))
@@ -111,8 +112,8 @@ fn check_issued_ttl(
     let least = earliest.saturating_add(ttl_us) - SECOND_US - ROUNDING_US;
     let most = latest.saturating_add(ttl_us).saturating_add(ROUNDING_US);
     let property = match signed.expires_us {
-        at if at < least => "P7",
-        at if at > most => "P17",
+        at if at < least => Property::P7,
+        at if at > most => Property::P17,
         _ => return None,
     };
     let valid_ms = signed.expires_us.saturating_sub(latest) / 1_000;
@@ -127,7 +128,7 @@ fn check_issued_ttl(
 
 fn violation_at(
     detected_at: HistoryEventNumberAndTime,
-    property: &'static str,
+    property: Property,
     sentence: String,
     calls: Vec<u64>,
 ) -> PropertyViolation {
@@ -135,6 +136,6 @@ fn violation_at(
         event: detected_at.event,
         property,
         sentence,
-        calls,
+        subjects: calls.into(),
     }
 }

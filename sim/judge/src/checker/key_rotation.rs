@@ -11,6 +11,7 @@ use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::TokenUse;
+use crate::property::Property;
 use crate::record::{HistoryEventKind, Op, Outcome};
 
 /// Whether the member that handled `call` may have been unable to verify the call's JWT. This is the case if, at some
@@ -75,14 +76,14 @@ fn check_use(
     let sent = evidence.token_presented_at(call);
     is_untrusted(evidence, (call.member, key), sent, decided).then(|| PropertyViolation {
         event: decided.event,
-        property: "P6",
+        property: Property::P6,
         sentence: format!(
             "{} was allowed at index {index}, but its JWT (from call {token}) was signed with key {key}, which was not \
              in the key files that n{} had loaded",
             describe::call(call),
             call.member
         ),
-        calls: vec![call.number, token],
+        subjects: vec![call.number, token].into(),
     })
 }
 
@@ -100,13 +101,13 @@ fn check_login(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<P
     let is_wrong = loads.iter().all(|load| load.signing != key);
     is_wrong.then(|| PropertyViolation {
         event: end.event,
-        property: "P7",
+        property: Property::P7,
         sentence: format!(
             "{} issued a JWT that was signed with key {key}, but n{} had loaded key {loaded} as its signing key",
             describe::call(call),
             call.member
         ),
-        calls: vec![call.number],
+        subjects: vec![call.number].into(),
     })
 }
 
@@ -139,13 +140,13 @@ fn check_late_data(
         && is_untrusted(evidence, (call.member, key), write.first_applied, end);
     is_late.then(|| PropertyViolation {
         event: end.event,
-        property: "P13",
+        property: Property::P13,
         sentence: format!(
             "{} received revision {revision}, which was written after n{} had removed key {key}, the key of its JWT (from call {token})",
             describe::call(call),
             call.member
         ),
-        calls: vec![call.number, token],
+        subjects: vec![call.number, token].into(),
     })
 }
 
@@ -179,13 +180,13 @@ fn check_watch_ends(
         ClusterInstabilityPeriods::of(evidence.history).first_stable_for(since_us, 2 * SLACK_US)?;
     (due_us <= end.at_us).then(|| PropertyViolation {
         event: end.event,
-        property: "P13",
+        property: Property::P13,
         sentence: format!(
             "{} was still open {} ms after n{} had removed key {key}, the key of its JWT (from call {token})",
             describe::call(call),
             end.at_us.saturating_sub(removed_us) / 1_000,
             call.member
         ),
-        calls: vec![call.number, token],
+        subjects: vec![call.number, token].into(),
     })
 }

@@ -12,6 +12,7 @@ use super::evidence::{
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::RaftLogReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
+use crate::property::Property;
 use crate::record::{History, HistoryEventKind, Op, Outcome, SimpleTokenSettings};
 use std::collections::BTreeMap;
 
@@ -203,7 +204,7 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         };
         self.violations.push(PropertyViolation {
             event: expiry.first_applied.event,
-            property: "P21",
+            property: Property::P21,
             sentence: format!(
                 "lease {id} expired at index {}, although the renewal {} had been sent {} ms before the expiry and \
                  the cluster was stable",
@@ -215,7 +216,7 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
                     .saturating_sub(renewal.invoked.at_us)
                     / 1000
             ),
-            calls: vec![renewal.number, lease.granted.number],
+            subjects: vec![renewal.number, lease.granted.number].into(),
         });
     }
 
@@ -254,12 +255,12 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         let granted = describe::call(lease.granted);
         self.violations.push(PropertyViolation {
             event: detected_at.event,
-            property: "P17",
+            property: Property::P17,
             sentence: format!(
                 "the lease of {granted} {problem}; its TTL is {} s",
                 lease.ttl
             ),
-            calls: vec![lease.granted.number],
+            subjects: vec![lease.granted.number].into(),
         });
     }
 }

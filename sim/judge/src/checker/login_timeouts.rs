@@ -6,6 +6,7 @@
 use super::evidence::describe;
 use super::findings::CheckFindings;
 use super::pass::RaftLogReplayState;
+use crate::property::Property;
 use crate::record::{Op, Outcome};
 
 /// Lower bound on a member's request timeout, in microseconds. The real timeout is several times as long, which leaves
@@ -38,7 +39,7 @@ pub(super) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings)
                 "{} timed out before its deadline, although {user}'s credentials changed only {changes} times meanwhile",
                 describe::call(call)
             );
-            findings.violation(end.event, "P17", &sentence, vec![call.number]);
+            findings.violation(end.event, Property::P17, &sentence, vec![call.number]);
         }
     }
 }

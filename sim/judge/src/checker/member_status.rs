@@ -4,6 +4,7 @@
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use crate::inconclusive_errors::LEARNER;
+use crate::property::Property;
 use crate::record::{HealthProbe, Op, Outcome};
 
 pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
@@ -23,7 +24,7 @@ pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
         };
         if let Some(problem) = problem {
             let sentence = format!("{} {problem}", describe::call(call));
-            findings.violation(end.event, "P4", &sentence, vec![call.number]);
+            findings.violation(end.event, Property::P4, &sentence, vec![call.number]);
         }
     }
 }

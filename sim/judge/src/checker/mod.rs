@@ -65,6 +65,8 @@ pub use staleness::RevokedAccessStats;
 pub(crate) use statistics::{CallCounts, count};
 pub(crate) use token_lifetimes::drift_bounds;
 
+use crate::finding::RunFinding;
+use crate::property::Property;
 use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};
 use audit_denials::MissingPermissions;
@@ -74,6 +76,7 @@ use observers::ElectionObserveRpcChecker;
 use queues::LockQueueChecker;
 use rejections::RejectedCallChecker;
 use running_backups::RunningBackupChecker;
+use std::collections::BTreeSet;
 use view_reads::ReadResponseChecker;
 use watches::WatchChecker;
 
@@ -92,13 +95,13 @@ impl<'h> ParsedHistory<'h> {
     pub(crate) fn parse(history: &'h History) -> Result<ParsedHistory<'h>, Verdict> {
         match ClientCallTable::read(history) {
             Ok(run) => Ok(ParsedHistory { history, run }),
-            Err(defect) => Err(findings::undecided(defect, Vec::new())),
+            Err(defect) => Err(RunFinding::undecided(Property::History, defect).verdict),
         }
     }
 
     /// Checks the clients' calls against the events that the members recorded, such as applied log entries. Returns the
     /// verdict, and measurements of how long a revoked permission or token remained usable.
-    pub(crate) fn check(&self) -> (Verdict, RevokedAccessStats) {
+    pub(crate) fn check(&self) -> (RunFinding, RevokedAccessStats) {
         let mut findings = CheckFindings::default();
         let evidence = IndexedHistory::gather(self.history, &self.run, &mut findings);
         let mut rejections = RejectedCallChecker::of(&evidence, &mut findings);
@@ -147,11 +150,18 @@ impl<'h> ParsedHistory<'h> {
         );
         let staleness = staleness::measure(&evidence, &view_reads.stale, &mut findings);
         serializable_reads::recheck(&evidence, view_reads.mismatches, &mut findings);
-        let mut verdict = findings.verdict();
-        if verdict.kind == VerdictKind::Violation {
-            let at = state_summary::around(&evidence, &verdict.calls);
-            verdict.explanation.extend(at);
+        let mut finding = findings.into_finding();
+        if let (VerdictKind::Violation, Some(subjects)) =
+            (finding.verdict.kind, &mut finding.subjects)
+        {
+            finding.verdict.explanation = state_summary::around(&evidence, &subjects.calls);
+            let users = subjects
+                .calls
+                .iter()
+                .map(|call| self.run.user_of(self.run.call(*call)));
+            let users = BTreeSet::from_iter(users.filter(|user| !user.is_empty()));
+            subjects.users = users.into_iter().map(str::to_owned).collect();
         }
-        (verdict, staleness)
+        (finding, staleness)
     }
 }

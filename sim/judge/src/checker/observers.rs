@@ -5,6 +5,7 @@ use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use super::pass::RaftLogReplayState;
 use crate::model::WatcherIdentity;
+use crate::property::Property;
 use crate::record::{Op, Outcome, ReturnedKeyValue};
 use crate::words;
 use std::collections::BTreeMap;
@@ -110,7 +111,7 @@ impl OpenElectionObserveCall {
         &self,
         call: &ClientCall<'_>,
         received: &[ReturnedKeyValue],
-    ) -> Option<(&'static str, String)> {
+    ) -> Option<(Property, String)> {
         let call = describe::call(call);
         let wrong = received
             .iter()
@@ -122,7 +123,7 @@ impl OpenElectionObserveCall {
                 .get(at)
                 .map_or_else(|| "no further leader".to_owned(), words::pair);
             return Some((
-                "P19",
+                Property::P19,
                 format!(
                     "{call} received {}, expected {expected}",
                     words::pair(received)
@@ -131,7 +132,7 @@ impl OpenElectionObserveCall {
         }
         let late = words::pair(received.get(self.permitted_len)?);
         Some((
-            "P13",
+            Property::P13,
             format!(
                 "{call} received {late}, although its user had already lost read permission for the election"
             ),

@@ -5,6 +5,8 @@ use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use super::jwt_expiry::{ROUNDING_US, may_be_expired};
+use crate::finding::Subjects;
+use crate::property::Property;
 use crate::record::{HistoryEventKind, IssuedJwt, Op};
 
 /// Error that ends a stream whose token has expired.
@@ -33,8 +35,8 @@ pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
         };
         if let Some(problem) = problem {
             let sentence = format!("{} {problem}", describe::call(call));
-            let calls = [call.number].into_iter().chain(call.token).collect();
-            findings.violation(end.event, "P29", &sentence, calls);
+            let calls = Subjects::from(vec![call.number]).with_calls(call.token);
+            findings.violation(end.event, Property::P29, &sentence, calls);
         }
     }
 }

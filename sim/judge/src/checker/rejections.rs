@@ -9,8 +9,10 @@ use super::ignored_tokens::may_ignore_token;
 use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
+use crate::finding::Subjects;
 use crate::inconclusive_errors::is_inconclusive;
 use crate::model::{Refusal, may_have_defect, why_unexplained};
+use crate::property::Property;
 use crate::record::{Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -58,7 +60,7 @@ impl RejectedCallChecker {
                     describe::call(call),
                     why_unexplained(call.op, message)
                 );
-                findings.violation(end.event, "P28", &sentence, vec![call.number]);
+                findings.violation(end.event, Property::P28, &sentence, vec![call.number]);
                 continue;
             }
             let Some(refusal) = Refusal::from_message(message) else {
@@ -83,7 +85,7 @@ impl RejectedCallChecker {
                     describe::call(call),
                     refusal.text()
                 );
-                findings.violation(end.event, "P18", &sentence, vec![call.number]);
+                findings.violation(end.event, Property::P18, &sentence, vec![call.number]);
                 continue;
             }
             let trusts_view = refusal != Refusal::InvalidToken;
@@ -224,7 +226,9 @@ fn describe_valid_token(
     pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     login: u64,
+    subjects: &mut Subjects,
 ) -> String {
+    subjects.related_calls.push(login);
     let valid = format!("the token from login call {login} was valid throughout the call");
     let Some((token, (end, _))) = pass.model.token(login).zip(call.returned) else {
         return valid;
@@ -238,6 +242,7 @@ fn describe_valid_token(
         return valid;
     }
     let (member, issued) = (call.member, token.index);
+    subjects.indexes.push(issued);
     format!(
         "{valid}: n{member} served the state at index {seen}, and the token was issued at index {issued}"
     )
@@ -257,6 +262,7 @@ fn report(
         _ => ViolationKind::Refused,
     };
     let text = describe::headline_with_call(pass.evidence.run, call, kind);
+    let mut subjects = Subjects::from(vec![call.number]);
     let (property, sentence) = match (call.op, refusal) {
         (Op::Login { user, password }, Refusal::AuthFailed)
             if pass.model.accounts().login_error(user, password).is_none() =>
@@ -264,33 +270,33 @@ fn report(
             let sentence = format!(
                 "{text} was refused, but `{password}` was {user}'s password throughout the call"
             );
-            ("P5", sentence)
+            (Property::P5, sentence)
         }
         (Op::Login { .. }, Refusal::NotEnabled) => (
-            "P5",
+            Property::P5,
             format!(
                 "{text} was refused as if auth were disabled, but auth was enabled throughout the call"
             ),
         ),
         (_, Refusal::InvalidToken) => {
             let token = match call.token {
-                Some(login) => describe_valid_token(pass, call, login),
+                Some(login) => describe_valid_token(pass, call, login, &mut subjects),
                 None => "no token was presented".to_owned(),
             };
             (
-                "P7",
+                Property::P7,
                 format!("{text} was refused with `invalid auth token`, but {token}"),
             )
         }
         (_, refusal) => {
             let property = match refusal {
-                Refusal::PermissionDenied | Refusal::UserEmpty => "P3",
+                Refusal::PermissionDenied | Refusal::UserEmpty => Property::P3,
                 Refusal::AuthFailed | Refusal::NoPasswordUser
                     if matches!(call.op, Op::Login { .. }) =>
                 {
-                    "P5"
+                    Property::P5
                 }
-                _ => "P1",
+                _ => Property::P1,
             };
             let why = refusal.text();
             (
@@ -301,5 +307,5 @@ fn report(
             )
         }
     };
-    findings.violation(end.event, property, &sentence, vec![call.number]);
+    findings.violation(end.event, property, &sentence, subjects);
 }

@@ -7,6 +7,7 @@ use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use super::pass::RaftLogReplayState;
 use crate::model::{Refusal, WatcherIdentity};
+use crate::property::Property;
 use crate::record::{HistoryEventKind, Op, Outcome};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -93,7 +94,7 @@ impl RunningBackupChecker {
                 && let Some(problem) = backup.problem(pass.evidence, call, outcome, end.at_us)
             {
                 let sentence = format!("{} {problem}", describe::call(call));
-                findings.violation(end.event, "P16", &sentence, vec![call.number]);
+                findings.violation(end.event, Property::P16, &sentence, vec![call.number]);
             }
         }
     }

@@ -6,6 +6,7 @@
 use super::evidence::{IndexedHistory, describe, log_position};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::view_reads::ReadAfterRevocation;
+use crate::property::Property;
 use crate::record::{Event, HistoryEventKind};
 
 /// Maximum time for which a lagging member may keep serving reads with access that has been revoked, in microseconds.
@@ -80,9 +81,9 @@ pub(super) fn measure(
             );
             let violation = PropertyViolation {
                 event: end.event,
-                property: "P17",
+                property: Property::P17,
                 sentence,
-                calls: vec![call.number],
+                subjects: vec![call.number].into(),
             };
             findings.record(violation);
         }

@@ -12,6 +12,7 @@ use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{RaftLogReplayState, TokenUse};
 use super::token_traffic;
 use crate::model::{IssuedToken, TokenInvalidationCause};
+use crate::property::Property;
 use crate::record::{HistoryEventKind, RefreshedOrExpiredToken, SimpleTokenSettings};
 use std::collections::BTreeMap;
 
@@ -112,9 +113,9 @@ fn expired_too_soon_after(
     );
     Some(PropertyViolation {
         event: entry.first_applied.event,
-        property: "P7",
+        property: Property::P7,
         sentence,
-        calls: vec![login],
+        subjects: vec![login].into(),
     })
 }
 
@@ -210,7 +211,7 @@ impl TokenTimeline {
                 ..end
             })
         );
-        Some(violation_at(end, "P7", sentence, call, login))
+        Some(violation_at(end, Property::P7, sentence, call, login))
     }
 
     /// Returns a violation if the call used a simple token, and that token expired less than one TTL later. The check
@@ -243,7 +244,7 @@ impl TokenTimeline {
             describe::call(call),
             least_us / 1000
         );
-        Some(violation_at(expired, "P7", sentence, call, login))
+        Some(violation_at(expired, Property::P7, sentence, call, login))
     }
 
     /// Returns a violation if the call was accepted with a token that should have expired.
@@ -291,13 +292,19 @@ impl TokenTimeline {
             unused_us / 1000,
             self.limits.max_idle_us / 1000
         );
-        Some(violation_at(detected_at, "P17", sentence, call, login))
+        Some(violation_at(
+            detected_at,
+            Property::P17,
+            sentence,
+            call,
+            login,
+        ))
     }
 }
 
 fn violation_at(
     detected_at: HistoryEventNumberAndTime,
-    property: &'static str,
+    property: Property,
     sentence: String,
     call: &ClientCall<'_>,
     login: u64,
@@ -306,7 +313,7 @@ fn violation_at(
         event: detected_at.event,
         property,
         sentence,
-        calls: vec![call.number, login],
+        subjects: vec![call.number, login].into(),
     }
 }
 

@@ -5,6 +5,8 @@ use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, describe};
 use super::findings::CheckFindings;
 use super::pass::RaftLogReplayState;
+use crate::finding::Subjects;
+use crate::property::Property;
 use crate::record::{HistoryEventKind, Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -29,7 +31,12 @@ fn check_no_empty_entry(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindi
         let (kind, index) = (entry.applied.kind.as_str(), entry.applied.index);
         if matches!(kind, "token-refresh" | "token-expire") && entry.applied.tokens.is_empty() {
             let sentence = format!("the `{kind}` entry at index {index} names no token");
-            findings.violation(entry.first_applied.event, "P17", &sentence, Vec::new());
+            findings.violation(
+                entry.first_applied.event,
+                Property::P17,
+                &sentence,
+                Subjects::at(&[], Some(index)),
+            );
             return;
         }
     }
@@ -87,7 +94,7 @@ fn check_refresh_rate(
                 members.len()
             );
             let event = events.partition_point(|event| event.at_us < last_us);
-            findings.violation(event, "P17", &sentence, vec![login]);
+            findings.violation(event, Property::P17, &sentence, vec![login]);
             break;
         }
     }
@@ -137,6 +144,11 @@ fn check_forgery_is_answered(
             describe::call(call),
             end.at_us.saturating_sub(call.invoked.at_us) / 1000
         );
-        findings.violation(end.event, "P17", &sentence, vec![call.number, login]);
+        findings.violation(
+            end.event,
+            Property::P17,
+            &sentence,
+            vec![call.number, login],
+        );
     }
 }

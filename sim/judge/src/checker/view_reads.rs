@@ -11,6 +11,7 @@ use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{RaftLogReplayState, TokenUse};
 use super::range_streams::EndedRangeStream;
 use crate::model::Refusal;
+use crate::property::Property;
 use crate::record::Outcome;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -128,9 +129,9 @@ impl ReadResponseChecker {
             );
             let violation = PropertyViolation {
                 event: end.event,
-                property: "P4",
+                property: Property::P4,
                 sentence,
-                calls: vec![*number],
+                subjects: vec![*number].into(),
             };
             if index < floor && self.served.binary_search(&(index, *number)).is_ok() {
                 self.mismatches.insert(*number, violation);

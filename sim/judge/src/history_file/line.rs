@@ -3,6 +3,7 @@
 //! The fields of all event kinds are read directly into one struct. Finding the kind first and the fields afterwards
 //! would buffer each line again and lose the column numbers.
 
+use crate::finding::RunFinding;
 use crate::record::{
     Annotation, CommittedEntry, EntryAppliedEvent, Event, Failure, HistoryEventKind, IssuedJwt,
     LeaseExpiryDetails, Op, Outcome, RaftMessageGroup, RefreshedOrExpiredToken,
@@ -42,6 +43,7 @@ enum EventKind {
     WatchStream,
     Committed,
     Reached,
+    Found,
     Over,
 }
 
@@ -94,6 +96,7 @@ pub(super) struct EventLine {
     entry: Option<Box<CommittedEntry>>,
     snapshot: Option<bool>,
     responses: Option<Box<[WatchResponse]>>,
+    finding: Option<Box<RunFinding>>,
 }
 
 /// Moves the value out of `field` and returns it. If `field` is `None`, returns an error message which says that the
@@ -194,6 +197,9 @@ impl EventLine {
                 entry: take_required("entry", &mut self.entry)?,
             },
             EventKind::Reached => self.take_reached()?,
+            EventKind::Found => HistoryEventKind::Found {
+                finding: take_required("finding", &mut self.finding)?,
+            },
             EventKind::Over => HistoryEventKind::Over {
                 failure: self.failure.take(),
             },
@@ -365,6 +371,7 @@ impl EventLine {
             ("annotations", self.annotations.is_some()),
             ("lines", self.lines.is_some()),
             ("failure", self.failure.is_some()),
+            ("finding", self.finding.is_some()),
         ];
         fields
             .into_iter()

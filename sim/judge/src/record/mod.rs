@@ -44,6 +44,7 @@ pub use watch_stream::{WatchEventMetadata, WatchResponse};
 
 pub use crate::deprecated::record_aliases::*;
 
+use crate::finding::RunFinding;
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use serde::{Deserialize, Serialize};
@@ -225,6 +226,32 @@ impl History {
         Event {
             at_us: self.events.last().map_or(0, |event| event.at_us),
             what: HistoryEventKind::Over { failure },
+        }
+    }
+
+    /// Ends the history with the result of the checks that need more than its events.
+    pub fn finish(&mut self, finding: RunFinding) {
+        let failure = Some(Box::new(finding)).filter(|finding| !finding.is_ok());
+        let over = self.ending(failure.as_ref().map(|failure| &failure.verdict));
+        let found = failure.map(|finding| Event {
+            at_us: over.at_us,
+            what: HistoryEventKind::Found { finding },
+        });
+        self.events.extend(found.into_iter().chain([over]));
+    }
+
+    /// Returns the finding with which the history ends.
+    pub(crate) fn recorded_finding(&self) -> RunFinding {
+        let Some(Err(failure)) = self.end() else {
+            return RunFinding::default();
+        };
+        match self.events.iter().nth_back(1).map(|event| &event.what) {
+            Some(HistoryEventKind::Found { finding })
+                if Failure::from(&finding.verdict) == *failure =>
+            {
+                RunFinding::clone(finding)
+            }
+            _ => Verdict::from(failure).into(),
         }
     }
 
@@ -468,6 +495,11 @@ pub enum HistoryEventKind {
         /// Whether the member skipped entries by installing a snapshot from the leader.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         snapshot: bool,
+    },
+    /// The failure of the `Over` event that follows, with its subjects and its explanation.
+    Found {
+        /// The complete finding.
+        finding: Box<RunFinding>,
     },
     /// The run ended. This is the last event. It is missing if the history is truncated, or if the program that wrote
     /// the history does not record this event.

@@ -1,8 +1,7 @@
 //! Formats a verdict as text: a headline, then one line each for the property, the expected behaviour, the observed
 //! behaviour and every call involved. The terminal and the HTML report share this layout.
 
-mod properties;
-
+use crate::property::Property;
 use crate::record::{History, HistoryEventKind, Op, Outcome};
 use crate::verdict::{Verdict, VerdictKind};
 use crate::words::{describe_op, seconds};
@@ -33,14 +32,14 @@ impl VerdictSummary {
     /// calls.
     pub fn new(verdict: &Verdict, history: &History) -> VerdictSummary {
         let has_failed = matches!(verdict.kind, VerdictKind::Violation | VerdictKind::Stuck);
-        let property = verdict.property.as_deref().and_then(properties::property);
-        let Some(property) = property.filter(|_| has_failed) else {
+        let property = verdict.property.as_deref().and_then(Property::from_id);
+        let property = property.and_then(|it| Some((it.id(), it.description()?)));
+        let Some((id, property)) = property.filter(|_| has_failed) else {
             return VerdictSummary {
                 headline: verdict.to_string(),
                 details: Vec::new(),
             };
         };
-        let id = property.id;
         let sentence = verdict.sentence.strip_suffix(&format!(" [{id}]"));
         let mut sentence = sentence.unwrap_or(&verdict.sentence).to_owned();
         let mut involved: BTreeSet<u64> = verdict.calls.iter().copied().collect();

@@ -14,8 +14,10 @@ use super::evidence::{ClientCall, HistoryEventNumberAndTime, describe};
 use super::findings::PropertyViolation;
 use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
+use crate::finding::Subjects;
 use crate::model::Refusal;
 use crate::operations::touches_keys;
+use crate::property::Property;
 use crate::record::{Op, Outcome};
 use reasons::ViolationReason;
 
@@ -47,8 +49,13 @@ pub(crate) fn wrong_decision(
         reported,
     } = decision;
     let (property, (reason, calls)) = match (reported, expected) {
-        (Err(Refusal::OldRevision), _) => ("P18", reasons::revision_not_stale(pass, call, index)),
-        (Ok(()), Err(Refusal::InvalidToken)) => ("P6", reasons::invalid_token(pass, call, index)),
+        (Err(Refusal::OldRevision), _) => (
+            Property::P18,
+            reasons::revision_not_stale(pass, call, index),
+        ),
+        (Ok(()), Err(Refusal::InvalidToken)) => {
+            (Property::P6, reasons::invalid_token(pass, call, index))
+        }
         (Ok(()), Err(Refusal::PermissionDenied | Refusal::UserEmpty)) => {
             wrongly_allowed(pass, call, decision)
         }
@@ -60,7 +67,7 @@ pub(crate) fn wrong_decision(
                 ),
                 None => ("no token was presented".to_owned(), Vec::new()),
             };
-            ("P7", reason)
+            (Property::P7, reason)
         }
         (Err(refusal @ (Refusal::PermissionDenied | Refusal::UserEmpty)), Ok(())) => {
             wrongly_refused(pass, call, index, refusal)
@@ -90,7 +97,7 @@ pub(crate) fn wrong_decision(
         event: detected_at.event,
         property,
         sentence,
-        calls: std::iter::once(call.number).chain(calls).collect(),
+        subjects: Subjects::default().with_calls(std::iter::once(call.number).chain(calls)),
     }
 }
 
@@ -113,20 +120,23 @@ pub(crate) fn outdated_read(
     let user = pass.evidence.run.user_of(call);
     let (property, (reason, calls)) = match expected {
         Some(Err(Refusal::InvalidToken)) if allowed => {
-            ("P6", reasons::invalid_token(pass, call, low))
+            (Property::P6, reasons::invalid_token(pass, call, low))
         }
         Some(Err(Refusal::PermissionDenied | Refusal::UserEmpty)) if allowed => {
             let revocation = pass.last_permission_change(call, low);
-            ("P2", reasons::no_permission(pass, user, revocation))
+            (Property::P2, reasons::no_permission(pass, user, revocation))
         }
         Some(Ok(())) if denied => {
             let last_grant = pass.last_permission_change(call, low);
-            ("P3", reasons::has_permission(pass, user, last_grant))
+            (
+                Property::P3,
+                reasons::has_permission(pass, user, last_grant),
+            )
         }
         _ => {
             let unseen = describe::call_with_outcome(pass.evidence.run.call(late.unseen));
             let reason = format!("{unseen} had already completed at index {low}");
-            ("LIN", (reason, vec![late.unseen]))
+            (Property::Lin, (reason, vec![late.unseen]))
         }
     };
     let was = if allowed { "answered" } else { "refused" };
@@ -139,7 +149,7 @@ pub(crate) fn outdated_read(
         event: end.event,
         property,
         sentence,
-        calls: std::iter::once(call.number).chain(calls).collect(),
+        subjects: Subjects::default().with_calls(std::iter::once(call.number).chain(calls)),
     })
 }
 
@@ -149,7 +159,7 @@ fn wrongly_allowed(
     pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     decision: ExpectedAndActualDecision,
-) -> (&'static str, ViolationReason) {
+) -> (Property, ViolationReason) {
     let ExpectedAndActualDecision {
         index, from_view, ..
     } = decision;
@@ -159,7 +169,7 @@ fn wrongly_allowed(
     let op = &*pass.model.keys().with_leased_keys(call.op);
     if let Some(loss) = name_reuse::inherited_role(pass, user, op, index) {
         let reason = reasons::role_lost_by_deletion(pass, user, loss.deleted, loss.recreated);
-        return ("P15", reason);
+        return (Property::P15, reason);
     }
     let revocation = pass.last_permission_change(call, index);
     // If the change that removed a user's access was AuthEnable, then the user never had a grant for this access.
@@ -172,7 +182,7 @@ fn wrongly_allowed(
         let grants = reasons::describe_grants(pass, user);
         let text = format!("{user} may only {grants}, which does not cover the range");
         return (
-            "P14",
+            Property::P14,
             (text, revocation.map(|t| t.call).into_iter().collect()),
         );
     }
@@ -180,12 +190,12 @@ fn wrongly_allowed(
     let lacking = required_access::lacking(accounts, user, op);
     let discloses = lacking.iter().any(|need| !need.to_write);
     let property = match (call.is_serializable(), was_granted && is_before) {
-        (true, _) if call.op.is_watch() => "P13",
-        (true, _) => "P4",
-        (false, true) => "P2",
-        (false, false) if is_admin(call.op) && !was_granted && is_before => "P16",
-        (false, false) if discloses || (from_view && is_admin(call.op)) => "P12",
-        (false, false) => "P1",
+        (true, _) if call.op.is_watch() => Property::P13,
+        (true, _) => Property::P4,
+        (false, true) => Property::P2,
+        (false, false) if is_admin(call.op) && !was_granted && is_before => Property::P16,
+        (false, false) if discloses || (from_view && is_admin(call.op)) => Property::P12,
+        (false, false) => Property::P1,
     };
     (property, reasons::no_permission(pass, user, revocation))
 }
@@ -197,7 +207,7 @@ fn wrongly_refused(
     call: &ClientCall<'_>,
     index: u64,
     refusal: Refusal,
-) -> (&'static str, ViolationReason) {
+) -> (Property, ViolationReason) {
     let low = pass.evidence.bounds.of_call(call.number).low;
     let user = pass.evidence.run.user_of(call);
     let last_grant = pass.last_permission_change(call, index);
@@ -212,15 +222,15 @@ fn wrongly_refused(
         let grants = reasons::describe_grants(pass, user);
         let text = format!("{user} may {grants}, which covers the range");
         return (
-            "P14",
+            Property::P14,
             (text, last_grant.map(|g| g.call).into_iter().collect()),
         );
     }
     let property = match (call.is_serializable(), visible) {
-        (true, _) => "P4",
-        (false, true) => "P3",
-        (false, false) if is_admin(call.op) && last_grant.is_none() => "P16",
-        (false, false) => "P1",
+        (true, _) => Property::P4,
+        (false, true) => Property::P3,
+        (false, false) if is_admin(call.op) && last_grant.is_none() => Property::P16,
+        (false, false) => Property::P1,
     };
     (property, reasons::has_permission(pass, user, last_grant))
 }
@@ -232,7 +242,7 @@ fn other_wrong_decision(
     pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     decision: ExpectedAndActualDecision,
-) -> (&'static str, ViolationReason) {
+) -> (Property, ViolationReason) {
     let ExpectedAndActualDecision {
         index,
         expected,
@@ -245,7 +255,7 @@ fn other_wrong_decision(
         && let Some(loss) = name_reuse::lost_role(pass, user, role, index)
     {
         return (
-            "P15",
+            Property::P15,
             reasons::role_lost_by_deletion(pass, user, loss.deleted, loss.recreated),
         );
     }
@@ -261,9 +271,13 @@ fn other_wrong_decision(
     if protects && affects_root(call.op) {
         let text =
             format!("{should}: while auth is enabled, user root must exist and have role root");
-        return ("P16", (text, Vec::new()));
+        return (Property::P16, (text, Vec::new()));
     }
-    let property = if call.is_serializable() { "P4" } else { "P1" };
+    let property = if call.is_serializable() {
+        Property::P4
+    } else {
+        Property::P1
+    };
     (property, (should, Vec::new()))
 }
 

@@ -5,10 +5,13 @@ use crate::checker::evidence::describe::ViolationKind;
 use crate::checker::evidence::{ClientCall, describe};
 use crate::checker::findings::PropertyViolation;
 use crate::checker::pass::RaftLogReplayState;
+use crate::finding::Subjects;
 use crate::model::Refusal;
+use crate::property::Property;
 use crate::record::{Op, Outcome, Reply};
 use crate::reply_comparison::replies_match;
 use crate::words;
+use std::collections::BTreeSet;
 
 /// Returns a violation if the call's response differs from `expected`. An unknown outcome matches anything.
 pub(crate) fn compare(
@@ -19,26 +22,28 @@ pub(crate) fn compare(
 ) -> Option<PropertyViolation> {
     let (end, outcome) = call.known_outcome()?;
     let local = call.is_serializable();
+    let mut subjects = Subjects::from(vec![call.number]);
     let (property, problem) = match (outcome, expected) {
         (Outcome::Ok(actual), Ok(model_reply)) if replies_match(call.op, actual, model_reply) => {
             return None;
         }
         (Outcome::Ok(actual), Ok(model_reply)) => {
+            subjects.keys = disputed_keys(actual, model_reply);
             let problem = format!(
                 "returned {}, but at index {index} the model returns {}",
                 words::reply(actual),
                 words::reply(model_reply)
             );
             match (local, shows_lost_role(pass, call.op, actual, index)) {
-                (_, true) => ("P15", problem),
-                (true, false) => ("P4", problem),
-                (false, false) => ("LIN", problem),
+                (_, true) => (Property::P15, problem),
+                (true, false) => (Property::P4, problem),
+                (false, false) => (Property::Lin, problem),
             }
         }
         (Outcome::Ok(_), Err(refusal)) => {
             let why = refusal.text();
             (
-                "P1",
+                Property::P1,
                 format!("returned success, but was refused at index {index} (`{why}`)"),
             )
         }
@@ -50,7 +55,7 @@ pub(crate) fn compare(
         (Outcome::Refused { message, .. }, Ok(_)) => {
             let why = message.escape_debug();
             (
-                "P1",
+                Property::P1,
                 format!("was refused (`{why}`), but took effect at index {index}"),
             )
         }
@@ -60,7 +65,7 @@ pub(crate) fn compare(
             }
             let (actual, why) = (message.escape_debug(), refusal.text());
             (
-                "P1",
+                Property::P1,
                 format!(
                     "was refused at index {index} with `{why}`, but returned `{actual}` to the client"
                 ),
@@ -76,7 +81,7 @@ pub(crate) fn compare(
         event: end.event,
         property,
         sentence,
-        calls: vec![call.number],
+        subjects,
     })
 }
 
@@ -104,4 +109,26 @@ pub(crate) fn matches_expected(call: &ClientCall<'_>, expected: &Result<Reply, R
         (Some(_), _) => false,
         (None, _) => true,
     }
+}
+
+/// Returns the keys in which two responses differ, or all their keys if the difference is elsewhere.
+fn disputed_keys(actual: &Reply, expected: &Reply) -> Vec<String> {
+    fn versions(reply: &Reply) -> BTreeSet<(&str, &str, i64)> {
+        let pairs = reply
+            .kvs
+            .iter()
+            .map(|kv| (&*kv.key, &*kv.value, kv.mod_revision));
+        let names = reply.names.iter().map(|name| (&**name, "", 0));
+        let nested = reply.responses.iter().flat_map(versions);
+        pairs.chain(names).chain(nested).collect()
+    }
+    let (actual, expected) = (versions(actual), versions(expected));
+    let disputed = if actual == expected {
+        actual
+    } else {
+        &actual ^ &expected
+    };
+    let mut keys = Vec::from_iter(disputed.into_iter().map(|(key, ..)| key.to_owned()));
+    keys.dedup();
+    keys
 }

@@ -6,6 +6,7 @@ use super::log::AgreedLog;
 use super::run::{ClientCall, ClientCallTable};
 use crate::checker::findings::CheckFindings;
 use crate::dense_map::DenseMap;
+use crate::property::Property;
 use crate::record::{History, HistoryEventKind, Op, Outcome};
 use std::collections::BTreeMap;
 
@@ -172,7 +173,7 @@ impl LogIndexBoundsByCall {
             position.index,
             seen.index,
         );
-        findings.violation(event, "LIN", &sentence, vec![call.number, unseen]);
+        findings.violation(event, Property::Lin, &sentence, vec![call.number, unseen]);
     }
 }
 

@@ -6,6 +6,7 @@ use super::log::AgreedLog;
 use super::run::{ClientCall, ClientCallTable};
 use crate::checker::findings::CheckFindings;
 use crate::operations::is_read;
+use crate::property::Property;
 use crate::record::Op;
 
 /// Maximum number of times that a member may evaluate one call against its current state. A higher count indicates an
@@ -28,7 +29,12 @@ pub(crate) fn check(run: &ClientCallTable<'_>, log: &AgreedLog<'_>, findings: &m
                 call.member
             );
             let detected_at = call.returned.map_or(call.invoked, |(end, _)| end);
-            findings.violation(detected_at.event, "P17", &sentence, vec![call.number]);
+            findings.violation(
+                detected_at.event,
+                Property::P17,
+                &sentence,
+                vec![call.number],
+            );
         } else if call.is_ok() {
             check_call(call, log, findings);
         }
@@ -47,7 +53,7 @@ fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut CheckFi
                 describe::call(call),
                 describe::time(end)
             );
-            findings.violation(end.event, "LIN", &sentence, calls);
+            findings.violation(end.event, Property::Lin, &sentence, calls);
         }
         Some(_) => {} // The replay checks the response.
         None if is_read(call.op) && call.served.is_some() => {}
@@ -62,7 +68,7 @@ fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut CheckFi
                 describe::call(call),
                 describe::time(end)
             );
-            findings.violation(end.event, "P11", &sentence, calls);
+            findings.violation(end.event, Property::P11, &sentence, calls);
         }
         None => {
             let sentence = format!(

@@ -7,6 +7,8 @@ use super::describe;
 use super::run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
 use crate::checker::findings::CheckFindings;
 use crate::dense_map::DenseMap;
+use crate::finding::Subjects;
+use crate::property::Property;
 use crate::record::{
     EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_KIND, History, HistoryEventKind, Op,
     SnapshotInstalledEvent,
@@ -156,13 +158,13 @@ impl<'h> AgreedLog<'h> {
             if let Some(difference) = difference(first.applied, applied) {
                 let (one, other) = (first.applied.member, applied.member);
                 let index = applied.index;
-                let calls = first.call.into_iter().collect();
+                let subjects = Subjects::at(&[other, one], Some(index)).with_calls(first.call);
                 let of = first.call.map_or_else(String::new, |call| {
                     format!(", {}", describe::call(run.call(call)))
                 });
                 let sentence =
                     format!("n{one} and n{other} differ at index {index}{of}: {difference}");
-                findings.violation(position.event, "P9", &sentence, calls);
+                findings.violation(position.event, Property::P9, &sentence, subjects);
                 self.end = self.end.min(index.saturating_sub(1));
             }
             return;
@@ -273,7 +275,12 @@ impl<'h> AgreedLog<'h> {
                     first.applied.index,
                     second.applied.index
                 );
-                findings.violation(second.first_applied.event, "P11", &sentence, vec![*call]);
+                findings.violation(
+                    second.first_applied.event,
+                    Property::P11,
+                    &sentence,
+                    vec![*call],
+                );
             }
         }
     }
@@ -314,7 +321,12 @@ impl ApplyOrderChecker {
         } else {
             format!("n{member} applied index {index} again after index {last}, without a restart")
         };
-        findings.violation(position.event, "P11", &sentence, Vec::new());
+        findings.violation(
+            position.event,
+            Property::P11,
+            &sentence,
+            Subjects::at(&[*member], Some(*index)),
+        );
     }
 
     /// Records that a member installed a raft snapshot. The snapshot may make the member skip log entries. Reports a
@@ -331,7 +343,12 @@ impl ApplyOrderChecker {
             let sentence = format!(
                 "n{member} installed a snapshot of index {index}, although it had already applied index {last}"
             );
-            findings.violation(position.event, "P11", &sentence, Vec::new());
+            findings.violation(
+                position.event,
+                Property::P11,
+                &sentence,
+                Subjects::at(&[*member], Some(*index)),
+            );
         }
     }
 
@@ -348,7 +365,7 @@ impl ApplyOrderChecker {
             let sentence = format!(
                 "n{member} answered call {call} from the state at index {index}, but had applied only up to index {applied}"
             );
-            findings.violation(position.event, "P4", &sentence, vec![call]);
+            findings.violation(position.event, Property::P4, &sentence, vec![call]);
         }
     }
 }

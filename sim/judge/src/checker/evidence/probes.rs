@@ -3,6 +3,8 @@
 
 use super::log::AgreedLog;
 use crate::checker::findings::CheckFindings;
+use crate::finding::Subjects;
+use crate::property::Property;
 use crate::record::{Event, History, HistoryEventKind};
 use std::collections::BTreeMap;
 
@@ -52,7 +54,12 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Check
             let one = other.member;
             let sentence =
                 format!("n{one} and n{member} are both at index {index}, but their {what} differ");
-            findings.violation(event, "P9", &sentence, Vec::new());
+            findings.violation(
+                event,
+                Property::P9,
+                &sentence,
+                Subjects::at(&[member, one], Some(index)),
+            );
         }
         if let Some(entry) = log.entry(index)
             && entry.applied.digest != digest
@@ -62,7 +69,12 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Check
                 "n{member}'s running hash of applied entries at index {index} differs from the hash that n{one} \
                  had at the same index"
             );
-            findings.violation(event, "P9", &sentence, Vec::new());
+            findings.violation(
+                event,
+                Property::P9,
+                &sentence,
+                Subjects::at(&[member, one], Some(index)),
+            );
         }
     }
 }

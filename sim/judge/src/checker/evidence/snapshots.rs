@@ -4,6 +4,8 @@
 
 use super::log::AgreedLog;
 use crate::checker::findings::CheckFindings;
+use crate::finding::Subjects;
+use crate::property::Property;
 use crate::record::{EntryAppliedEvent, Event, History, HistoryEventKind, SnapshotInstalledEvent};
 
 /// Checks that every snapshot which a member installed matches the state at the snapshot's log index.
@@ -24,7 +26,12 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Check
                 let sentence = format!(
                     "n{member}'s derived data at index {index} differs from what a restart would rebuild from its store"
                 );
-                findings.violation(event, "P10", &sentence, Vec::new());
+                findings.violation(
+                    event,
+                    Property::P10,
+                    &sentence,
+                    Subjects::at(&[*member], Some(*index)),
+                );
             }
             _ => {}
         }
@@ -51,7 +58,12 @@ fn check_installed(
             "n{member} installed a snapshot of index {index} whose {name} is {other}, but the value was {one} when \
              n{first} applied that index"
         );
-        findings.violation(event, "P9", &sentence, Vec::new());
+        findings.violation(
+            event,
+            Property::P9,
+            &sentence,
+            Subjects::at(&[*member, first], Some(*index)),
+        );
     }
 }
 

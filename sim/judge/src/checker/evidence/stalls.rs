@@ -6,6 +6,8 @@ use super::describe;
 use super::log::AgreedLog;
 use super::run::{ClientCallTable, HistoryEventNumberAndTime};
 use crate::checker::findings::CheckFindings;
+use crate::finding::Subjects;
+use crate::property::Property;
 use crate::record::{Event, History, HistoryEventKind, Op};
 use crate::words::seconds;
 use std::collections::BTreeSet;
@@ -57,7 +59,12 @@ pub(super) fn check(
             describe::time(last),
             applied_indices.max_before(detected_at.event)
         );
-        findings.violation(detected_at.event, "P17", &sentence, Vec::new());
+        findings.violation(
+            detected_at.event,
+            Property::P17,
+            &sentence,
+            Subjects::at(&[*member], Some(index)),
+        );
     }
 }
 

@@ -13,6 +13,7 @@ use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::{Keyspace, Refusal};
+use crate::property::Property;
 use crate::record::{HistoryEventKind, Op, Outcome, ReturnedKeyValue, place_key};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -165,7 +166,7 @@ impl LockQueueChecker {
                 "{} was {answered}",
                 describe::headline_with_call(pass.evidence.run, call, ViolationKind::WrongResponse)
             );
-            findings.violation(end.event, "P19", &sentence, vec![*number]);
+            findings.violation(end.event, Property::P19, &sentence, vec![*number]);
         }
         for number in self
             .expired
@@ -178,7 +179,7 @@ impl LockQueueChecker {
                     "{} was answered \"{SESSION_EXPIRED}\", but its key is still in the queue",
                     describe::call(call)
                 );
-                findings.violation(end.event, "P19", &sentence, vec![*number]);
+                findings.violation(end.event, Property::P19, &sentence, vec![*number]);
             }
         }
         self.check_unanswered(pass, indices.clone(), findings);
@@ -209,7 +210,7 @@ impl LockQueueChecker {
                     describe::time(end),
                     crate::words::seconds(SLACK_US)
                 );
-                findings.violation(end.event, "P19", &sentence, vec![*number]);
+                findings.violation(end.event, Property::P19, &sentence, vec![*number]);
             }
         }
     }
@@ -234,7 +235,7 @@ impl LockQueueChecker {
                     describe::time(end),
                     crate::words::seconds(SLACK_US)
                 );
-                findings.violation(end.event, "P19", &sentence, vec![*number]);
+                findings.violation(end.event, Property::P19, &sentence, vec![*number]);
             }
         }
     }

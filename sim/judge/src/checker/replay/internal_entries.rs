@@ -6,7 +6,9 @@ use crate::checker::evidence::{AgreedLogEntry, INTERNAL_KINDS};
 use crate::checker::findings::CheckFindings;
 use crate::checker::pass::RaftLogReplayState;
 use crate::checker::token_lifetimes;
+use crate::finding::Subjects;
 use crate::model::Refusal;
+use crate::property::Property;
 use crate::record::{FORCE_NEW_CLUSTER_KIND, Op};
 
 /// Replays an internal log entry, which is an entry that no client proposed, such as a token expiry. The function
@@ -82,7 +84,12 @@ fn compact(
             words(reported),
             words(expected)
         );
-        findings.violation(entry.first_applied.event, "P1", &sentence, Vec::new());
+        findings.violation(
+            entry.first_applied.event,
+            Property::P1,
+            &sentence,
+            Subjects::at(&[], Some(index)),
+        );
         return Err(ModelDivergence);
     }
     if expected.is_ok() {

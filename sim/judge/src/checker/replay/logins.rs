@@ -9,11 +9,12 @@ use crate::checker::evidence::{AgreedLogEntry, CallLogIndexBounds, ClientCall, d
 use crate::checker::findings::CheckFindings;
 use crate::checker::pass::RaftLogReplayState;
 use crate::model::Refusal;
+use crate::property::Property;
 use crate::record::Outcome;
 
 /// A violation that the checker found in a login call. The first value is the id of the violated property, such as
 /// `P5`. The second value describes the violation.
-type LoginViolation = (&'static str, String);
+type LoginViolation = (Property, String);
 
 /// Checks the log entry of a login and applies it to the model.
 pub(super) fn apply_login(
@@ -29,14 +30,14 @@ pub(super) fn apply_login(
     let decision = entry.applied.decision.as_str();
     let enabled = pass.model.accounts().is_enabled();
     let violation = match decision {
-        "ok" if !enabled => Some(("P5", "issued a token while auth was disabled".to_owned())),
+        "ok" if !enabled => Some((Property::P5, "issued a token while auth was disabled".to_owned())),
         "ok" if pass.evidence.history.header.signed.is_some() => {
             check_jwt_login(pass, call, index, window, (user, password))
         }
         "ok" if !pass.model.can_issue_token(user) => {
             let most = pass.evidence.token_rules().total_max;
             Some((
-                "P1",
+                Property::P1,
                 format!("issued a token, although the limit of {most} tokens was reached"),
             ))
         }
@@ -49,16 +50,16 @@ pub(super) fn apply_login(
         _ => match Refusal::from_message(decision) {
             Some(Refusal::NotEnabled) if !enabled => None,
             Some(Refusal::NotEnabled) => Some((
-                "P5",
+                Property::P5,
                 "was refused as if auth were disabled, but auth was enabled".to_owned(),
             )),
             Some(Refusal::TooManyTokens) if !pass.model.can_issue_token(user) => None,
             Some(Refusal::TooManyTokens) => Some((
-                "P1",
+                Property::P1,
                 "was refused for too many tokens, although the limit was not reached or does not apply".to_owned(),
             )),
             Some(Refusal::AuthFailed) if !enabled => Some((
-                "P1",
+                Property::P1,
                 "was refused for its credentials, but auth was disabled".to_owned(),
             )),
             Some(Refusal::AuthFailed) => {
@@ -69,7 +70,7 @@ pub(super) fn apply_login(
     };
     if let Some((property, problem)) = violation {
         let kind = match (decision, property) {
-            (_, "P6" | "P17") => ViolationKind::WrongResponse,
+            (_, Property::P6 | Property::P17) => ViolationKind::WrongResponse,
             ("ok", _) => ViolationKind::Allowed,
             _ => ViolationKind::Refused,
         };
@@ -93,7 +94,7 @@ fn wrong_password(user: &str, password: &str) -> LoginViolation {
     let problem = format!(
         "issued a token for password `{password}`, which was not {user}'s password at any time during the call"
     );
-    ("P5", problem)
+    (Property::P5, problem)
 }
 
 /// Checks a login that issued a JWT. The password must be correct. The JWT must also claim exactly the auth revision
@@ -121,7 +122,7 @@ fn check_jwt_login(
     let problem = format!(
         "issued a JWT for {named} with auth revision {claimed}, but the auth revision was {now}"
     );
-    Some(("P6", problem))
+    Some((Property::P6, problem))
 }
 
 /// Checks that the member had a valid reason to retry a login. Returns a violation if it had none.
@@ -138,7 +139,7 @@ fn check_retry(
     moved.is_none().then(|| {
         let problem =
             format!("was retried, although no auth change had affected {user}'s credentials");
-        ("P17", problem)
+        (Property::P17, problem)
     })
 }
 
@@ -156,7 +157,7 @@ fn check_rejected_password(
     (!was_wrong).then(|| {
         let problem =
             format!("was refused, but `{password}` was {user}'s password throughout the call");
-        ("P5", problem)
+        (Property::P5, problem)
     })
 }
 
@@ -178,12 +179,12 @@ fn compare_answer(
         Outcome::Refused { message, .. } if entry.is_ok() => {
             let message = message.escape_debug();
             (
-                "P1",
+                Property::P1,
                 format!("was refused (`{message}`), but its token was issued"),
             )
         }
         Outcome::Ok(_) if is_deciding && !entry.is_ok() => {
-            ("P5", "returned a token, but was refused".to_owned())
+            (Property::P5, "returned a token, but was refused".to_owned())
         }
         _ => return,
     };

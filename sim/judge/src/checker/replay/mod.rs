@@ -14,7 +14,9 @@ use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use super::ignored_tokens::may_ignore_token;
 use super::pass::{AuthChange, RaftLogReplayState, TokenUse};
+use crate::finding::Subjects;
 use crate::model::{Caller, Refusal};
+use crate::property::Property;
 use crate::record::{IssuedJwt, Op, Reply};
 use std::ops::RangeInclusive;
 use step::{ModelDivergence, ReplayResult, report_unknown_decision};
@@ -111,9 +113,10 @@ impl<'e> LogReplayer<'_, 'e> {
         let sentence = format!(
             "the log entry at index {index} carries the user name {user}, but no token was presented"
         );
-        let calls = entry.call.into_iter().collect();
+        let subjects =
+            Subjects::at(&[], entry.call.is_none().then_some(index)).with_calls(entry.call);
         self.findings
-            .violation(entry.first_applied.event, "P8", &sentence, calls);
+            .violation(entry.first_applied.event, Property::P8, &sentence, subjects);
         Err(ModelDivergence)
     }
 
@@ -135,7 +138,7 @@ impl<'e> LogReplayer<'_, 'e> {
             );
             self.findings.violation(
                 entry.first_applied.event,
-                "P8",
+                Property::P8,
                 &sentence,
                 vec![call.number],
             );
@@ -215,9 +218,9 @@ impl<'e> LogReplayer<'_, 'e> {
         );
         self.findings.violation(
             entry.first_applied.event,
-            "P16",
+            Property::P16,
             &sentence,
-            vec![call.number],
+            Subjects::from(vec![call.number]).with_related(call.token),
         );
         Err(ModelDivergence)
     }
@@ -266,9 +269,9 @@ impl<'e> LogReplayer<'_, 'e> {
         );
         self.findings.violation(
             entry.first_applied.event,
-            "P8",
+            Property::P8,
             &sentence,
-            vec![call.number],
+            Subjects::from(vec![call.number]).with_related(call.token),
         );
         Err(ModelDivergence)
     }

@@ -5,6 +5,8 @@ use crate::checker::attribution::name_reuse;
 use crate::checker::evidence::{AgreedLogEntry, describe};
 use crate::checker::findings::CheckFindings;
 use crate::checker::pass::RaftLogReplayState;
+use crate::finding::Subjects;
+use crate::property::Property;
 use crate::record::Op;
 
 /// Compares the state that the members reported after applying `entry` with the state of the reference model. Three
@@ -57,11 +59,11 @@ pub(super) fn compare(
         Some(Op::GrantRole { user, role })
             if name_reuse::lost_role(pass, user, role, index.saturating_sub(1)).is_some() =>
         {
-            "P15"
+            Property::P15
         }
-        _ => "P1",
+        _ => Property::P1,
     };
-    let calls = entry.call.into_iter().collect();
-    findings.violation(entry.first_applied.event, property, &sentence, calls);
+    let subjects = Subjects::at(&[], entry.call.is_none().then_some(index)).with_calls(entry.call);
+    findings.violation(entry.first_applied.event, property, &sentence, subjects);
     Err(ModelDivergence)
 }

@@ -8,6 +8,8 @@ use super::evidence::{AgreedLogEntry, HistoryEventNumberAndTime, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::RaftLogReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
+use crate::finding::Subjects;
+use crate::property::Property;
 use crate::record::{Op, RecordedCompactionRetention, SimpleTokenSettings};
 
 /// Longest interval between two automatic compactions, in microseconds, if the retention is configured as a duration.
@@ -55,12 +57,12 @@ fn is_auto_compaction(entry: &AgreedLogEntry<'_>) -> bool {
 fn too_early(entry: &AgreedLogEntry<'_>, why: &str) -> PropertyViolation {
     PropertyViolation {
         event: entry.first_applied.event,
-        property: "P17",
+        property: Property::P17,
         sentence: format!(
             "the cluster automatically compacted to revision {} at index {}, although {why}",
             entry.applied.compacted, entry.applied.index
         ),
-        calls: Vec::new(),
+        subjects: Subjects::at(&[], Some(entry.applied.index)),
     }
 }
 
@@ -201,9 +203,9 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
             );
             Some(PropertyViolation {
                 event: detected_at.event,
-                property: "P17",
+                property: Property::P17,
                 sentence,
-                calls: entry.call.into_iter().collect(),
+                subjects: Subjects::default().with_calls(entry.call),
             })
         })
     }

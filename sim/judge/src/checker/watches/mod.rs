@@ -17,7 +17,9 @@ use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
+use crate::finding::Subjects;
 use crate::model::{Refusal, WatcherIdentity};
+use crate::property::Property;
 use crate::record::{
     History, HistoryEventKind, Outcome, ReceivedWatchEvent, Reply, WatchCallResult,
 };
@@ -168,11 +170,13 @@ impl WatchChecker {
                     let written = expected_changes(pass, call).filter(|_| is_complete)?;
                     let (keys, watch) = (pass.model.keys(), call.op.as_watch()?);
                     let (_, sentence) = options::check(keys, &watch, reply(call)?, &written)?;
-                    Some(("P11", sentence, None))
+                    Some((Property::P11, sentence, None, None))
                 };
                 end.or_else(changes).or_else(missed).or_else(options)
             });
-            if let (Some((property, sentence, calls)), Some((end, _))) = (found, call.returned) {
+            if let (Some((property, sentence, calls, revision)), Some((end, _))) =
+                (found, call.returned)
+            {
                 findings.record(PropertyViolation {
                     event: end.event,
                     property,
@@ -184,7 +188,10 @@ impl WatchChecker {
                             ViolationKind::WrongResponse
                         )
                     ),
-                    calls: std::iter::once(call.number).chain(calls).collect(),
+                    subjects: Subjects {
+                        revision,
+                        ..Subjects::default().with_calls(std::iter::once(call.number).chain(calls))
+                    },
                 });
             }
         }
@@ -265,7 +272,7 @@ impl WatchChecker {
             let known = known(entry.applied.index)?;
             let change = words::change(&missed);
             let sentence = format!("never received {change}: {}", describe_timing(known));
-            return Some(("P11", sentence, None));
+            return Some((Property::P11, sentence, None, Some(missed.revision)));
         }
         let lost = watch.lost?;
         let known = known(lost.index)?;
@@ -274,13 +281,12 @@ impl WatchChecker {
             "was not cancelled, but {reason}: {}",
             describe_timing(known)
         );
-        Some(("P13", sentence, by))
+        Some((Property::P13, sentence, by, None))
     }
 }
 
-/// A violation that the checker found in a watch. The tuple holds the id of the violated property (such as `P13`), a
-/// description of the violation, and the number of a related call, if any.
-type WatchViolation = (&'static str, String, Option<u64>);
+/// The violated property, the problem, the call that revoked the access, and the revision of the wrong event.
+type WatchViolation = (Property, String, Option<u64>, Option<i64>);
 
 impl OpenWatch {
     /// Checks whether the watch still has its permission after the auth change at log index `index`. If it does not,
@@ -342,7 +348,7 @@ impl OpenWatch {
                     words::change(late),
                     lost.revision
                 );
-                return Some(("P13", sentence, by));
+                return Some((Property::P13, sentence, by, Some(late.revision)));
             }
         }
         let ended = watched.ended.as_ref()?;
@@ -357,7 +363,7 @@ impl OpenWatch {
             "was cancelled with `{}`, but {reason}",
             ended.escape_debug()
         );
-        Some(("P13", sentence, by))
+        Some((Property::P13, sentence, by, None))
     }
 }
 
@@ -396,7 +402,11 @@ fn check_changes(
     let is_known = |change: &&ReceivedWatchEvent| is_complete || change.revision <= known;
     let received = watched.changes.iter().filter(is_known).collect();
     let wrong = events::first_wrong(received, &expected_changes(pass, call)?)?;
-    Some(("P11", wrong.to_string(), None))
+    let (events::WrongEvent::GoesBack { after: event, .. }
+    | events::WrongEvent::Differs {
+        received: event, ..
+    }) = wrong;
+    Some((Property::P11, wrong.to_string(), None, Some(event.revision)))
 }
 
 /// Returns the key changes that a watch should receive. These are the changes that lie in the watched key range, pass
