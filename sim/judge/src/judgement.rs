@@ -107,7 +107,7 @@ fn with_v2(history: &History, examine: fn(&History) -> Diagnosis) -> Diagnosis {
         return examine(history);
     };
     let rest = split.rest.as_ref().map(examine).unwrap_or_default();
-    followed_by(rest, || about_its_calls(split.check_v2()))
+    followed_by(rest, || split.check_v2().into())
 }
 
 fn examine_v3(history: &History) -> Diagnosis {
@@ -125,11 +125,6 @@ fn examine_v3_briefly(history: &History) -> Diagnosis {
         Ok(case) => return case.check(),
     };
     (finding, RevokedAccessStats::default())
-}
-
-fn about_its_calls(verdict: Verdict) -> RunFinding {
-    let calls = verdict.calls.clone();
-    RunFinding::from(verdict).about(calls)
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ mod story;
 mod tests;
 
 use data::HtmlReportData;
+use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::History;
-use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words::seconds;
 use race::RaceStep;
 use serde::Serialize;
@@ -31,6 +31,18 @@ const RACE_PLACEHOLDER: &str = "{{race}}";
 const DIAGRAM_STEPS_MAX: usize = 24;
 const TERMINAL_STEPS_MAX: usize = 9;
 
+/// A result that a report can show: a finding, or a bare verdict.
+pub trait Reported {
+    /// Returns the result as a finding.
+    fn finding(&self) -> RunFinding;
+}
+
+impl<T: Clone + Into<RunFinding>> Reported for T {
+    fn finding(&self) -> RunFinding {
+        self.clone().into()
+    }
+}
+
 /// All data that is embedded in the report page as JSON.
 #[derive(Serialize)]
 struct HtmlReportContent<'p> {
@@ -50,15 +62,17 @@ struct HtmlReportContent<'p> {
 impl<'p> HtmlReportContent<'p> {
     fn of(
         history: &History,
-        verdict: &Verdict,
+        verdict: &impl Reported,
         again: &[String],
         plan: Option<&'p str>,
     ) -> HtmlReportContent<'p> {
-        let data = HtmlReportData::of(history, verdict, again);
-        let story = story::summary_events(&data, &verdict.calls);
+        let finding = verdict.finding();
+        let data = HtmlReportData::of(history, &finding.verdict, again);
+        let member = race::subjects_of(&finding).members.first().copied();
+        let story = story::summary_events(&data, &finding.verdict.calls, member);
         HtmlReportContent {
             data,
-            race: race::steps(history, verdict, DIAGRAM_STEPS_MAX),
+            race: race::steps(history, &finding, DIAGRAM_STEPS_MAX),
             story,
             plan,
             why: None,
@@ -76,7 +90,7 @@ impl<'p> HtmlReportContent<'p> {
 }
 
 /// Returns the HTML report for `history` and its `verdict`. `again` holds the command lines that reproduce the run.
-pub fn page(history: &History, verdict: &Verdict, again: &[String]) -> String {
+pub fn page(history: &History, verdict: &impl Reported, again: &[String]) -> String {
     page_with_plan(history, verdict, again, None)
 }
 
@@ -85,7 +99,7 @@ pub fn page(history: &History, verdict: &Verdict, again: &[String]) -> String {
 /// Unlike the function `page`, it also shows `plan`, the TOML text of the run's test plan.
 pub fn page_with_plan(
     history: &History,
-    verdict: &Verdict,
+    verdict: &impl Reported,
     again: &[String],
     plan: Option<&str>,
 ) -> String {
@@ -99,7 +113,7 @@ pub fn page_with_plan(
 /// result of the command's analysis.
 pub fn page_with_explanation(
     history: &History,
-    verdict: &Verdict,
+    verdict: &impl Reported,
     replay: &str,
     plan: &str,
     why: &impl Serialize,
@@ -110,7 +124,7 @@ pub fn page_with_explanation(
 }
 
 /// Returns a summary of the run's most important calls and faults, in at most twelve lines.
-pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
+pub fn story(history: &History, verdict: &impl Reported) -> Vec<String> {
     let content = HtmlReportContent::of(history, verdict, &[], None);
     let line = |step: &SummarisedCallOrFault| format!("{:>9}  {}", step.at, step.what);
     content.story.iter().map(line).collect()
@@ -119,8 +133,8 @@ pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
 /// Returns the race behind a failure in at most nine lines, in time order: the calls that the verdict names, the
 /// members' decisions about them, and the delays and faults at those members. The result is empty if the run did not
 /// fail, or if nothing in the history is related to the verdict.
-pub fn race(history: &History, verdict: &Verdict) -> Vec<String> {
-    let steps = race::steps(history, verdict, TERMINAL_STEPS_MAX).into_iter();
+pub fn race(history: &History, verdict: &impl Reported) -> Vec<String> {
+    let steps = race::steps(history, &verdict.finding(), TERMINAL_STEPS_MAX).into_iter();
     steps
         .map(|step| format!("{:>9}  {}", seconds(step.at_us), step.text))
         .collect()

@@ -25,7 +25,11 @@ pub(super) struct SummarisedCallOrFault {
 /// - the blamed calls;
 /// - the last few faults, auth changes and writes that began before the blamed calls ended;
 /// - the remaining calls, if there are only a few.
-pub(super) fn summary_events(data: &HtmlReportData, named: &[u64]) -> Vec<SummarisedCallOrFault> {
+pub(super) fn summary_events(
+    data: &HtmlReportData,
+    named: &[u64],
+    member: Option<u64>,
+) -> Vec<SummarisedCallOrFault> {
     let (verdict_calls, mut others): (Vec<&HtmlReportCall>, Vec<&HtmlReportCall>) = data
         .calls
         .iter()
@@ -36,16 +40,14 @@ pub(super) fn summary_events(data: &HtmlReportData, named: &[u64]) -> Vec<Summar
     let last = ends.max().unwrap_or(u64::MAX);
     others.retain(|call| call.from <= last && is_from_plan_client(call));
     // A verdict that names no call is about a member, so only that member's faults are shown.
-    let member = data
-        .sentence
-        .split(' ')
-        .next()
-        .filter(|word| verdict_calls.is_empty() && is_member(word));
+    let member = member
+        .filter(|_| verdict_calls.is_empty())
+        .map(|member| format!("n{member}"));
     let faults = data.faults.iter().filter(|(at, what)| {
         // The initial start of a member is not of interest.
         *at <= last
             && !what.ends_with("starts at index 0")
-            && member.is_none_or(|member| what.contains(member))
+            && member.as_ref().is_none_or(|member| what.contains(member))
     });
     let mut faults = faults.rev().map(|(at, what)| {
         let step = SummarisedCallOrFault {
@@ -79,11 +81,6 @@ pub(super) fn summary_events(data: &HtmlReportData, named: &[u64]) -> Vec<Summar
     steps.truncate(SUMMARY_EVENTS_MAX);
     steps.sort_by_key(|(at, _)| *at);
     steps.into_iter().map(|(_, step)| step).collect()
-}
-
-fn is_member(word: &str) -> bool {
-    word.strip_prefix('n')
-        .is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
 /// Whether the call was made by one of the clients that the plan defines.

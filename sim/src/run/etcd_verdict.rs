@@ -5,9 +5,11 @@ use crate::etcd::Etcd;
 use gatehouse_clients::findings::PlanFailure;
 use gatehouse_clients::fuzz::adapt_scenario_to_etcd;
 use gatehouse_clients::plan::{Plan, scenarios};
+use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::live::covers;
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{ClusterTiming, History};
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::verdict::Verdict;
 
 /// Time that etcd may wait for its own timers before it responds, in milliseconds. The slowest looks for expired leases
 /// twice a second.
@@ -46,34 +48,27 @@ pub fn omitted_parts(plan: &Plan) -> Vec<String> {
 }
 
 /// Returns the verdict for a failure of an etcd process.
-pub(super) fn of_member(failure: MemberFailure) -> Verdict {
-    let (kind, property, sentence, explanation) = match failure {
+pub(super) fn of_member(failure: MemberFailure) -> RunFinding {
+    match failure {
         MemberFailure::Crash(member, exit) => {
             let sentence = format!("n{member} {}", exit.event);
-            (VerdictKind::Stuck, "P17", sentence, exit.log)
+            RunFinding::stuck(sentence).about_member(member)
         }
         MemberFailure::Settings(exit) => {
             let sentence = format!(
                 "etcd does not start with these settings: {}",
                 exit.log.last().unwrap_or(&exit.event)
             );
-            (VerdictKind::Undecided, "settings", sentence, Vec::new())
+            RunFinding::undecided(Property::Settings, sentence)
         }
         MemberFailure::Host(error) => {
             let sentence = format!("this machine cannot run etcd: {error}");
-            (VerdictKind::Undecided, "host", sentence, Vec::new())
+            RunFinding::undecided(Property::Host, sentence)
         }
         MemberFailure::Log(member, error) => {
             let sentence = format!("cannot read the write-ahead log of n{member}: {error}");
-            (VerdictKind::Undecided, "history", sentence, Vec::new())
+            RunFinding::undecided(Property::History, sentence)
         }
-    };
-    Verdict {
-        kind,
-        property: Some(property.to_owned()),
-        sentence,
-        calls: Vec::new(),
-        explanation,
     }
 }
 

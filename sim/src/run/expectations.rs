@@ -3,7 +3,9 @@
 //! response.
 
 use gatehouse_clients::plan::{Plan, RunExpectations};
+use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::marks::CoverageCounts;
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -163,6 +165,34 @@ fn is_definite_response(outcome: &Outcome) -> bool {
         Outcome::Refused { code, .. } => code == "PermissionDenied",
         Outcome::Unknown { .. } => false,
     }
+}
+
+/// Checks a run against the `[expect]` section of its scenario file. Returns a failing verdict if an expectation is not
+/// met, and `None` otherwise. This check is made only if the run has not failed for another reason.
+pub(super) fn check(
+    plan: &Plan,
+    general: bool,
+    history: &History,
+    marks: &CoverageCounts,
+) -> Option<RunFinding> {
+    // The section describes a run without chosen delays or crashes.
+    if plan.variation.has_schedule() {
+        return None;
+    }
+    if let Some(max_gap_ms) = plan.expect.max_gap_ms.filter(|_| !general)
+        && let Some(gap) = longest_gap(plan, history)
+        && gap.duration > Duration::from_millis(max_gap_ms)
+    {
+        let sentence = format!(
+            "client \"{}\" got no definite response for {} ms, starting at call {}; the scenario allows {max_gap_ms} ms",
+            gap.client,
+            gap.duration.as_millis(),
+            gap.call
+        );
+        return Some(RunFinding::stuck(sentence).about(vec![gap.call]));
+    }
+    let shortfall = CallOutcomeCounts::count(plan, history).shortfall(&plan.expect, marks)?;
+    Some(RunFinding::undecided(Property::Coverage, shortfall))
 }
 
 #[cfg(test)]

@@ -3,16 +3,11 @@
 //! plans to which these properties apply.
 
 use gatehouse_clients::plan::{Plan, may_delete_many_keys};
+use gatehouse_judge::finding::{RunFinding, Subjects};
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Event, HistoryEventKind, Op, Outcome};
-use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Id of the property "a slow but fault-free cluster makes progress".
-pub(super) const SLOW_PROGRESS: &str = "P22";
-
-/// Id of the property "compaction, defragmentation and large deletions cause no leader election".
-const MAINTENANCE: &str = "P23";
 
 /// Checks two properties of a run without faults, and returns the first violation in `events`. P22 says that the
 /// cluster serves every call and keeps its leader. P23 says that compaction, defragmentation and large deletions cause
@@ -20,7 +15,7 @@ const MAINTENANCE: &str = "P23";
 ///
 /// Returns `None` if neither is violated, or if the properties do not apply, for example because the plan injects
 /// faults.
-pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
+pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<RunFinding> {
     if !plan.is_healthy() {
         return None;
     }
@@ -60,7 +55,7 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                     let sentence = format!(
                         "no fault was injected, but n{member} did not serve call {call}, {op}: {outcome}"
                     );
-                    return Some(Verdict::violation(SLOW_PROGRESS, sentence, vec![*call]));
+                    return Some(RunFinding::violation(Property::P22, sentence).about(vec![*call]));
                 }
             }
             HistoryEventKind::Role {
@@ -91,14 +86,19 @@ fn is_unanswered(outcome: &Outcome) -> bool {
     }
 }
 
-fn leadership_loss_verdict(leader: u64, at_us: u64, maintenance: Option<(u64, &Op)>) -> Verdict {
+fn leadership_loss_verdict(leader: u64, at_us: u64, maintenance: Option<(u64, &Op)>) -> RunFinding {
     let ms = at_us / 1_000;
     let lost = format!("no fault was injected, but n{leader} lost leadership at {ms} ms");
     match maintenance {
         Some((call, op)) => {
             let sentence = format!("{lost}, after call {call}, {}", words::describe_op(op));
-            Verdict::violation(MAINTENANCE, sentence, vec![call])
+            RunFinding::violation(Property::P23, sentence)
+                .about(Subjects::at(&[leader], None).with_calls([call]))
         }
-        None => Verdict::violation(SLOW_PROGRESS, lost, Vec::new()),
+        None => {
+            let mut subjects = Subjects::at(&[leader], None);
+            subjects.at_us = Some(at_us);
+            RunFinding::violation(Property::P22, lost).about(subjects)
+        }
     }
 }

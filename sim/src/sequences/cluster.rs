@@ -8,6 +8,8 @@ use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::platform::{Channel, ChannelOptions, Clock, Disk, SimClock, SimDataFile, SimDisk};
 use gatehouse::server::{MemberDependencies, MemberTlsConfig, run_with};
 use gatehouse::state::PasswordHash;
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use gatehouse_madsim::{CLIENT_PORT, Machine, settings};
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
@@ -21,6 +23,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// Time limit for a member to start, to exit or to become idle, in election timeouts.
 const ELECTIONS_MAX: u32 = 20;
+
+/// Number of steps that a failure lists.
+const STEPS_SHOWN: usize = 30;
 
 pub(super) const FILES: [SimDataFile; 4] = [
     SimDataFile::Store,
@@ -119,8 +124,8 @@ pub(super) struct SequenceCluster {
     pub(super) members: Vec<SequenceMember>,
     /// The sequence's name in a plan.
     name: String,
-    /// Number and description of the current step.
-    step: (u64, String),
+    /// Descriptions of the steps so far.
+    steps: Vec<String>,
     problem: Shared<Option<String>>,
 }
 
@@ -189,8 +194,9 @@ impl SequenceCluster {
 
     /// Begins the next step. `replay --verbose` prints its description.
     pub(super) fn step(&mut self, description: impl Display) {
-        self.step = (self.step.0 + 1, description.to_string());
-        tracing::info!("step {} of {}: {}", self.step.0, self.name, self.step.1);
+        let (number, description) = (self.steps.len() + 1, description.to_string());
+        tracing::info!("step {number} of {}: {description}", self.name);
+        self.steps.push(description.chars().take(300).collect());
     }
 
     /// Waits until each running member has been without work once.
@@ -215,19 +221,29 @@ impl SequenceCluster {
         Ok(())
     }
 
-    /// Frees the machines' memory, and adds the current step to an error in `checked` or of a self-check.
-    pub(super) async fn finish(&mut self, checked: Checked) -> Checked {
+    /// Frees the machines' memory, and adds the steps to an error in `checked` or of a self-check.
+    pub(super) async fn finish(&mut self, checked: Checked) -> Result<(), RunFinding> {
         self.members.iter_mut().for_each(SequenceMember::crash);
         // The executor drops killed tasks only when it next runs.
         sleep(Duration::from_millis(1)).await;
         for member in &self.members {
             member.machine.disk().wipe();
         }
-        let (name, (number, step)) = (&self.name, &self.step);
-        let step: String = step.chars().take(300).collect();
-        checked.map_err(|error| format!("at step {number} of {name} ({step}), {error}"))?;
-        let problem = self.problem.lock().take();
-        problem.map_or(Ok(()), |problem| Err(format!("in {name}, {problem}")))
+        let (name, number) = (&self.name, self.steps.len());
+        let step = self.steps.last().map_or("", String::as_str);
+        let sentence = match (checked, self.problem.lock().take()) {
+            (Err(error), _) => format!("at step {number} of {name} ({step}), {error}"),
+            (Ok(()), Some(problem)) => format!("in {name}, {problem}"),
+            (Ok(()), None) => return Ok(()),
+        };
+        let mut finding = RunFinding::violation(Property::P34, sentence);
+        let shown = (1..)
+            .zip(&self.steps)
+            .skip(number.saturating_sub(STEPS_SHOWN));
+        finding.verdict.explanation = shown
+            .map(|(at, step)| format!("step {at}: {step}"))
+            .collect();
+        Err(finding)
     }
 }
 

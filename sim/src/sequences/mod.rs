@@ -36,11 +36,13 @@ use checked::Checked;
 use cluster::SequenceCluster;
 use gatehouse_clients::plan::{ExtraCheck, Plan};
 use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use madsim::runtime::Runtime;
 use tracing::Dispatch;
 
 /// The property that a failed sequence violates.
-pub const SEQUENCES: &str = "P34";
+pub const SEQUENCES: &str = Property::P34.id();
 
 /// Returns the result of one sequence, and a random number that depends on everything that happened in it.
 pub(super) fn simulate(
@@ -48,7 +50,7 @@ pub(super) fn simulate(
     plan: &Plan,
     seed: u64,
     output: Option<Dispatch>,
-) -> (Checked, u64) {
+) -> (Result<(), RunFinding>, u64) {
     let log = CapturedLog::default();
     let output = match check {
         ExtraCheck::JwtSequence | ExtraCheck::PeerSequence => Some(log.subscriber(output)),

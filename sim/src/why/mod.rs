@@ -190,6 +190,7 @@ fn recorded_events(run: &FinishedRun) -> &[Event] {
             event.what,
             HistoryEventKind::Messages { .. }
                 | HistoryEventKind::Annotations { .. }
+                | HistoryEventKind::Found { .. }
                 | HistoryEventKind::Over { .. }
         )
     };

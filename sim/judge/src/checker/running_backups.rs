@@ -6,6 +6,7 @@ use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use super::pass::RaftLogReplayState;
+use crate::finding::Subjects;
 use crate::model::{Refusal, WatcherIdentity};
 use crate::property::Property;
 use crate::record::{HistoryEventKind, Op, Outcome};
@@ -94,7 +95,8 @@ impl RunningBackupChecker {
                 && let Some(problem) = backup.problem(pass.evidence, call, outcome, end.at_us)
             {
                 let sentence = format!("{} {problem}", describe::call(call));
-                findings.violation(end.event, Property::P16, &sentence, vec![call.number]);
+                let subjects = Subjects::at(&[], backup.denied_since).with_calls([call.number]);
+                findings.violation(end.event, Property::P16, &sentence, subjects);
             }
         }
     }

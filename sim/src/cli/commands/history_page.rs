@@ -7,8 +7,8 @@ use crate::cli::report_directory::{is_from_different_plan, is_same_plan};
 use gatehouse::planted::Bug;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::calls;
+use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::{History, Op};
-use gatehouse_judge::verdict::Verdict;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::plan::{self, Plan, scenarios};
 use gatehouse_sim::report;
@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 pub(super) fn write_page(
     file: &Path,
     history: &History,
-    verdict: &Verdict,
+    finding: &RunFinding,
     args: &ValidatedArgs,
 ) -> io::Result<PathBuf> {
     let page = file.with_extension("html");
@@ -30,7 +30,7 @@ pub(super) fn write_page(
     let plan = plan.or_else(|| scenarios::text_of(&history.header.scenario));
     let text = report::page_with_plan(
         history,
-        verdict,
+        finding,
         &replay_commands(file, history, args),
         plan.as_deref(),
     );

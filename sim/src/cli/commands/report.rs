@@ -12,11 +12,12 @@ use crate::cli::results_file::{RESULTS_SUFFIX, StoredRunResult};
 use gatehouse_check::check::{AnyHistory, find_histories, read_history};
 use gatehouse_check::report::report_jepsen;
 use gatehouse_clients::abbreviate::abbreviated;
-use gatehouse_judge::assess;
+use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::VerdictSummary;
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::{assess, diagnose};
 use gatehouse_sim::report;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -52,7 +53,7 @@ pub(crate) fn execute(
     }
     match read_history(path, jepsen, &|_| None)? {
         AnyHistory::Native(history) => {
-            report_history(path, &history, &assess(&history).verdict, args, out)?
+            report_history(path, &history, &diagnose(&history).0, args, out)?
         }
         AnyHistory::Jepsen(history) => {
             drop(report_jepsen(path, &history, jepsen, args.format, out)?)
@@ -66,13 +67,14 @@ pub(crate) fn execute(
 fn report_history(
     file: &Path,
     history: &History,
-    verdict: &Verdict,
+    finding: &RunFinding,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
-    let page = write_page(file, history, verdict, args)?;
-    let (header, story) = (&history.header, report::story(history, verdict));
-    let race = report::race(history, verdict);
+    let verdict = &finding.verdict;
+    let page = write_page(file, history, finding, args)?;
+    let (header, story) = (&history.header, report::story(history, finding));
+    let race = report::race(history, finding);
     match args.format {
         OutputFormat::Json => json_line(
             out,
@@ -156,15 +158,15 @@ fn add_histories(
         }
         let mut run = match read_history(&file, jepsen, &|_| None) {
             Ok(AnyHistory::Native(history)) => {
-                let verdict = assess(&history).verdict;
-                if verdict.kind == VerdictKind::Ok && args.format == OutputFormat::Text {
+                let (finding, _) = diagnose(&history);
+                if finding.is_ok() && args.format == OutputFormat::Text {
                     // The details of a passing run are only shown on its page.
-                    let page = write_page(&file, &history, &verdict, args)?;
+                    let page = write_page(&file, &history, &finding, args)?;
                     writeln!(out, "page: {}", page.display())?;
                 } else {
-                    report_history(&file, &history, &verdict, args, out)?;
+                    report_history(&file, &history, &finding, args, out)?;
                 }
-                StoredRunResult::from_history(&history, verdict, Some(file))
+                StoredRunResult::from_history(&history, finding.verdict, Some(file))
             }
             Ok(AnyHistory::Jepsen(history)) => {
                 let verdict = report_jepsen(&file, &history, jepsen, args.format, out)?;
@@ -212,10 +214,10 @@ fn report_failures(
         if let Some(StoredFailure {
             file,
             history,
-            verdict,
+            finding,
         }) = campaign.first_stored(&group)?
         {
-            report_history(&file, &history, &verdict, args, out)?;
+            report_history(&file, &history, &finding, args, out)?;
         }
     }
     Ok(())

@@ -288,11 +288,15 @@ pub(super) fn describe_run(
     with_triage: bool,
 ) -> io::Result<()> {
     let failures = &run.notes.failures;
-    let further = failures.iter().skip(1).map(|failure| &failure.verdict);
-    for (at, verdict) in std::iter::once(&run.verdict).chain(further).enumerate() {
+    let further = failures
+        .iter()
+        .skip(1)
+        .map(|failure| failure.verdict.clone().into());
+    for (at, finding) in std::iter::once(run.finding()).chain(further).enumerate() {
+        let verdict = &finding.verdict;
         let summary = VerdictSummary::new(verdict, &run.history);
         writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
-        print_race(out, &race(&run.history, verdict))?;
+        print_race(out, &race(&run.history, &finding))?;
         print_explanation(out, verdict)?;
         if let Some(failure) = failures.get(at) {
             writeln!(

@@ -87,7 +87,7 @@ pub(crate) fn execute(
     let page = plan_file.with_extension("why.html");
     let html = report::page_with_explanation(
         &run.history,
-        &run.verdict,
+        &run.finding(),
         &replay,
         &plan::text(&spec.plan),
         &explanation,
@@ -128,7 +128,7 @@ fn print_explanation(
 ) -> io::Result<()> {
     let summary = VerdictSummary::new(&run.verdict, &run.history);
     writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
-    print_race(out, &report::race(&run.history, &run.verdict))?;
+    print_race(out, &report::race(&run.history, &run.finding()))?;
     if let Some(delay) = &explanation.decisive_delay {
         let BranchComparison {
             branches,

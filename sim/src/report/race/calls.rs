@@ -1,7 +1,7 @@
 //! The steps of a race that belong to calls and log entries: requests, checks, proposals, applications and responses.
 
 use super::step::{Importance, Participant, RaceStep};
-use super::subjects::{Call, Subjects};
+use super::subjects::{Call, RaceSubjects};
 use gatehouse_judge::record::{
     EntryAppliedEvent, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind, IssuedJwt, Op, Outcome,
 };
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// Number of characters after which the description of a request or a response is cut.
 const DESCRIPTION_CHARS_MAX: usize = 140;
 
-pub(super) fn steps<'h>(history: &'h History, subjects: &Subjects<'h>) -> Vec<RaceStep> {
+pub(super) fn steps<'h>(history: &'h History, subjects: &RaceSubjects<'h>) -> Vec<RaceStep> {
     let mut scan = CallScan {
         subjects,
         position: (0, 0),
@@ -32,7 +32,7 @@ pub(super) fn steps<'h>(history: &'h History, subjects: &Subjects<'h>) -> Vec<Ra
 }
 
 struct CallScan<'s, 'h> {
-    subjects: &'s Subjects<'h>,
+    subjects: &'s RaceSubjects<'h>,
     /// Time and number of the current event.
     position: (u64, usize),
     calls_by_request_id: BTreeMap<u64, u64>,

@@ -1,7 +1,7 @@
 //! The steps of a race that happen to members: faults, restarts, snapshots, changes of keys, and delays.
 
 use super::step::{Importance, Participant, RaceStep};
-use super::subjects::{Subjects, annotations, numbers_after};
+use super::subjects::{RaceSubjects, annotations, numbers_after};
 use gatehouse_judge::record::{
     Annotation, AnnotationKind, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind, StallFault,
 };
@@ -22,7 +22,11 @@ const RANDOM_DELAY_MIN_US: u64 = 15_000;
 const DELAYED_STEP_US: u64 = 10_000;
 
 /// Returns the faults of the race, whose first and last steps are at the times in `span`.
-pub(super) fn steps(history: &History, subjects: &Subjects<'_>, span: (u64, u64)) -> Vec<RaceStep> {
+pub(super) fn steps(
+    history: &History,
+    subjects: &RaceSubjects<'_>,
+    span: (u64, u64),
+) -> Vec<RaceStep> {
     let is_subject = |step: &RaceStep| match step.from {
         Some(Participant::Member(member)) => subjects.members.contains(&member),
         _ => true,
@@ -59,7 +63,7 @@ pub(super) fn steps(history: &History, subjects: &Subjects<'_>, span: (u64, u64)
     steps
 }
 
-pub(super) fn inconsistency(subjects: &Subjects<'_>) -> Option<RaceStep> {
+pub(super) fn inconsistency(subjects: &RaceSubjects<'_>) -> Option<RaceStep> {
     Some(RaceStep {
         is_blamed: subjects.blamed.is_none(),
         ..annotated(
@@ -108,7 +112,7 @@ pub(super) fn last_removals(history: &History, member: u64) -> Vec<RaceStep> {
 /// none in the whole run.
 pub(super) fn next_replacement(
     history: &History,
-    subjects: &Subjects<'_>,
+    subjects: &RaceSubjects<'_>,
     after_us: u64,
 ) -> Option<RaceStep> {
     let member = *subjects.members.first()?;

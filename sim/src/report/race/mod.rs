@@ -1,6 +1,6 @@
 //! Derives the steps of a race from a history: the calls that a verdict names, the moments at which members decided
 //! them, and the delays and faults at those members. The terminal prints the most important steps, and the page draws
-//! them as a sequence diagram. Nothing here depends on the violated property.
+//! them as a sequence diagram.
 
 mod calls;
 mod disturbances;
@@ -10,26 +10,45 @@ mod subjects;
 #[cfg(test)]
 mod tests;
 
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{History, HistoryEventKind};
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::verdict::VerdictKind;
 use std::cmp::Reverse;
 use step::Importance;
 pub(super) use step::RaceStep;
-use subjects::Subjects;
+use subjects::RaceSubjects;
+pub(super) use subjects::subjects_of;
 
-/// Returns at most `count` steps of the race behind `verdict`, in time order. The result is empty if the run did not
+/// The properties whose violation a fault of a clock can explain.
+const CLOCK_DEPENDENT: [Property; 6] = [
+    Property::P6,
+    Property::P7,
+    Property::P13,
+    Property::P17,
+    Property::P21,
+    Property::P29,
+];
+
+/// Returns at most `count` steps of the race behind `finding`, in time order. The result is empty if the run did not
 /// fail, or if nothing in the history is related to the verdict.
-pub(super) fn steps(history: &History, verdict: &Verdict, count: usize) -> Vec<RaceStep> {
-    if !matches!(verdict.kind, VerdictKind::Violation | VerdictKind::Stuck) {
+pub(super) fn steps(history: &History, finding: &RunFinding, count: usize) -> Vec<RaceStep> {
+    if !matches!(
+        finding.verdict.kind,
+        VerdictKind::Violation | VerdictKind::Stuck
+    ) {
         return Vec::new();
     }
-    let subjects = Subjects::new(history, verdict);
+    let (found, property) = (subjects_of(finding), finding.property());
+    let subjects = RaceSubjects::new(history, &found);
     let mut steps = calls::steps(history, &subjects);
     let mut inconsistency = disturbances::inconsistency(&subjects);
     // It matters to a call only if it came first, so it does not extend that race.
     steps.extend(inconsistency.take_if(|_| subjects.blamed.is_none()));
+    // A wrong count in a store belongs to no single log entry.
     if let [member, ..] = subjects.members[..]
-        && verdict.sentence.contains("storage check")
+        && property == Some(Property::P10)
+        && found.indexes.is_empty()
     {
         steps.extend(disturbances::last_removals(history, member));
     }
@@ -44,7 +63,7 @@ pub(super) fn steps(history: &History, verdict: &Verdict, count: usize) -> Vec<R
             .events
             .iter()
             .any(|event| matches!(event.what, HistoryEventKind::Applied(_)));
-        let until_us = subjects.failed_at_us;
+        let until_us = found.at_us;
         return match (has_entries, subjects.members.first()) {
             (true, None) => Vec::new(),
             (true, member) => disturbances::last_faults(history, member.copied(), until_us, count),
@@ -54,15 +73,12 @@ pub(super) fn steps(history: &History, verdict: &Verdict, count: usize) -> Vec<R
     steps.extend(disturbances::delays(history, &steps));
     steps.extend(inconsistency);
     steps.extend(disturbances::steps(history, &subjects, span));
-    let is_about_time = ["clock", "expire", "token", "JWT", " ms"]
-        .iter()
-        .any(|word| verdict.sentence.contains(word));
+    let is_about_time = property.is_some_and(|it| CLOCK_DEPENDENT.contains(&it));
     steps.retain(|step| {
         step.at_us <= span.1 && (is_about_time || !step.text.starts_with("fault: clock"))
     });
     // Such a verdict is about something that a member lost after the call.
-    let sentence = &verdict.sentence;
-    if subjects.blamed.is_some() && !sentence.contains("call ") && sentence.contains(" lacks ") {
+    if subjects.blamed.is_some() && property == Some(Property::P24) && !found.indexes.is_empty() {
         steps.extend(disturbances::next_replacement(history, &subjects, span.1));
     }
     steps.sort_by_key(|step| (step.importance, Reverse((step.at_us, step.event))));

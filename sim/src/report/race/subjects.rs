@@ -1,9 +1,10 @@
-//! Finds the calls, members and log indexes that a verdict is about.
+//! Looks up the subjects of a finding in the history, and adds the earlier calls that may explain it.
 
+use gatehouse_judge::finding::{RunFinding, Subjects};
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{
     Annotation, AnnotationKind, History, HistoryEventKind, IssuedJwt, Op, Outcome,
 };
-use gatehouse_judge::verdict::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 
 const CALLS_MAX: usize = 6;
@@ -23,45 +24,34 @@ pub(super) struct Call<'h> {
 }
 
 #[derive(Default)]
-pub(super) struct Subjects<'h> {
+pub(super) struct RaceSubjects<'h> {
     /// All calls of the history.
     pub(super) calls: BTreeMap<u64, Call<'h>>,
     has_jwts: bool,
     /// The JWTs that clients signed themselves, by the number that identifies them.
     pub(super) own_jwts: BTreeMap<u64, &'h IssuedJwt>,
-    /// The first call that the verdict's sentence, or else its list of calls, names.
+    /// The call that reveals the failure.
     pub(super) blamed: Option<u64>,
     pub(super) named_calls: BTreeSet<u64>,
     /// The members that the verdict names, and those that received the named calls. The first is the blamed one.
     pub(super) members: Vec<u64>,
     pub(super) indexes: BTreeSet<u64>,
-    /// The time that the verdict gives in milliseconds, if it does.
-    pub(super) failed_at_us: Option<u64>,
+
     /// The first difference between memory and store at one of `members`.
     pub(super) inconsistency: Option<&'h Annotation>,
     /// Whether the blamed call has no token, but ran as the user of an earlier call.
     pub(super) has_user_of_earlier_call: bool,
 }
 
-impl<'h> Subjects<'h> {
-    pub(super) fn new(history: &'h History, verdict: &Verdict) -> Subjects<'h> {
-        let sentence = &verdict.sentence;
+impl<'h> RaceSubjects<'h> {
+    pub(super) fn new(history: &'h History, found: &Subjects) -> RaceSubjects<'h> {
         let is_member = |number: &u64| (1..=history.header.members).contains(number);
-        let mut subjects = Subjects {
+        let mut subjects = RaceSubjects {
             calls: index_calls(history),
-            members: numbers_after("n", sentence).filter(is_member).collect(),
-            // The index of a state only says how far a member was.
-            indexes: &BTreeSet::from_iter(numbers_after("index ", sentence))
-                - &numbers_after("state at index ", sentence).collect(),
-            failed_at_us: numbers_after("at ", sentence)
-                .find(|ms| sentence.contains(&format!("at {ms} ms")))
-                .map(|ms| ms.saturating_add(1).saturating_mul(1_000)),
-            ..Subjects::default()
+            members: found.members.iter().copied().filter(is_member).collect(),
+            indexes: found.indexes.iter().copied().collect(),
+            ..RaceSubjects::default()
         };
-        // A member checks itself at arbitrary indexes.
-        if sentence.contains("storage check at index") {
-            subjects.indexes.clear();
-        }
         for event in &history.events {
             if let HistoryEventKind::Signed(jwt) = &event.what {
                 subjects.has_jwts = true;
@@ -70,28 +60,18 @@ impl<'h> Subjects<'h> {
                 }
             }
         }
-        let mentioned = numbers_after("call ", sentence).chain(numbers_after("login ", sentence));
-        for number in numbers_after("call ", sentence)
-            .take(1)
-            .chain(verdict.calls.iter().copied())
-            .chain(mentioned)
+        let writer = found
+            .revision
+            .and_then(|revision| writer_of(history, revision));
+        for number in found
+            .calls
+            .iter()
+            .chain(&found.related_calls)
+            .chain(&writer)
         {
-            subjects.name(number);
+            subjects.name(*number);
         }
-        for revision in numbers_after("of revision ", sentence)
-            .take(1)
-            .filter(|_| !sentence.contains("the model returns"))
-        {
-            writer_of(history, revision)
-                .into_iter()
-                .for_each(|number| subjects.name(number));
-        }
-        let writes = disputed_keys(sentence).map(|keys| subjects.last_writes(&keys));
-        for number in writes
-            .into_iter()
-            .find(|writes| !writes.is_empty())
-            .unwrap_or_default()
-        {
+        for number in subjects.last_writes(&found.keys.iter().map(String::as_str).collect()) {
             subjects.name(number);
         }
         let mut differences = annotations(history, AnnotationKind::Inconsistency);
@@ -104,7 +84,7 @@ impl<'h> Subjects<'h> {
             subjects.name(number);
         }
         // Otherwise the verdict is about what became of the call later, or has found that its member lagged.
-        if sentence.contains("call ") && !sentence.contains("was issued at index") {
+        if found.indexes.is_empty() {
             for number in subjects.earlier_calls_on_same_object() {
                 subjects.name(number);
             }
@@ -213,13 +193,28 @@ impl<'h> Subjects<'h> {
     }
 }
 
+/// Returns the subjects of `finding`. A bare verdict has them only in its sentence: that of a history with a rule set
+/// or without the members' events, one about the v2 API, or one that an earlier release stored.
+pub(in crate::report) fn subjects_of(finding: &RunFinding) -> Subjects {
+    finding.subjects.as_deref().cloned().unwrap_or_else(|| {
+        let after = |prefix| numbers_after(prefix, &finding.verdict.sentence);
+        Subjects::at(
+            &Vec::from_iter(after("n")),
+            after("index ").next().filter(|_| {
+                finding.verdict.calls.is_empty() && finding.property() != Some(Property::P10)
+            }),
+        )
+        .with_calls(after("call ").take(1))
+        .with_calls(finding.verdict.calls.clone())
+        .with_related(after("call ").chain(after("login ")))
+    })
+}
+
 /// Returns the call whose log entry created the key-value revision `revision`.
-fn writer_of(history: &History, revision: u64) -> Option<u64> {
+fn writer_of(history: &History, revision: i64) -> Option<u64> {
     let events = || history.events.iter().map(|event| &event.what);
     let request = events().find_map(|event| match event {
-        HistoryEventKind::Applied(entry) if u64::try_from(entry.kv_revision) == Ok(revision) => {
-            Some(entry.request_id)
-        }
+        HistoryEventKind::Applied(entry) if entry.kv_revision == revision => Some(entry.request_id),
         _ => None,
     })?;
     events().find_map(|event| match event {
@@ -268,21 +263,6 @@ fn index_calls(history: &History) -> BTreeMap<u64, Call<'_>> {
         }
     }
     calls
-}
-
-/// Returns the words, and so the keys, of "returned A, but at index N the model returns B": those that only one side has,
-/// and those of both sides. Of a pair `key=value`, that is the key.
-fn disputed_keys(sentence: &str) -> [BTreeSet<&str>; 2] {
-    let (observed, expected) = sentence.split_once("the model returns").unwrap_or_default();
-    let observed = observed.rsplit(" returned ").next().unwrap_or_default();
-    let [observed, expected] =
-        [observed, expected].map(|text| BTreeSet::from_iter(text.split([' ', ',', ';', '(', ')'])));
-    [&observed ^ &expected, &observed & &expected].map(|words| {
-        words
-            .into_iter()
-            .filter_map(|word| word.split('=').next())
-            .collect()
-    })
 }
 
 /// Returns the kind and the name of the user, role or lock that `op` changes or logs in as.

@@ -72,7 +72,7 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         (Bug::MirrorRevertsMovedClients, &["compact the source"]),
     ] {
         let run = failing_run(bug);
-        let lines = race(&run.history, &run.verdict);
+        let lines = race(&run.history, &run.finding());
         assert!(lines.len() <= 9, "{bug:?}: {lines:#?}");
         for part in expected {
             assert!(
@@ -93,7 +93,7 @@ fn race_shows_the_calls_if_the_history_has_no_events_of_members() {
         )
     };
     run.history.events.retain(|event| is_call(&event.what));
-    let lines = race(&run.history, &run.verdict);
+    let lines = race(&run.history, &run.finding());
     assert!(lines.len() >= 4, "{lines:#?}");
     assert!(
         lines
@@ -106,7 +106,7 @@ fn race_shows_the_calls_if_the_history_has_no_events_of_members() {
 #[test]
 fn random_delay_is_shown_only_if_a_step_of_the_race_follows_its_end() {
     let run = failing_run(Bug::AuthRevisionIgnoredA);
-    let steps = super::steps(&run.history, &run.verdict, 24);
+    let steps = super::steps(&run.history, &run.finding(), 24);
     let delays = Vec::from_iter(
         steps
             .iter()
@@ -134,5 +134,5 @@ fn passing_run_has_no_race() {
         1,
         &RunOptions::default(),
     );
-    assert!(race(&run.history, &run.verdict).is_empty());
+    assert!(race(&run.history, &run.finding()).is_empty());
 }

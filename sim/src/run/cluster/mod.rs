@@ -79,11 +79,7 @@ impl SimulatedCluster {
             spare.out_of_service.store(true, Ordering::Relaxed);
             spare.spare.store(true, Ordering::Relaxed);
         }
-        let clients = handle
-            .create_node()
-            .name("clients")
-            .ip([10, 0, 1, 1].into())
-            .build();
+        let clients = boot_clients();
         let cluster = SimulatedCluster {
             handle,
             net: NetSim::current(),
@@ -395,6 +391,13 @@ impl SimulatedCluster {
         });
         disks.chain([self.net.stat().msg_count]).collect()
     }
+}
+
+/// Creates the machine on which all clients run.
+pub(crate) fn boot_clients() -> NodeHandle {
+    let handle = Handle::current();
+    let machine = handle.create_node().name("clients");
+    machine.ip([10, 0, 1, 1].into()).build()
 }
 
 /// Returns the duration that the simulated clients use for three settings: the connect timeout, the interval between

@@ -7,7 +7,7 @@ use gatehouse::platform::Channel;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::{HistoryEventKind, Op, Outcome, Reply};
 use gatehouse_madsim::{Cluster, Machine, Members};
-use madsim::runtime::Handle;
+use madsim::runtime::{Handle, NodeHandle};
 use pb::kv_client::KvClient;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -54,11 +54,13 @@ pub(crate) async fn record_first_put(recorder: &HistoryRecorder, channel: Channe
     recorder.event(HistoryEventKind::Return { call, outcome });
 }
 
-/// Frees the memory of `clusters`, which have `size` members each. madsim would leak it.
-pub(crate) async fn shut_down(clusters: &[&Members], size: u64) {
+/// Frees the memory of all machines. madsim would leak it.
+pub(crate) async fn shut_down(clients: &NodeHandle, clusters: &[&Members]) {
+    Handle::current().kill(clients.id());
     let machines = || {
-        let clusters = clusters.iter();
-        clusters.flat_map(|members| (1..=size).map(|member| members.machine_of(member)))
+        clusters.iter().flat_map(|members| {
+            (1..=members.endpoints().len() as u64).map(|member| members.machine_of(member))
+        })
     };
     machines().for_each(Machine::cut_power);
     // The executor drops killed tasks only when it next runs.

@@ -16,6 +16,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use gatehouse::credential::jwt::{Jwt, JwtSettings, KeyFileReader};
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig, KEY_ROTATIONS_MAX, Plan};
 use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -63,7 +65,7 @@ struct JwtKeyState {
     /// identity provider, its description for the history.
     external_tokens: BTreeMap<String, (u64, Option<IssuedJwt>)>,
     /// First violation of the promises about loading keys.
-    violation: Option<String>,
+    violation: Option<RunFinding>,
     log_lines: ExpectedKeyLogLines,
 }
 
@@ -92,7 +94,8 @@ impl JwtKeyState {
     /// Keeps the first violation. An error in `checked` is a sentence about `member`, without its subject.
     fn report(&mut self, member: u64, checked: Result<(), String>) {
         if let Err(problem) = checked {
-            self.violation.get_or_insert(format!("n{member} {problem}"));
+            let finding = RunFinding::violation(Property::P7, format!("n{member} {problem}"));
+            self.violation.get_or_insert(finding.about_member(member));
         }
     }
 
@@ -111,9 +114,11 @@ impl JwtKeyState {
             Value::from(self.provider.cluster_key_id(key)),
         );
         if *named != listed {
-            self.violation.get_or_insert(format!(
+            let sentence = format!(
                 "the JWT from call {call} has the kid {named}, but the kid of its key in the JWKS file is {listed}"
-            ));
+            );
+            self.violation
+                .get_or_insert(RunFinding::violation(Property::P7, sentence).about(vec![call]));
         }
         Some(key)
     }
@@ -268,8 +273,8 @@ impl SimulatedJwtKeys {
         }
     }
 
-    /// Returns the first violation of the promises about loading JWT keys, as a sentence.
-    pub(crate) fn violation(&self) -> Option<String> {
+    /// Returns the first violation of the promises about loading JWT keys.
+    pub(crate) fn violation(&self) -> Option<RunFinding> {
         self.state()?.violation.clone()
     }
 

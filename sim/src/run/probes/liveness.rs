@@ -9,12 +9,15 @@
 //! that was removed stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its
 //! data directory cannot start again under its old identity".
 
+use super::no_progress;
 use crate::run::cluster::{SimulatedCluster, client_keepalive};
 use crate::run::context::RunContext;
 use gatehouse::pb::etcdserverpb::HashKvResponse;
 use gatehouse_clients::calls::{CallParams, CompletedCall, RecordingClient, code_name};
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig, LivenessCheck, Plan, SimpleTokenConfig};
 use gatehouse_clients::token::ClientToken;
+use gatehouse_judge::finding::{RunFinding, Subjects};
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{HistoryEventKind, Op, Outcome};
 use gatehouse_judge::words;
 use std::collections::BTreeMap;
@@ -113,23 +116,12 @@ const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
 /// the check, even if member clocks are skewed.
 const ISSUED_TTL_S: u64 = 3_600;
 
-/// Reason why the liveness check did not pass.
-#[derive(PartialEq)]
-pub(crate) enum LivenessFailure {
-    /// The cluster did not recover in time. The string describes the step that failed.
-    TimedOut(String),
-    /// The liveness check cannot log in, because the cluster already holds as many auth tokens as the plan allows.
-    /// `docs/auth.md` describes this limit: "At that limit, a login that does not end one of its own user's
-    /// tokens is refused with `too many requests`."
-    TokenLimitReached,
-}
-
 /// Runs the liveness check at the end of a run, after all faults are healed. It checks that every voter serves requests
 /// again. Then it records a hash of each member's state, all taken at the same applied index.
 ///
 /// # Errors
 /// Returns an error if a step does not succeed within its time limit, or if the plan's token limit prevents a login.
-pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailure> {
+pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), RunFinding> {
     let healed_at = Instant::now();
     let members: Vec<_> = (1..=context.cluster.size())
         .map(|member| {
@@ -142,39 +134,33 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailu
         })
         .collect();
     let mut token = None;
-    let mut failures = Vec::new();
+    let mut failure = RunFinding::default();
+    let timed_out = |sentence| no_progress::finding(context, sentence);
     for member in members {
         // Every task stops at its own deadline. Await all of them, so that none is aborted in the middle of a call.
         match member.await {
             Ok(Ok(login)) => token = login.or(token),
-            Ok(Err(failure)) => failures.push(failure),
-            Err(error) => failures.push(LivenessFailure::TimedOut(format!(
-                "a task of the liveness check failed: {error}"
-            ))),
+            Ok(Err(found)) => failure = failure.or(found),
+            Err(error) => {
+                failure = failure.or(timed_out(format!(
+                    "a task of the liveness check failed: {error}"
+                )))
+            }
         }
     }
-    // Report a stuck member in preference to a member that could not be checked.
-    match failures
-        .into_iter()
-        .min_by_key(|failure| *failure == LivenessFailure::TokenLimitReached)
-    {
-        Some(failure) => Err(failure),
-        // etcd's hashes name no applied index. Each member's read of all keys is checked instead.
-        None if context.cluster.etcd().is_some() => {
-            read_at_learners(context, token, healed_at).await
-        }
-        None => {
-            let context = Arc::clone(context);
-            let clients = context.cluster.clients().clone();
-            let probed = clients.spawn(async move { record_hashes(&context, token).await });
-            probed
-                .await
-                .unwrap_or_else(|error| {
-                    Err(format!("cannot read the members' state hashes: {error}"))
-                })
-                .map_err(LivenessFailure::TimedOut)
-        }
+    if !failure.is_ok() {
+        return Err(failure);
     }
+    // etcd's hashes name no applied index. Each member's read of all keys is checked instead.
+    if context.cluster.etcd().is_some() {
+        return read_at_learners(context, token, healed_at).await;
+    }
+    let (clients, context) = (context.cluster.clients(), Arc::clone(context));
+    let probed = clients.spawn(async move { record_hashes(&context, token).await });
+    probed
+        .await
+        .unwrap_or_else(|error| Err(format!("cannot read the members' state hashes: {error}")))
+        .map_err(timed_out)
 }
 
 /// Checks that every running learner serves a serializable read.
@@ -182,7 +168,7 @@ async fn read_at_learners(
     context: &Arc<RunContext>,
     token: Option<ClientToken>,
     healed_at: Instant,
-) -> Result<(), LivenessFailure> {
+) -> Result<(), RunFinding> {
     let (clients, context) = (context.cluster.clients(), Arc::clone(context));
     let reads = clients.spawn(async move {
         let machines = 1..=context.cluster.size();
@@ -229,7 +215,7 @@ impl LivenessCheckClient {
         }
     }
 
-    async fn log_in_and_write(mut self) -> Result<Option<ClientToken>, LivenessFailure> {
+    async fn log_in_and_write(mut self) -> Result<Option<ClientToken>, RunFinding> {
         let key = match &self.user {
             None => "liveness".to_owned(),
             Some(user) => user.key.clone(),
@@ -303,7 +289,7 @@ impl LivenessCheckClient {
         &mut self,
         op: &Op,
         token: Option<&ClientToken>,
-    ) -> Result<Option<CompletedCall>, LivenessFailure> {
+    ) -> Result<Option<CompletedCall>, RunFinding> {
         while (self.is_due)(&self.context.cluster, self.member) {
             let call = CallParams {
                 member: self.member,
@@ -345,15 +331,17 @@ impl LivenessCheckClient {
                     && matches!(op, Op::Login { .. })
                     && last_error.contains(TOO_MANY_REQUESTS)
                 {
-                    return Err(LivenessFailure::TokenLimitReached);
+                    return Err(token_limit_reached(&self.context.plan));
                 }
-                return Err(LivenessFailure::TimedOut(format!(
+                let sentence = format!(
                     "n{} did not serve \"{}\" within {} s after all faults were healed; the last attempt, call {}, failed with {last_error}",
                     self.member,
                     words::describe_op(op),
                     self.limits.service.as_secs(),
                     completed.number
-                )));
+                );
+                let subjects = Subjects::at(&[self.member], None).with_related([completed.number]);
+                return Err(no_progress::finding(&self.context, sentence).about(subjects));
             }
             sleep(RETRY_DELAY).await;
         }
@@ -469,7 +457,7 @@ async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Re
 }
 
 /// Checks that every removed member stops. A spare machine that never managed to join has nothing to stop.
-pub(crate) async fn check_removed_members(context: &RunContext) -> Result<(), String> {
+pub(crate) async fn check_removed_members(context: &RunContext) -> Result<(), RunFinding> {
     let (start, limit) = (
         Instant::now(),
         LivenessCheckTimeouts::of(&context.plan).service,
@@ -494,7 +482,7 @@ pub(crate) async fn check_removed_members(context: &RunContext) -> Result<(), St
             let sentence = format!(
                 "n{member} was removed, and still runs {seconds} s after the cluster has recovered"
             );
-            return Err(sentence);
+            return Err(RunFinding::violation(Property::P17, sentence).about_member(member));
         }
         sleep(RETRY_DELAY).await;
     }
@@ -574,4 +562,14 @@ fn probe_event(member: u64, hashes: &HashKvResponse) -> HistoryEventKind {
         auth_hash: hashes.auth_hash,
         digest: hashes.digest,
     }
+}
+
+/// Reports that the liveness check cannot log in. `docs/auth.md`: "At that limit, a login that does not end one of
+/// its own user's tokens is refused with `too many requests`."
+fn token_limit_reached(plan: &Plan) -> RunFinding {
+    let limit = plan.tokens.total_max;
+    let sentence = format!(
+        "the liveness check needs one token per member, but tokens.total_max = {limit} is too low"
+    );
+    RunFinding::undecided(Property::P17, sentence)
 }

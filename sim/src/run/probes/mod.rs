@@ -1,10 +1,12 @@
-//! The optional checks that a plan lists in `checks`. They need more than the history, and run after the liveness
-//! check. Their requests change nothing, and are not recorded in the history.
+//! The checks that need more than the history: they look at the members, mostly after the faults are healed.
+//!
+//! [`run`] makes the optional ones, which a plan lists in `checks`. Their requests change nothing, and are not recorded.
 
 mod backups;
 mod invalid_requests;
 pub(super) mod liveness;
 mod metrics;
+pub(super) mod no_progress;
 pub(super) mod resources;
 pub(super) mod server_log;
 mod session;
@@ -12,23 +14,20 @@ mod session;
 use super::context::RunContext;
 use gatehouse_clients::plan::ExtraCheck;
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::verdict::Verdict;
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use session::RootSession;
 use std::sync::Arc;
 
-const BACKUPS: &str = "P26";
-const METRICS_AND_LOG: &str = "P27";
-const INVALID_REQUESTS: &str = "P28";
-
 /// Makes the checks that need a running cluster, and then the check that stops a member.
-pub(super) async fn run(context: &Arc<RunContext>) -> Result<(), Verdict> {
+pub(super) async fn run(context: Arc<RunContext>) -> Result<(), RunFinding> {
     let mut voters = context.cluster.voters();
-    let (mut session, checks) = (RootSession::new(context), &context.plan.checks);
+    let (mut session, checks) = (RootSession::new(&context), &context.plan.checks);
     let rng = &mut Rng::new(context.seed, RngPurpose::ExtraChecks);
     if checks.contains(&ExtraCheck::Metrics) {
         for member in &voters {
-            let checked = metrics::check(context, *member).await;
-            checked.map_err(violation_of(METRICS_AND_LOG))?;
+            let checked = metrics::check(&context, *member).await;
+            checked.map_err(violation_of(Property::P27, *member))?;
         }
     }
     // A member may notice damage only when a backup reads it. `docs/running.md`: "It refuses to start with a damaged or
@@ -39,15 +38,15 @@ pub(super) async fn run(context: &Arc<RunContext>) -> Result<(), Verdict> {
     };
     if checks.contains(&ExtraCheck::InvalidRequests) {
         let checked = invalid_requests::check(&mut session, member, rng).await;
-        checked.map_err(violation_of(INVALID_REQUESTS))?;
+        checked.map_err(violation_of(Property::P28, member))?;
     }
     if checks.contains(&ExtraCheck::Backups) {
-        let checked = backups::check(context, &mut session, member, rng).await;
-        checked.map_err(violation_of(BACKUPS))?;
+        let checked = backups::check(&context, &mut session, member, rng).await;
+        checked.map_err(violation_of(Property::P26, member))?;
     }
     Ok(())
 }
 
-fn violation_of(property: &'static str) -> impl Fn(String) -> Verdict {
-    move |sentence| Verdict::violation(property, sentence, Vec::new())
+fn violation_of(property: Property, member: u64) -> impl Fn(String) -> RunFinding {
+    move |sentence| RunFinding::violation(property, sentence).about_member(member)
 }

@@ -3,13 +3,12 @@
 
 use super::liveness::{LivenessCheckTimeouts, RETRY_DELAY};
 use crate::run::context::RunContext;
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Event, HistoryEventKind};
-use gatehouse_judge::verdict::Verdict;
 use madsim::runtime::Handle;
 use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep};
-
-const RESOURCES: &str = "P33";
 
 /// Raft messages for each call and follower. A login needs three round trips: a ReadIndex, the entry and its commit.
 const MESSAGES_PER_CALL: u64 = 6;
@@ -40,7 +39,7 @@ const LASTING_TASKS: [(&str, u64, u64); 13] = [
 ];
 
 /// Checks the number of raft messages and of syncs so far, if the plan describes a healthy cluster.
-pub(crate) fn check_budget(context: &RunContext) -> Result<(), Verdict> {
+pub(crate) fn check_budget(context: &RunContext) -> Result<(), RunFinding> {
     let (plan, cluster) = (&context.plan, &context.plan.cluster);
     if !plan.is_healthy() || context.cluster.etcd().is_some() {
         return Ok(());
@@ -93,7 +92,7 @@ fn elapsed_and_waiting_ms(events: &[Event], heartbeat_ms: u64) -> (u64, u64) {
 }
 
 /// Ends the history, and waits until each running member has been idle once.
-pub(crate) async fn check_idle(context: &RunContext) -> Result<(), Verdict> {
+pub(crate) async fn check_idle(context: &RunContext) -> Result<(), RunFinding> {
     context.recorder.close();
     let (cluster, start) = (&context.cluster, Instant::now());
     let limit = LivenessCheckTimeouts::of(&context.plan).same_index;
@@ -105,7 +104,8 @@ pub(crate) async fn check_idle(context: &RunContext) -> Result<(), Verdict> {
                 let seconds = limit.as_secs();
                 return violation(format!(
                     "{seconds} s after the last client left, n{member} is not idle: see {part}"
-                ));
+                ))
+                .map_err(|finding| finding.about_member(member));
             }
             sleep(RETRY_DELAY).await;
         }
@@ -136,6 +136,6 @@ fn first_busy_part(context: &RunContext, member: u64) -> Option<String> {
     })
 }
 
-fn violation(sentence: String) -> Result<(), Verdict> {
-    Err(Verdict::violation(RESOURCES, sentence, Vec::new()))
+fn violation(sentence: String) -> Result<(), RunFinding> {
+    Err(RunFinding::violation(Property::P33, sentence))
 }

@@ -2,6 +2,8 @@
 
 use crate::support::reference_hashes;
 use gatehouse::state::{AppliedEntry, Caller, State, StateMeta};
+use gatehouse_judge::finding::{RunFinding, Subjects};
+use gatehouse_judge::property::Property;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -12,7 +14,6 @@ pub(crate) struct DigestCheck {
     checked_index: u64,
     /// Highest auth generation whose auth hash has been checked.
     checked_generation: u64,
-    pub(crate) first_failure: Option<String>,
 }
 
 impl DigestCheck {
@@ -20,42 +21,43 @@ impl DigestCheck {
         self.previous.remove(&member);
     }
 
-    pub(super) fn check(&mut self, member: u64, entry: &AppliedEntry, meta: &StateMeta) {
+    pub(super) fn check(
+        &mut self,
+        member: u64,
+        entry: &AppliedEntry,
+        meta: &StateMeta,
+    ) -> Option<RunFinding> {
         let before = self.previous.insert(member, *meta);
         let is_new = |before: &StateMeta| {
             before.applied_index + 1 == entry.index && entry.index > self.checked_index
         };
-        let Some(before) = before.filter(is_new) else {
-            return;
-        };
+        let before = before.filter(is_new)?;
         self.checked_index = entry.index;
         // `ARCHITECTURE.md`: the generation "increases with the auth revision and also with every AuthEnable".
         let changes = meta.auth_revision.wrapping_sub(before.auth_revision)
             + u64::from(meta.auth_enabled && !before.auth_enabled);
         if meta.generation != before.generation.wrapping_add(changes) {
-            self.report("auth generation", entry.index);
-        } else if meta.digest != reference_hashes::digest(before.digest, entry, meta) {
-            self.report("digest", entry.index);
+            return Some(wrong("auth generation", entry.index));
         }
+        (meta.digest != reference_hashes::digest(before.digest, entry, meta))
+            .then(|| wrong("digest", entry.index))
     }
 
-    pub(super) fn check_auth_hash(&mut self, state: &State) {
+    pub(super) fn check_auth_hash(&mut self, state: &State) -> Option<RunFinding> {
         let meta = state.meta();
         if meta.generation <= self.checked_generation {
-            return;
+            return None;
         }
         self.checked_generation = meta.generation;
         let (records, roles) = (state.image(), state.role_list(&Caller::INTERNAL));
         let has_one_row_each = roles.is_ok_and(|roles| records.roles.keys().eq(&roles));
-        if has_one_row_each && state.auth_hash() != reference_hashes::auth_hash(&records) {
-            self.report("auth hash", meta.applied_index);
-        }
+        (has_one_row_each && state.auth_hash() != reference_hashes::auth_hash(&records))
+            .then(|| wrong("auth hash", meta.applied_index))
     }
+}
 
-    fn report(&mut self, what: &str, index: u64) {
-        let sentence = || {
-            format!("the {what} at index {index} is not the one that the store's format defines")
-        };
-        self.first_failure.get_or_insert_with(sentence);
-    }
+fn wrong(what: &str, index: u64) -> RunFinding {
+    let sentence =
+        format!("the {what} at index {index} is not the one that the store's format defines");
+    RunFinding::violation(Property::P9, sentence).about(Subjects::at(&[], Some(index)))
 }

@@ -38,6 +38,8 @@ use gatehouse::message_hooks::{
 };
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::state::{self, StateMeta};
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{
     AnnotationKind, Event, History, HistoryEventKind, Op, SnapshotInstalledEvent,
 };
@@ -82,15 +84,10 @@ pub(crate) struct RecordedRun {
     pub(crate) elapsed: Duration,
     /// Whether events were dropped because there were more than [`EVENTS_MAX`].
     pub(crate) overflowed: bool,
-    /// The calls whose outcome differed from what the scenario expects. Each element holds the call's number and a
-    /// message that describes the difference.
-    pub(crate) unmet_expectations: Vec<(u64, String)>,
-    /// Members that stopped unexpectedly, each with the reason and the error message.
-    pub(crate) unexpected_stops: Vec<(u64, MemberStopReason, String)>,
-    /// First difference that a member found when it recounted its store.
-    pub(crate) first_failed_recount: Option<String>,
-    /// First data that a member treated as durable although a power cut could have lost it.
-    pub(crate) first_not_durable: Option<String>,
+    /// The first call whose outcome differed from what the scenario expects.
+    pub(crate) unmet_expectation: Option<RunFinding>,
+    /// The reported failure that takes precedence so far.
+    pub(crate) finding: RunFinding,
     /// Collector of diagnostic data that is not part of the history, such as the injected delays.
     pub(crate) collector: RunDiagnosticsCollector,
     /// States that the members have published.
@@ -216,12 +213,19 @@ impl HistoryRecorder {
 
     /// Records that the outcome of `call` differed from the scenario's expectation.
     pub(crate) fn unmet_expectation(&self, call: u64, sentence: String) {
-        self.record().unmet_expectations.push((call, sentence));
+        let finding = RunFinding::violation(Property::Scenario, sentence).about(vec![call]);
+        self.record().unmet_expectation.get_or_insert(finding);
     }
 
     pub(crate) fn unexpected_stop(&self, member: u64, stop: MemberStopReason, cause: String) {
         self.fault(format!("n{member} stopped by itself: {cause}"));
-        self.record().unexpected_stops.push((member, stop, cause));
+        let sentence = format!("n{member} stopped unexpectedly: {cause}");
+        let finding = match stop {
+            // The disk suffered nothing but delays and power losses, so its store must be consistent.
+            MemberStopReason::Store => RunFinding::violation(Property::P11, sentence),
+            MemberStopReason::Disk | MemberStopReason::Other => RunFinding::stuck(sentence),
+        };
+        self.report(finding.about_member(member));
     }
 
     /// Returns the member that most recently became leader, unless it has stepped down since.
@@ -270,6 +274,12 @@ impl HistoryRecorder {
 }
 
 impl RecordedRun {
+    pub(crate) fn report(&mut self, failure: impl Into<Option<RunFinding>>) {
+        if let Some(failure) = failure.into() {
+            self.finding = std::mem::take(&mut self.finding).or(failure);
+        }
+    }
+
     fn published(&mut self, member: u64, index: u64) {
         if self.is_closed {
             return;
@@ -301,7 +311,7 @@ impl RecordedRun {
     }
 
     /// Converts the recorded events, raft messages and annotations into a history.
-    pub(crate) fn into_history(mut self, header: gatehouse_judge::record::Header) -> History {
+    pub(crate) fn take_history(&mut self, header: gatehouse_judge::record::Header) -> History {
         let at_us = micros(self.elapsed);
         let message_events = self.messages.take();
         let message_events =
@@ -318,7 +328,7 @@ impl RecordedRun {
         );
         History {
             header,
-            events: self.events,
+            events: std::mem::take(&mut self.events),
         }
     }
 }
@@ -372,20 +382,20 @@ impl Observer for MemberEventRecorder {
     }
 
     fn recalled(&self, term: u64, candidate: u64) {
-        self.recorder.record().votes.check_after_restart(
-            self.member,
-            term,
-            candidate,
-            micros(time_and_message_count().0),
-        );
+        let mut record = self.recorder.record();
+        let lost = record
+            .votes
+            .check_after_restart(self.member, term, candidate, now_us());
+        record.report(lost);
     }
 
     fn published_state(&self, state: &state::State) {
         let mut record = self.recorder.record();
         // A former member reuses the indices and revisions of the cluster that was forced to replace its own.
         if !record.members.is_former(self.member) {
-            record.states.publish(self.member, state);
-            record.digests.check_auth_hash(state);
+            let inconsistency = record.states.publish(self.member, state);
+            let wrong_hash = record.digests.check_auth_hash(state);
+            record.report(wrong_hash.or(inconsistency));
         }
         record.members.published(self.member, state);
         let collector = &mut record.collector;
@@ -414,16 +424,16 @@ impl Observer for MemberEventRecorder {
 
     fn recount_failed(&self, index: u64, problem: &str) {
         let member = self.member;
-        let sentence = || format!("n{member}'s storage check at index {index} failed: {problem}");
-        let mut record = self.recorder.record();
-        record.first_failed_recount.get_or_insert_with(sentence);
+        let sentence = format!("n{member}'s storage check at index {index} failed: {problem}");
+        self.recorder
+            .report(RunFinding::violation(Property::P10, sentence).about_member(member));
     }
 
     fn not_durable(&self, subject: &str, problem: &str) {
         let member = self.member;
-        let sentence = || format!("n{member} treated {subject} as durable, but {problem}");
-        let mut record = self.recorder.record();
-        record.first_not_durable.get_or_insert_with(sentence);
+        let sentence = format!("n{member} treated {subject} as durable, but {problem}");
+        self.recorder
+            .report(RunFinding::violation(Property::P11, sentence).about_member(member));
     }
 
     fn messages_sent(&self, count: usize) {
@@ -520,7 +530,8 @@ impl Observer for MemberEventRecorder {
                 if !record.members.is_former(member) {
                     record.states.apply(applied);
                 }
-                record.digests.check(member, applied, &meta);
+                let wrong_digest = record.digests.check(member, applied, &meta);
+                record.report(wrong_digest);
                 record.push(applied_entry(member, term, command, applied, &meta));
                 let now = record.elapsed;
                 record.deletions.applied(member, applied, now);

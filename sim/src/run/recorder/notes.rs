@@ -5,6 +5,7 @@
 use gatehouse::state::State;
 use gatehouse_clients::findings::PlanFailure;
 use gatehouse_clients::plan::{InjectedStall, RngReseedPoint, RunVariation};
+use gatehouse_judge::finding::Subjects;
 use gatehouse_judge::record::Annotation;
 use gatehouse_judge::verdict::Verdict;
 use madsim::time::TimeHandle;
@@ -32,6 +33,8 @@ pub struct RunDiagnostics {
     pub failures: Vec<PlanFailure>,
     /// A failure of a run on etcd that is no finding: one of the simulator, or a check that could not decide.
     pub other_failure: Option<Verdict>,
+    /// The subjects of the verdict.
+    pub(crate) subjects: Option<Box<Subjects>>,
     /// The faults of the plan that have happened, by their position in it.
     pub(crate) injected_faults: BTreeSet<usize>,
     /// The stalls of etcd, in the order in which they began.

@@ -4,6 +4,7 @@ use super::HistoryRecorder;
 use super::activity::FirstBusyPart;
 use super::states::PublishedStates;
 use gatehouse::message_hooks;
+use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::{Event, HistoryEventKind};
 
 impl HistoryRecorder {
@@ -50,6 +51,20 @@ impl HistoryRecorder {
     /// Remembers a token that a client has received, so that the log can be searched for it.
     pub(crate) fn note_token(&self, token: &str) {
         self.record().tokens.push(token.to_owned());
+    }
+
+    pub(crate) fn tokens(&self) -> Vec<String> {
+        self.record().tokens.clone()
+    }
+
+    /// Records the failure of a check that needs more than the history.
+    pub(crate) fn report(&self, failure: impl Into<Option<RunFinding>>) {
+        self.record().report(failure);
+    }
+
+    /// Whether a failure has been reported.
+    pub(crate) fn has_failed(&self) -> bool {
+        !self.record().finding.is_ok()
     }
 
     /// Returns the number of calls and the number of raft messages so far.

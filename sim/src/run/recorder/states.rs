@@ -5,6 +5,8 @@ use gatehouse::state::{
     AppliedEntry, Caller, KvRecord, KvRevision, MaintenanceRole, PersistedStateRecords, State,
     StoreWrite,
 };
+use gatehouse_judge::finding::{RunFinding, Subjects};
+use gatehouse_judge::property::Property;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -17,23 +19,23 @@ pub(crate) struct PublishedStates {
     versions: BTreeMap<KvRevision, KvRecord>,
     /// Highest auth revision whose records have been checked.
     checked_auth_revision: u64,
-    /// Description of the first inconsistent record, if any.
-    pub(crate) first_inconsistency: Option<String>,
 }
 
 impl PublishedStates {
-    pub(super) fn publish(&mut self, member: u64, state: &State) {
+    /// Keeps `state`, and returns a violation if it is inconsistent.
+    pub(super) fn publish(&mut self, member: u64, state: &State) -> Option<RunFinding> {
         let meta = state.meta();
         if self.is_kept {
             self.latest_by_member.insert(member, state.clone());
             self.by_index.insert(meta.applied_index, state.clone());
         }
-        if meta.auth_revision > self.checked_auth_revision && self.first_inconsistency.is_none() {
-            self.checked_auth_revision = meta.auth_revision;
-            let problem = inconsistency(state);
-            self.first_inconsistency =
-                problem.map(|problem| format!("at index {}, {problem}", meta.applied_index));
+        if meta.auth_revision <= self.checked_auth_revision {
+            return None;
         }
+        self.checked_auth_revision = meta.auth_revision;
+        let sentence = format!("at index {}, {}", meta.applied_index, inconsistency(state)?);
+        let subjects = Subjects::at(&[], Some(meta.applied_index));
+        Some(RunFinding::violation(Property::P10, sentence).about(subjects))
     }
 
     pub(super) fn apply(&mut self, entry: &AppliedEntry) {

@@ -158,7 +158,7 @@ impl<'h> AgreedLog<'h> {
             if let Some(difference) = difference(first.applied, applied) {
                 let (one, other) = (first.applied.member, applied.member);
                 let index = applied.index;
-                let subjects = Subjects::at(&[other, one], Some(index)).with_calls(first.call);
+                let subjects = Subjects::at(&[one, other], Some(index)).with_calls(first.call);
                 let of = first.call.map_or_else(String::new, |call| {
                     format!(", {}", describe::call(run.call(call)))
                 });

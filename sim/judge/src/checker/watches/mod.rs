@@ -170,7 +170,8 @@ impl WatchChecker {
                     let written = expected_changes(pass, call).filter(|_| is_complete)?;
                     let (keys, watch) = (pass.model.keys(), call.op.as_watch()?);
                     let (_, sentence) = options::check(keys, &watch, reply(call)?, &written)?;
-                    Some((Property::P11, sentence, None, None))
+                    let revision = options::wrong_revision(keys, reply(call)?, &written);
+                    Some((Property::P11, sentence, None, revision))
                 };
                 end.or_else(changes).or_else(missed).or_else(options)
             });

@@ -32,10 +32,7 @@ pub(crate) fn check(
     reply: &Reply,
     written: &[ReceivedWatchEvent],
 ) -> Option<(WrongOption, String)> {
-    let mut previous = reply.watched.as_ref()?.changes.iter().zip(&reply.kvs);
-    if let Some((change, _)) =
-        previous.find(|(change, received)| !is_previous(keys, change, received))
-    {
+    if let Some(change) = wrong_previous(keys, reply) {
         let change = words::change(change);
         let sentence = format!("received {change} without the correct previous key-value pair");
         return Some((WrongOption::PreviousValue, sentence));
@@ -75,6 +72,27 @@ fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
     None
 }
 
+/// Returns the revision of the event whose previous value is wrong, or that a progress notification has overtaken.
+pub(super) fn wrong_revision(
+    keys: &Keyspace,
+    reply: &Reply,
+    written: &[ReceivedWatchEvent],
+) -> Option<i64> {
+    let overtaken = || {
+        reply
+            .responses
+            .iter()
+            .find_map(|it| overtaken_event(it, written))
+    };
+    Some(wrong_previous(keys, reply).or_else(overtaken)?.revision)
+}
+
+fn wrong_previous<'r>(keys: &Keyspace, reply: &'r Reply) -> Option<&'r ReceivedWatchEvent> {
+    let mut previous = reply.watched.as_ref()?.changes.iter().zip(&reply.kvs);
+    let (change, _) = previous.find(|(change, received)| !is_previous(keys, change, received))?;
+    Some(change)
+}
+
 fn is_previous(keys: &Keyspace, change: &ReceivedWatchEvent, received: &ReturnedKeyValue) -> bool {
     let at = |revision| keys.pairs(&change.key, "", revision).pop();
     let before = change.revision.saturating_sub(1);
@@ -88,9 +106,17 @@ fn is_previous(keys: &Keyspace, change: &ReceivedWatchEvent, received: &Returned
 }
 
 fn progress_ahead_of_events(progress: &Reply, written: &[ReceivedWatchEvent]) -> Option<String> {
-    let next = written.get(usize::try_from(progress.count).ok()?)?;
-    let (revision, change) = (progress.revision, words::change(next));
-    (next.revision <= revision).then(|| {
-        format!("received a progress notification for revision {revision} before {change}")
-    })
+    let change = words::change(overtaken_event(progress, written)?);
+    let revision = progress.revision;
+    Some(format!(
+        "received a progress notification for revision {revision} before {change}"
+    ))
+}
+
+fn overtaken_event<'w>(
+    progress: &Reply,
+    written: &'w [ReceivedWatchEvent],
+) -> Option<&'w ReceivedWatchEvent> {
+    let next = written.get(usize::try_from(progress.count).ok()?);
+    next.filter(|next| next.revision <= progress.revision)
 }

@@ -4,11 +4,12 @@ use super::session::SessionRecord;
 use crate::cli::commands::CommandError;
 use crate::cli::commands::batch_status::BatchStatus;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult, deduplicate};
+use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::History;
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_judge::{assess, live};
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::{assess, diagnose, live};
 use gatehouse_sim::run::PROPERTY_SITUATIONS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -44,7 +45,7 @@ pub(crate) struct FailureGroup<'c> {
 pub(crate) struct StoredFailure {
     pub(crate) file: PathBuf,
     pub(crate) history: History,
-    pub(crate) verdict: Verdict,
+    pub(crate) finding: RunFinding,
 }
 
 impl Campaign {
@@ -236,11 +237,15 @@ impl StoredFailure {
             .into_iter()
             .flatten()
             .find(|finding| finding.signature == group.name);
-        let verdict = finding.map_or_else(|| run.verdict(), |finding| finding.verdict);
+        let finding = match finding {
+            Some(finding) => finding.verdict.into(),
+            None if history.header.rules.is_some() => run.verdict().into(),
+            None => diagnose(&history).0,
+        };
         StoredFailure {
             file,
             history,
-            verdict,
+            finding,
         }
     }
 }

@@ -9,6 +9,8 @@ mod clients;
 mod ordinary;
 mod setup;
 
+use super::{Workload, WorkloadEnvironment};
+use crate::run::cluster::boot_clients;
 use crate::run::cluster::unobserved::{record_first_put, shut_down, start_members};
 use crate::run::recorder::HistoryRecorder;
 use crate::support::session::Session;
@@ -16,17 +18,15 @@ use futures_util::future::{join_all, try_join_all};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{limit_bandwidth, scale_limits, set_read_cost, set_row_costs};
 use gatehouse_clients::calls::fetch_metrics;
-use gatehouse_clients::plan::{GreedyClient, GreedyKind, GreedySpec, GreedyToken, Plan};
-use gatehouse_judge::verdict::Verdict;
+use gatehouse_clients::plan::{GreedyClient, GreedyKind, GreedySpec, GreedyToken};
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use gatehouse_madsim::Members;
-use madsim::runtime::Handle;
+use madsim::runtime::NodeHandle;
 use ordinary::{OrdinaryUser, WATCHED_VALUE_BYTES, in_time};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-
-const FAIRNESS: &str = "P32";
-const PROGRESS: &str = "P35";
 
 const LIMIT_DIVISOR: usize = 64;
 
@@ -52,48 +52,56 @@ struct GreedyRun {
     recorder: HistoryRecorder,
 }
 
-/// Runs the greedy clients of `plan`, which are `spec`, beside an ordinary user.
-pub(crate) async fn run(
-    plan: &Plan,
-    spec: &GreedySpec,
-    recorder: HistoryRecorder,
-) -> Result<(), Verdict> {
-    scale_limits(LIMIT_DIVISOR);
-    set_row_costs(vec![WRITE_COST]);
-    set_read_cost(READ_COST);
-    let addresses = || {
-        (1..=u8::MAX)
-            .zip(0..plan.cluster.members)
-            .map(|(last, _)| [10, 0, 0, last].into())
-    };
-    for from in addresses() {
-        addresses().for_each(|to| limit_bandwidth(from, to, PEER_BYTES_PER_SECOND));
+pub(in crate::run) struct GreedyWorkload {
+    run: Arc<GreedyRun>,
+    clients: NodeHandle,
+}
+
+impl Workload for GreedyWorkload {
+    async fn boot(environment: WorkloadEnvironment) -> Self {
+        let (plan, recorder) = (&environment.plan, environment.recorder);
+        scale_limits(LIMIT_DIVISOR);
+        set_row_costs(vec![WRITE_COST]);
+        set_read_cost(READ_COST);
+        let addresses = || {
+            (1..=u8::MAX)
+                .zip(0..plan.cluster.members)
+                .map(|(last, _)| [10, 0, 0, last].into())
+        };
+        for from in addresses() {
+            addresses().for_each(|to| limit_bandwidth(from, to, PEER_BYTES_PER_SECOND));
+        }
+        let run = Arc::new(GreedyRun {
+            spec: plan.greedy.clone().expect("the plan has greedy clients"),
+            members: start_members(plan, 0).await,
+            size: plan.cluster.members,
+            limit: Duration::from_millis(plan.cluster.election_ms),
+            heartbeat: Duration::from_millis(plan.cluster.heartbeat_ms),
+            recorder,
+        });
+        let clients = boot_clients();
+        GreedyWorkload { run, clients }
     }
-    let run = Arc::new(GreedyRun {
-        spec: spec.clone(),
-        members: start_members(plan, 0).await,
-        size: plan.cluster.members,
-        limit: Duration::from_millis(plan.cluster.election_ms),
-        heartbeat: Duration::from_millis(plan.cluster.heartbeat_ms),
-        recorder,
-    });
-    let handle = Handle::current();
-    let clients = handle.create_node().name("clients");
-    let clients = clients.ip([10, 0, 1, 1].into()).build();
-    // The task is never aborted, and a panic would end the whole simulation.
-    let (property, checked) = match spec.alone {
-        true => (
-            PROGRESS,
-            clients.spawn(Arc::clone(&run).check_alone()).await,
-        ),
-        false => (FAIRNESS, clients.spawn(Arc::clone(&run).check()).await),
-    };
-    run.recorder.add_to_trace(&[madsim::rand::random()]);
-    run.recorder.note_time();
-    handle.kill(clients.id());
-    shut_down(&[&run.members], run.size).await;
-    let violation = |sentence| Verdict::violation(property, sentence, Vec::new());
-    checked.unwrap_or(Ok(())).map_err(violation)
+
+    async fn work(&mut self) {
+        let run = Arc::clone(&self.run);
+        // The task is never aborted, and a panic would end the whole simulation.
+        let (property, checked) = match run.spec.alone {
+            true => (Property::P35, self.clients.spawn(run.check_alone()).await),
+            false => (Property::P32, self.clients.spawn(run.check()).await),
+        };
+        if let Ok(Err(sentence)) = checked {
+            self.run
+                .recorder
+                .report(RunFinding::violation(property, sentence));
+        }
+    }
+
+    async fn collect(self) {
+        self.run.recorder.add_to_trace(&[madsim::rand::random()]);
+        self.run.recorder.note_time();
+        shut_down(&self.clients, &[&self.run.members]).await;
+    }
 }
 
 impl GreedyRun {

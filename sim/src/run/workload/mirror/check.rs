@@ -5,15 +5,13 @@ use super::evidence::{
     ClientCall, ClientRequest, ClusterHistory, KeyEvent, KeyState, MirrorEvidence, POSITION_KEY,
     PREFIX, ZeroLagReport,
 };
-use gatehouse_judge::verdict::Verdict;
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-const LAG: &str = "P30";
-const DESTINATION_WRITES: &str = "P31";
-
 /// Returns the first violation.
-pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), Verdict> {
+pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
     let events = &evidence.destination.events;
     let positions = events.iter().filter(|event| event.key == POSITION_KEY);
     let all = evidence.source.events.iter().chain(events);
@@ -36,15 +34,15 @@ pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), Verdict> {
         keys: keys.filter(|key| key.starts_with(PREFIX)).collect(),
     };
     for key in &checker.keys {
-        let violation = |sentence| Verdict::violation(DESTINATION_WRITES, sentence, Vec::new());
+        let violation = |sentence| RunFinding::violation(Property::P31, sentence);
         checker.check_writes(key).map_err(violation)?;
     }
     for report in &evidence.zeros {
-        let violation = |sentence| Verdict::violation(LAG, sentence, Vec::new());
+        let violation = |sentence| RunFinding::violation(Property::P30, sentence);
         checker.check_zero_lag(report).map_err(violation)?;
     }
     for key in &evidence.conflicts {
-        let violation = |sentence| Verdict::violation(LAG, sentence, Vec::new());
+        let violation = |sentence| RunFinding::violation(Property::P30, sentence);
         checker.check_conflict(key).map_err(violation)?;
     }
     Ok(())

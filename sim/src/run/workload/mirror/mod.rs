@@ -15,14 +15,15 @@ mod watcher;
 
 pub(crate) use progress::has_calm_period;
 
+use super::{Workload, WorkloadEnvironment};
+use crate::run::cluster::boot_clients;
 use crate::run::cluster::unobserved::{record_first_put, shut_down, start_members};
-use crate::run::recorder::HistoryRecorder;
 use client::Client;
 use context::{MirrorContext, MirroredCluster, RETRY_PAUSE, now};
 use evidence::{ClientRequest, PREFIX};
-use gatehouse_clients::plan::{MirrorSide, MirrorSpec, Plan};
+use gatehouse_clients::plan::{MirrorSide, Plan};
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::finding::RunFinding;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
 use std::sync::{Arc, Mutex};
@@ -38,60 +39,68 @@ const HOLDERS_PER_CONNECTION: usize = 50;
 
 const SIDES: [MirrorSide; 2] = [MirrorSide::Source, MirrorSide::Destination];
 
-/// Runs the mirror of `plan`, which is `spec`, and checks the run.
-///
-/// # Errors
-/// Returns the first violation, or the verdict `stuck` if the mirror exits or does not catch up.
-pub(crate) async fn run(
-    plan: &Plan,
-    spec: &MirrorSpec,
+pub(in crate::run) struct MirrorWorkload {
+    context: Arc<MirrorContext>,
     seed: u64,
-    recorder: HistoryRecorder,
-) -> Result<(), Verdict> {
-    let handle = Handle::current();
-    let context = Arc::new(MirrorContext {
-        spec: spec.clone(),
-        clusters: [start_cluster(plan, 2).await, start_cluster(plan, 3).await],
-        recorder,
-        evidence: Mutex::default(),
-    });
-    let clients = handle.create_node().name("clients");
-    let clients = clients.ip([10, 0, 1, 1].into()).build();
-    // The tasks are never aborted, and a panic would end the whole simulation.
-    let _ = clients.spawn(prepare(Arc::clone(&context), seed)).await;
-    let mirror = process::boot(&context, &clients);
-    let start = now();
-    run_clients_and_faults(&context, &clients, mirror, seed).await;
-    let caught_up = timeout(
-        CATCH_UP_LIMIT,
-        clients.spawn(catch_up(Arc::clone(&context))),
-    )
-    .await;
-    handle.kill(mirror);
-    let _ = clients
-        .spawn(complete_histories(Arc::clone(&context)))
-        .await;
-    context.recorder.add_to_trace(&[madsim::rand::random()]);
-    handle.kill(clients.id());
-    shut_down(
-        &context.clusters.each_ref().map(|cluster| &cluster.members),
-        plan.cluster.members,
-    )
-    .await;
-    let evidence = context.evidence();
-    check::check(&evidence)?;
-    progress::check(&evidence, spec, start)?;
-    let sentence = match (&evidence.exit, caught_up) {
-        (Some(reason), _) => format!("the mirror exited: {reason}"),
-        (None, Err(_)) => {
-            "the mirror did not report `0 revisions behind` after the faults".to_owned()
+    clients: NodeHandle,
+    mirror: NodeId,
+    /// Time at which the clients and faults begin.
+    start: Duration,
+}
+
+// The spawned tasks are never aborted, and a panic would end the whole simulation, so their results are ignored.
+impl Workload for MirrorWorkload {
+    async fn boot(run: WorkloadEnvironment) -> Self {
+        let (plan, seed) = (&run.plan, run.seed);
+        let context = Arc::new(MirrorContext {
+            spec: plan.mirror.clone().expect("the plan has a mirror"),
+            clusters: [start_cluster(plan, 2).await, start_cluster(plan, 3).await],
+            recorder: run.recorder,
+            evidence: Mutex::default(),
+        });
+        let clients = boot_clients();
+        let _ = clients.spawn(prepare(Arc::clone(&context), seed)).await;
+        MirrorWorkload {
+            mirror: process::boot(&context, &clients),
+            context,
+            seed,
+            clients,
+            start: now(),
         }
-        (None, Ok(_)) => return Ok(()),
-    };
-    Err(Verdict {
-        kind: VerdictKind::Stuck,
-        ..Verdict::violation("P17", sentence, Vec::new())
-    })
+    }
+
+    async fn work(&mut self) {
+        run_clients_and_faults(&self.context, &self.clients, self.mirror, self.seed).await;
+    }
+
+    async fn heal(&mut self) {
+        let catching_up = self.clients.spawn(catch_up(Arc::clone(&self.context)));
+        let caught_up = timeout(CATCH_UP_LIMIT, catching_up).await;
+        let sentence = match (&self.context.evidence().exit, caught_up) {
+            (Some(reason), _) => format!("the mirror exited: {reason}"),
+            (None, Err(_)) => {
+                "the mirror did not report `0 revisions behind` after the faults".to_owned()
+            }
+            (None, Ok(_)) => return,
+        };
+        self.context.recorder.report(RunFinding::stuck(sentence));
+    }
+
+    async fn collect(self) {
+        let (context, clients) = (self.context, self.clients);
+        Handle::current().kill(self.mirror);
+        let _ = clients
+            .spawn(complete_histories(Arc::clone(&context)))
+            .await;
+        context.recorder.add_to_trace(&[madsim::rand::random()]);
+        shut_down(&clients, &context.clusters.each_ref().map(|it| &it.members)).await;
+        let evidence = context.evidence();
+        context.recorder.report(
+            check::check(&evidence)
+                .and_then(|()| progress::check(&evidence, &context.spec, self.start))
+                .err(),
+        );
+    }
 }
 
 async fn start_cluster(plan: &Plan, network: u8) -> MirroredCluster {

@@ -3,11 +3,10 @@
 
 use super::evidence::MirrorEvidence;
 use gatehouse_clients::plan::MirrorSpec;
-use gatehouse_judge::verdict::Verdict;
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use std::ops::Range;
 use std::time::Duration;
-
-const PROGRESS: &str = "P36";
 
 /// Time that the mirror gets to recover from a fault. It covers a call's timeout and the longest backoff.
 const RECOVERY_TIME: Duration = Duration::from_secs(25);
@@ -29,7 +28,7 @@ pub(super) fn check(
     evidence: &MirrorEvidence,
     spec: &MirrorSpec,
     start: Duration,
-) -> Result<(), Verdict> {
+) -> Result<(), RunFinding> {
     let calm = calm_period(spec);
     let (mut last, end) = (start + calm.start, start + calm.end);
     let zeros = evidence.zeros.iter();
@@ -42,7 +41,7 @@ pub(super) fn check(
                 last.as_secs_f64(),
                 time.as_secs_f64()
             );
-            return Err(Verdict::violation(PROGRESS, sentence, Vec::new()));
+            return Err(RunFinding::violation(Property::P36, sentence));
         }
         last = last.max(time);
     }

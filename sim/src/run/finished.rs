@@ -1,0 +1,81 @@
+//! The result of a run.
+
+use super::recorder::RunDiagnostics;
+use gatehouse_judge::RevokedAccessStats;
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::marks::CoverageCounts;
+use gatehouse_judge::property::Property;
+use gatehouse_judge::record::History;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use std::time::Duration;
+
+/// Result of a finished run, with its verdict and history.
+#[derive(Clone, Debug)]
+pub struct FinishedRun {
+    /// Name of the plan.
+    pub scenario: String,
+    /// Seed from which all random choices of the run were derived.
+    pub seed: u64,
+    /// Slug of the planted bug, if one was enabled.
+    pub bug: Option<&'static str>,
+    /// Verdict of the run. It comes from the history checker, or from the simulator if the simulator noticed a failure
+    /// itself.
+    pub verdict: Verdict,
+    /// Hash of all events of the run. Two runs with the same plan and seed must have the same hash.
+    pub trace_hash: u64,
+    /// Number of calls that the clients made.
+    pub ops: u64,
+    /// Virtual time of the last event.
+    pub virtual_time: Duration,
+    /// Real duration of the run, including the checker.
+    pub wall_time: Duration,
+    /// Readable trace of the run, with one line of text for each input to the trace hash (the hash of the run's
+    /// events). It is empty unless the option `keep_trace` was set.
+    pub trace: Vec<String>,
+    /// Counters that show what the run exercised. There is one for each delay window (a point in the server where a
+    /// delay can be added), and one for each coverage point (a rare situation listed in `marks`). Each counts how
+    /// often the run reached that point.
+    pub marks: CoverageCounts,
+    /// Measures how long a caller could still make serializable reads on a lagging member after the caller's access had
+    /// been revoked.
+    pub staleness: RevokedAccessStats,
+    /// Recorded history of the run, which is the checker's input.
+    pub history: History,
+    /// Diagnostic data that the history does not contain, such as the injected delays.
+    pub notes: RunDiagnostics,
+}
+
+impl FinishedRun {
+    /// Returns the name by which `replay --seed` selects this run. The name is the seed, followed by any changes to
+    /// that seed's normal run. For example, `1+7` is seed 1 with one injected delay.
+    pub fn name(&self) -> String {
+        self.history.header.run_name()
+    }
+
+    /// Returns the verdict with its subjects.
+    pub fn finding(&self) -> RunFinding {
+        let mut finding = RunFinding::from(self.verdict.clone());
+        finding.subjects.clone_from(&self.notes.subjects);
+        finding
+    }
+
+    /// Makes the failure with this signature the run's verdict, if the run has such a failure.
+    pub fn focus_on(&mut self, signature: &str) {
+        let failures = &mut self.notes.failures;
+        if let Some(at) = failures
+            .iter()
+            .position(|failure| failure.signature == signature)
+        {
+            failures[..=at].rotate_right(1);
+            self.verdict = failures[0].verdict.clone();
+        }
+    }
+
+    /// Whether this run detected its planted bug. This is true if a planted bug was enabled and the run violated a
+    /// property. A run that only panicked or stopped making progress does not count.
+    pub fn found_bug(&self) -> bool {
+        self.bug.is_some()
+            && self.verdict.kind == VerdictKind::Violation
+            && self.verdict.property.as_deref() != Some(Property::Panic.id())
+    }
+}

@@ -1,0 +1,38 @@
+//! Describes a run in the header of its history.
+
+use super::recorder::RunDiagnostics;
+use super::{etcd_verdict, faults};
+use crate::etcd::Etcd;
+use gatehouse::planted::Bug;
+use gatehouse_clients::plan::Plan;
+use gatehouse_judge::record::{Header, RuleSet};
+
+/// Git commit from which this program was built. It is recorded in each history as [`Header::commit`].
+///
+/// To reproduce a run, you need the same commit as well as the same plan and seed. The commit is not an input to the
+/// trace hash (the hash of a run's events).
+pub const COMMIT: Option<&str> = option_env!("GATEHOUSE_COMMIT");
+
+pub(super) fn header(
+    plan: &Plan,
+    seed: u64,
+    notes: &RunDiagnostics,
+    (bug, etcd): (Option<Bug>, Option<&Etcd>),
+) -> Header {
+    let mut header = Header::new(&plan.name, plan.cluster.machines());
+    header.seed = seed;
+    header.variation = notes.variation.to_string();
+    header.bug = bug.map(|bug| bug.slug().to_owned());
+    header.commit = COMMIT.map(ToOwned::to_owned);
+    header.tokens = plan.token_rules();
+    header.signed = plan.signed_rules();
+    header.leader_restarts_leases = true;
+    header.versions.clone_from(&plan.cluster.versions);
+    header.retention = plan.cluster.retention;
+    header.etcd = etcd.map(Etcd::description);
+    header.rules = etcd.map(|_| RuleSet::Etcd);
+    header.timing = etcd.map(|etcd| etcd_verdict::timing(plan, etcd));
+    header.omitted = etcd.map_or_else(Vec::new, |_| etcd_verdict::omitted_parts(plan));
+    (header.omitted).extend(faults::never_happened(plan, notes));
+    header
+}

@@ -1,0 +1,176 @@
+//! Provides the threads and the simulated runtimes on which a run and its sequences execute.
+
+use super::cluster::{EtcdMembers, latency_range};
+use super::delay_windows::InjectedDelayTracker;
+use super::log_lines::{DEADLOCK_PANIC, TIME_LIMIT_PANIC};
+use super::options::RunOptions;
+use super::recorder::{EVENTS_MAX, HistoryRecorder, RecordedRun};
+use super::workload::WorkloadEnvironment;
+use super::{etcd_verdict, watchdog};
+use crate::sequences;
+use crate::support::captured_log::{self, CapturedLog};
+use gatehouse::planted::{Bug, plant};
+use gatehouse_clients::plan::{ExtraCheck, Plan};
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::marks::CoverageCounts;
+use gatehouse_judge::property::Property;
+use gatehouse_madsim::syscall_shim;
+use std::any::Any;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+/// Stack size of the simulation thread. The whole cluster runs on it, including deeply nested futures.
+const SIMULATION_STACK: usize = 8 << 20;
+
+pub(super) struct Simulation<'r> {
+    plan: &'r Arc<Plan>,
+    seed: u64,
+    options: &'r RunOptions,
+    pub(super) bug: Option<Bug>,
+    recorder: HistoryRecorder,
+    etcd: Option<Arc<EtcdMembers>>,
+}
+
+impl<'r> Simulation<'r> {
+    pub(super) fn new(plan: &'r Arc<Plan>, seed: u64, options: &'r RunOptions) -> Self {
+        syscall_shim::install();
+        captured_log::prepare_process();
+        let plan_bug = || Bug::named(plan.bug.as_deref()?).first().copied();
+        let (recorder, etcd) = (new_recorder(plan, options), options.etcd.as_ref());
+        Simulation {
+            plan,
+            seed,
+            options,
+            bug: options.bug.or_else(plan_bug),
+            etcd: etcd.map(|etcd| EtcdMembers::new(etcd, plan, &recorder)),
+            recorder,
+        }
+    }
+
+    /// Simulates `phases`, and returns how often each delay window was reached.
+    pub(super) fn run<F: Future<Output = ()> + 'static>(
+        &self,
+        phases: fn(WorkloadEnvironment) -> F,
+    ) -> CoverageCounts {
+        let (tracker_sender, tracker) = std::sync::mpsc::channel();
+        let (seed, recorder, etcd) = (self.seed, self.recorder.clone(), self.etcd.clone());
+        let (log, mut output) = (CapturedLog::default(), self.options.log.clone());
+        if self.plan.checks.contains(&ExtraCheck::Log) {
+            output = Some(log.subscriber(output));
+        }
+        self.on_new_thread(move |plan| {
+            let delays = InjectedDelayTracker::install(&plan, seed, recorder.clone());
+            // The send cannot fail, because the receiver outlives the thread.
+            let _ = tracker_sender.send(delays.clone());
+            recorder.observe_messages();
+            let mut config = madsim::Config::default();
+            config.net.send_latency = latency_range(plan.network.latency_ms);
+            config.net.packet_loss_rate = plan.network.loss;
+            // The runtime is created with the subscriber installed, because it opens the parent spans of later spans.
+            let _guard = output.as_ref().map(tracing::dispatcher::set_default);
+            let mut runtime = madsim::runtime::Runtime::with_seed_and_config(seed, config);
+            runtime.set_time_limit(Duration::from_millis(plan.limit_ms));
+            runtime.block_on(phases(WorkloadEnvironment {
+                plan,
+                seed,
+                recorder,
+                delays,
+                log,
+                etcd,
+            }));
+        });
+        let marks = tracker.try_recv().map(|tracker| tracker.hit_counts());
+        marks.unwrap_or_default()
+    }
+
+    /// Runs the sequences that the plan lists, until the run has failed.
+    pub(super) fn run_sequences(&self) {
+        let listed = self.plan.checks.iter().filter(|check| check.is_sequence());
+        for &check in listed.take_while(|_| self.etcd.is_none() && !self.recorder.has_failed()) {
+            let (seed, recorder, log) =
+                (self.seed, self.recorder.clone(), self.options.log.clone());
+            self.on_new_thread(move |plan| {
+                let (checked, last_random) = sequences::simulate(check, &plan, seed, log);
+                recorder.add_to_trace(&[last_random]);
+                recorder.report(checked.err());
+            });
+        }
+    }
+
+    /// Ends the processes of etcd, and returns all that was recorded.
+    pub(super) fn finish(self) -> RecordedRun {
+        let process_failure = self.etcd.and_then(|members| members.finish());
+        let mut record = self.recorder.take();
+        if record.overflowed {
+            let sentence = format!(
+                "the run recorded more than {EVENTS_MAX} events, which is too many to check"
+            );
+            record.report(RunFinding::undecided(Property::History, sentence));
+        }
+        // The probes say nothing about a cluster whose processes could not run.
+        if let Some(failure) = process_failure {
+            record.finding = etcd_verdict::of_member(failure);
+        }
+        record
+    }
+
+    /// Runs `simulation` on a fresh thread, with the planted bug and the tuning values, and reports its panic. On a reused
+    /// thread, the thread-local RNGs and hash tables left by an earlier run would affect this run.
+    fn on_new_thread(&self, simulation: impl FnOnce(Arc<Plan>) + Send + 'static) {
+        let thread = thread::Builder::new()
+            .name(format!("seed-{}", self.seed))
+            .stack_size(SIMULATION_STACK);
+        let (plan, bug, limit) = (Arc::clone(self.plan), self.bug, self.options.loop_limit);
+        let limit = limit.unwrap_or(watchdog::DEFAULT_LOOP_LIMIT);
+        let ended = watchdog::run_watched(thread, &self.recorder, limit, move || {
+            plant(bug);
+            for (name, value) in &plan.tuning {
+                gatehouse::tuning::set(name, *value);
+            }
+            simulation(plan);
+        });
+        if let Err(payload) = ended {
+            self.recorder.report(of_panic(self.plan, payload.as_ref()));
+        }
+    }
+}
+
+fn new_recorder(plan: &Plan, options: &RunOptions) -> HistoryRecorder {
+    let recorder = HistoryRecorder::default();
+    if options.keep_trace {
+        recorder.keep_trace();
+    }
+    if !options.brief && options.etcd.is_none() {
+        recorder.keep_messages();
+    }
+    recorder.prepare_notes(&plan.variation, options.inspect_at);
+    if plan.has_checks_of_its_cluster() {
+        recorder.keep_states();
+    }
+    recorder
+}
+
+/// Returns the verdict for a run that panicked:
+///
+/// - "stuck" if madsim aborted the run because of its time limit or a deadlock, or if a task loops without yielding;
+/// - "violation" if the server or the simulator's own code panicked.
+fn of_panic(plan: &Plan, payload: &(dyn Any + Send)) -> RunFinding {
+    let text = payload.downcast_ref::<String>().map(String::as_str);
+    let text = text
+        .or_else(|| payload.downcast_ref::<&str>().copied())
+        .unwrap_or("a panic without a message");
+    if text.starts_with(TIME_LIMIT_PANIC) {
+        let sentence = format!(
+            "the run did not finish within {} ms of virtual time",
+            plan.limit_ms
+        );
+        RunFinding::stuck(sentence)
+    } else if text.starts_with(watchdog::LOOP_MESSAGE) {
+        RunFinding::stuck(text.to_owned())
+    } else if text.starts_with(DEADLOCK_PANIC) {
+        RunFinding::stuck("deadlock: all tasks are blocked and no timer is pending".to_owned())
+    } else {
+        RunFinding::violation(Property::Panic, format!("panic: {text}"))
+    }
+}

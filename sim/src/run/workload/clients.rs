@@ -1,0 +1,162 @@
+//! The usual workload: the plan's clients make calls to one cluster while the plan's faults are injected.
+
+use super::{Workload, WorkloadEnvironment};
+use crate::run::cluster::SimulatedCluster;
+use crate::run::context::RunContext;
+use crate::run::delay_windows::InjectedDelayTracker;
+use crate::run::probes::{self, liveness, no_progress, resources, server_log};
+use crate::run::{delay_points, faults};
+use crate::support::captured_log::CapturedLog;
+use gatehouse_clients::client::{self, SetupFailure};
+use gatehouse_clients::labels::PlanStepProgressByLabel;
+use gatehouse_clients::plan::ExtraCheck;
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
+use gatehouse_judge::record::HistoryEventKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(in crate::run) struct ClientWorkload {
+    context: Arc<RunContext>,
+    delays: InjectedDelayTracker,
+    log: CapturedLog,
+    /// Whether the cluster has served the set-up and, once that has run, the liveness check.
+    is_serving: bool,
+}
+
+impl Workload for ClientWorkload {
+    async fn boot(run: WorkloadEnvironment) -> Self {
+        let context = Arc::new(RunContext {
+            cluster: SimulatedCluster::boot(&run.plan, run.seed, &run.recorder, run.etcd),
+            labels: PlanStepProgressByLabel::new(&run.plan),
+            plan: run.plan,
+            seed: run.seed,
+            recorder: run.recorder,
+        });
+        let failure = set_up(&context).await.err();
+        let is_serving = failure.is_none();
+        context.recorder.report(failure);
+        ClientWorkload {
+            context,
+            delays: run.delays,
+            log: run.log,
+            is_serving,
+        }
+    }
+
+    async fn work(&mut self) {
+        let context = &self.context;
+        if self.is_serving {
+            run_clients_and_faults(context).await;
+            context
+                .recorder
+                .report(resources::check_budget(context).err());
+        }
+    }
+
+    async fn heal(&mut self) {
+        self.context.cluster.heal();
+        self.delays.heal().await;
+        self.context.recorder.event(HistoryEventKind::Healed);
+        if self.is_serving
+            && let Err(failure) = liveness::check(&self.context).await
+        {
+            self.is_serving = false;
+            self.context.recorder.report(failure);
+        }
+    }
+
+    async fn collect(self) {
+        let context = &self.context;
+        let (plan, cluster, recorder) = (&context.plan, &context.cluster, &context.recorder);
+        let is_gatehouse = cluster.etcd().is_none();
+        if self.is_serving && is_gatehouse {
+            recorder.report(liveness::check_removed_members(context).await.err());
+        }
+        let voters = cluster.voters();
+        if self.is_serving {
+            cluster.record_audit_logs(plan).await;
+        }
+        if self.is_serving && plan.has_checks_of_its_cluster() {
+            let checks = cluster.clients().spawn(probes::run(Arc::clone(context)));
+            // The task is never aborted, and its panic would end the whole simulation.
+            recorder.report(checks.await.ok().and_then(Result::err));
+        }
+        recorder.add_to_trace(&cluster.io_counters());
+        recorder.add_to_trace(&[madsim::rand::random()]);
+        // The check of backups may stop a member, and proposals stay pending without a quorum.
+        if is_gatehouse && !recorder.has_failed() && cluster.voters() == voters {
+            recorder.report(resources::check_idle(context).await.err());
+        }
+        cluster.shut_down().await;
+        recorder.report(cluster.jwt_keys().violation());
+        if self.is_serving && plan.checks.contains(&ExtraCheck::Log) {
+            recorder.report(server_log::check(&self.log, context));
+        }
+    }
+}
+
+async fn set_up(context: &Arc<RunContext>) -> Result<(), RunFinding> {
+    let calls = client::set_up(context.client_environment());
+    let ended = context.cluster.clients().spawn(calls).await;
+    match ended.unwrap_or_else(|error| Err(SetupFailure::Stuck(error.to_string()))) {
+        Ok(()) => Ok(()),
+        Err(SetupFailure::Refused(sentence)) => {
+            Err(RunFinding::undecided(Property::Setup, sentence))
+        }
+        Err(SetupFailure::Stuck(mut sentence)) => {
+            if !context.plan.windows.is_empty() {
+                sentence.push_str("; note that the delays in the plan's [[window]] sections also apply during setup");
+            }
+            Err(no_progress::finding(context, sentence))
+        }
+    }
+}
+
+/// Returns when every client has finished, and on etcd when the faults are over too.
+async fn run_clients_and_faults(context: &Arc<RunContext>) {
+    delay_points::start(delay_points::DelayInjectionContext {
+        plan: Arc::clone(&context.plan),
+        labels: context.labels.clone(),
+        recorder: context.recorder.clone(),
+        crash: faults::scheduled_crash::trigger(context),
+    });
+    let start = tokio::time::Instant::now();
+    let (pending, mut all_over) = tokio::sync::mpsc::channel(1);
+    let mut faults = faults::start(context, &pending);
+    drop(pending);
+    faults::stalls::start(context);
+    faults.extend(faults::key_rotation::start(context));
+    let machine = context.cluster.clients();
+    let planned = context.plan.clients.iter().enumerate();
+    let named = planned.flat_map(|(planned, client)| {
+        let names = client.names().into_iter();
+        names.map(move |name| (planned, name))
+    });
+    let clients: Vec<_> = (1..)
+        .zip(named)
+        .map(|(number, (planned, name))| {
+            machine.spawn(client::run(
+                context.client_environment(),
+                planned,
+                name,
+                number,
+            ))
+        })
+        .collect();
+    for client in clients {
+        // The result can be ignored: clients are never aborted, and a client's panic ends the whole simulation.
+        let _ = client.await;
+    }
+    // Plans for Gatehouse spread their faults beyond the clients' end, and have always been cut off there.
+    if context.cluster.etcd().is_some() {
+        // The other half of the limit is left for the liveness check.
+        let left = Duration::from_millis(context.plan.limit_ms / 2).saturating_sub(start.elapsed());
+        let _ = tokio::time::timeout(left, all_over.recv()).await;
+    }
+    for fault in faults {
+        fault.abort();
+    }
+    delay_points::stop();
+    faults::stalls::finish(context).await;
+}
