@@ -6,10 +6,10 @@
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 use gatehouse::planted::Bug;
-use gatehouse_judge::assess_briefly;
-use gatehouse_judge::history_file::save_history;
+use gatehouse_judge::history_file::{load_history, save_history};
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::{assess_briefly, diagnose};
 use gatehouse_sim::plan::ExpectedBug;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::run::{FinishedRun, PASSWORD_MARKER, RunOptions, log_lines, run};
@@ -127,6 +127,7 @@ fn passing_tests(scenario: &Scenario, seeds: &[u64]) -> impl Iterator<Item = Tri
 
 /// Builds a test for each planted bug that the scenario file lists. It runs the scenario's first seed with the bug
 /// enabled. One of the bug's general properties must detect it, in the checker's full mode and in its fast mode.
+/// The stored history must give the finding of its run.
 fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
     let bugs_of = |shown: &ExpectedBug| {
         let by = shown.by.clone();
@@ -144,7 +145,11 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
             };
             let mut run = run(&scenario.plan, first_seed(&scenario)?, &options);
             expect_detection(&run, bug, &by)?;
-            run.verdict = assess_briefly(&run.history).verdict;
+            let file = tempfile::NamedTempFile::new()?;
+            save_history(&file, &run.history)?;
+            let stored = load_history(&file)?;
+            assert_eq!(diagnose(&stored).0, run.finding());
+            run.verdict = assess_briefly(&stored).verdict;
             expect_detection(&run, bug, &by)
         })
     })

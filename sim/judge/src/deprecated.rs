@@ -588,12 +588,13 @@ fn freeze(history: &record::History) -> Result<History, (usize, serde_json::Erro
     })
 }
 
-/// Converts a header to the frozen type. Without the two newer settings, it is checked as in earlier releases.
+/// Converts a header to the frozen type. Without the newer settings, it is checked as in earlier releases.
 fn freeze_header(header: &record::Header) -> serde_json::Result<Header> {
     convert(&record::Header {
         leader_restarts_leases: false,
         versions: Vec::new(),
         omitted: Vec::new(),
+        plan_hash: None,
         rules: header
             .rules
             .filter(|rules| *rules != record::RuleSet::Gatehouse),

@@ -289,7 +289,8 @@ impl EventValidator {
             );
             return invalid("tokens", what);
         }
-        if is_first && matches!(&*applied.kind, "login" | "authenticate") {
+        // Members that have diverged, or a forced new cluster, can have another entry at the same index.
+        if matches!(&*applied.kind, "login" | "authenticate") {
             self.logins.insert(applied.index);
         }
         Ok(())

@@ -226,8 +226,8 @@ pub(crate) struct BugsCommandArgs {
 /// Command-line arguments that select one test plan and the seed to run it with.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct PlanSelectionArgs {
-    /// Plan to run: a plan file, a scenario's name or a seed. A seed selects a generated plan, unless --scenario names
-    /// the scenario to run with it
+    /// Plan to run: a plan file, a scenario's name, a stored history (.jsonl) or a seed. A seed selects a generated
+    /// plan, unless --scenario names the scenario to run with it
     #[arg(value_name = "SEED|PLAN.toml")]
     pub(crate) what: String,
     /// Scenario to run if the positional argument is a seed

@@ -105,7 +105,7 @@ fn print_clap_output(clap_error: &clap::Error) -> u8 {
     }
 }
 
-fn execute(args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, CommandError> {
+fn execute(mut args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, CommandError> {
     let options = args.options();
     if options.compared.end_with_parent {
         set_parent_process_death_signal(Some(Signal::KILL)).map_err(io::Error::from)?;
@@ -113,6 +113,15 @@ fn execute(args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, Comm
     let mut checked = ValidatedArgs::new(&options)?;
     if let Some(source) = args.baseline() {
         checked.add_baseline(source, &options)?;
+    }
+    if let Some(
+        SimulatorCommand::Replay { what, .. }
+        | SimulatorCommand::Why { what, .. }
+        | SimulatorCommand::Shrink { what, .. }
+        | SimulatorCommand::Explore(ExploreArgs { what, .. }),
+    ) = &mut args.command
+    {
+        commands::history_plan::resolve(what, &mut checked)?;
     }
     // The other commands store nothing there, or must find their results again.
     let stores_histories = matches!(

@@ -2,7 +2,6 @@
 
 use super::progress::print_stderr;
 use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
-use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{self, Plan, scenarios, text};
 use gatehouse_sim::run::FinishedRun;
@@ -58,7 +57,9 @@ impl ReportDirectory {
         let server = super::etcd::file_suffix(run.history.header.etcd.as_ref());
         let name = format!("{}-{seed}{bug}{server}", run.scenario);
         let path = self.reserve_path(&name);
-        if load_history(&path).is_ok_and(|stored| is_from_different_plan(&stored, &run.history)) {
+        if load_history(&path)
+            .is_ok_and(|stored| stored.header.plan_hash != run.history.header.plan_hash)
+        {
             self.back_up(&path, &name)?;
         }
         save_history(&path, &run.history)?;
@@ -137,26 +138,6 @@ pub(crate) fn writable_or_temporary(directory: PathBuf) -> io::Result<PathBuf> {
     Ok(temporary)
 }
 
-/// Whether two histories with the same name and seed are known to come from different plans.
-///
-/// The same simulator build, plan and seed always give the same events. So if the histories have the same Git commit
-/// but different events, their plans must differ.
-///
-/// Raft messages and annotations are left out of the comparison, because not every history has them.
-pub(crate) fn is_from_different_plan(stored: &History, new: &History) -> bool {
-    let [a, b] = [stored, new].map(|history| {
-        history.events.iter().filter(|event| {
-            !matches!(
-                event.what,
-                HistoryEventKind::Messages { .. }
-                    | HistoryEventKind::Annotations { .. }
-                    | HistoryEventKind::Over { .. }
-            )
-        })
-    });
-    stored.header.commit == new.header.commit && !a.eq(b)
-}
-
 /// Makes sure that `plan` is the one that belongs to `history`: the plan next to it, or else the scenario of its name.
 pub(crate) fn keep_plan(history: &Path, plan: &Plan) -> Result<(), HistoryError> {
     let file = history.with_extension("toml");
@@ -173,7 +154,7 @@ pub(crate) fn keep_plan(history: &Path, plan: &Plan) -> Result<(), HistoryError>
 }
 
 /// Compares two plans without their variations, which the name of a run gives.
-pub(crate) fn is_same_plan(one: Plan, other: &Plan) -> bool {
+fn is_same_plan(one: Plan, other: &Plan) -> bool {
     let variation = other.variation.clone();
     Plan { variation, ..one } == *other
 }

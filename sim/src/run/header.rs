@@ -4,7 +4,7 @@ use super::recorder::RunDiagnostics;
 use super::{etcd_verdict, faults};
 use crate::etcd::Etcd;
 use gatehouse::planted::Bug;
-use gatehouse_clients::plan::Plan;
+use gatehouse_clients::plan::{Plan, RunVariation};
 use gatehouse_judge::record::{Header, RuleSet};
 
 /// Git commit from which this program was built. It is recorded in each history as [`Header::commit`].
@@ -21,6 +21,7 @@ pub(super) fn header(
 ) -> Header {
     let mut header = Header::new(&plan.name, plan.cluster.machines());
     header.seed = seed;
+    header.plan_hash = Some(plan_hash(plan));
     header.variation = notes.variation.to_string();
     header.bug = bug.map(|bug| bug.slug().to_owned());
     header.commit = COMMIT.map(ToOwned::to_owned);
@@ -35,4 +36,20 @@ pub(super) fn header(
     header.omitted = etcd.map_or_else(Vec::new, |_| etcd_verdict::omitted_parts(plan));
     (header.omitted).extend(faults::never_happened(plan, notes));
     header
+}
+
+/// Returns the hash by which a history identifies its plan. It leaves out what only describes the plan, and what the
+/// header has in other fields.
+pub fn plan_hash(plan: &Plan) -> String {
+    let hashed = Plan {
+        name: String::new(),
+        why: String::new(),
+        seeds: Vec::new(),
+        shows: Vec::new(),
+        bug: None,
+        variation: RunVariation::default(),
+        ..plan.clone()
+    };
+    let json = serde_json::to_vec(&hashed).expect("a plan can be serialised as JSON");
+    format!("{:016x}", xxhash_rust::xxh3::xxh3_64(&json))
 }

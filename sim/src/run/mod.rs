@@ -31,7 +31,7 @@ pub use credentials::password::PASSWORD_MARKER;
 pub use etcd_verdict::omitted_parts;
 pub use exercised::PROPERTY_SITUATIONS;
 pub use finished::FinishedRun;
-pub use header::COMMIT;
+pub use header::{COMMIT, plan_hash};
 pub use options::RunOptions;
 pub use recorder::{InjectedDelay, MemberState, RunDiagnostics};
 

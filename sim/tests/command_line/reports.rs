@@ -329,3 +329,31 @@ fn passing_run_of_an_edited_scenario_keeps_its_own_plan() {
         }
     }
 }
+
+#[test]
+fn history_stands_for_its_run_until_its_plan_changes() {
+    let report = tempfile::tempdir().unwrap();
+    let file = |name: &str| report.path().join(name).to_str().unwrap().to_owned();
+    let plan =
+        "version = 1\nname = 'mine'\n[[client]]\nname = 'c'\nsteps = [{ do = 'get', key = 'k' }]";
+    std::fs::write(file("mine-3.toml"), plan).unwrap();
+    for (run, history) in [
+        (
+            "race-revoked-write --seed 1+13 --bug check-at-api-layer/a",
+            "race-revoked-write-1-d13-check-at-api-layer-a.jsonl",
+        ),
+        ("1 --profile v2", "fuzz-v2-1.jsonl"),
+        (&format!("{} --seed 3", file("mine-3.toml")), "mine-3.jsonl"),
+    ] {
+        let hash = |what: &str| {
+            let text = stdout(&run_line(report.path(), &format!("replay {what}")));
+            text.split_once("trace hash ").unwrap().1[..16].to_owned()
+        };
+        assert_eq!(hash(run), hash(&file(history)));
+    }
+    std::fs::write(file("mine-3.toml"), plan.replace("'k'", "'other'")).unwrap();
+    for command in ["replay", "why", "shrink"] {
+        let output = simulate(report.path(), &[command, &file("mine-3.jsonl")]);
+        assert_has(&stderr(&output), &["its plan is missing or has changed"]);
+    }
+}

@@ -246,7 +246,7 @@ impl<R: BufRead> LineReader<'_, R> {
 }
 
 /// Decodes one line of a history file as UTF-8, and returns the line without its newline. Returns an error if the line
-/// is empty, too long, not valid UTF-8 or not terminated by a newline.
+/// is empty, too long, not valid UTF-8 or not terminated by a newline. Only the trailer needs none.
 fn decode_line(bytes: &[u8]) -> Result<&str, HistoryFileLineError> {
     let has_newline = bytes.last() == Some(&b'\n');
     if bytes.len() == LINE_BYTES_MAX && !has_newline {
@@ -268,6 +268,7 @@ fn decode_line(bytes: &[u8]) -> Result<&str, HistoryFileLineError> {
     match line.strip_suffix('\n') {
         Some("") => Err(HistoryFileLineError::at_start("the line is empty")),
         Some(line) => Ok(line),
+        None if serde_json::from_str::<HistoryTrailer>(line).is_ok() => Ok(line),
         None => Err(truncated()),
     }
 }

@@ -45,7 +45,9 @@ fn time(line: &[u8]) -> Option<u64> {
 #[test]
 fn file_truncated_at_any_byte_is_rejected() {
     let file = recorded();
-    for length in 0..file.len() {
+    let without_newline = file.len() - 1;
+    assert!(try_load(&file[..without_newline]).is_some());
+    for length in 0..without_newline {
         assert!(
             try_load(&file[..length]).is_none(),
             "cut after {length} bytes"

@@ -301,6 +301,7 @@ fn saved_history_loads_unchanged() {
         }),
         retention: Some(RecordedCompactionRetention::TimeMs(u64::MAX)),
         leader_restarts_leases: true,
+        plan_hash: Some("00ff".into()),
         versions: vec!["0.2.0".to_owned()],
         rules: Some(crate::record::RuleSet::Etcd),
         etcd: Some(crate::record::SimulatedEtcd::new(

@@ -100,6 +100,10 @@ pub struct Header {
     /// built with uncommitted changes. It is `None` if the commit is unknown, as it is in older history files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
+    /// Hash of the plan, which tells plans of the same name apart. Only the simulator records it, and earlier releases did
+    /// not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan_hash: Option<String>,
     /// Number of members. They are numbered from 1.
     pub members: u64,
     /// Settings for simple tokens: how long a token lives, and how many tokens may exist.

@@ -8,6 +8,7 @@ pub(crate) mod check;
 pub(crate) mod explore;
 pub(crate) mod fuzz;
 mod history_page;
+pub(crate) mod history_plan;
 pub(crate) mod mutant_worker;
 pub(crate) mod replay;
 pub(crate) mod report;

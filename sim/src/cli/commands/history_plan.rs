@@ -1,0 +1,95 @@
+//! Finds the plan of a stored history by its hash, so that the history can stand for its run on the command line.
+
+use super::CommandError;
+use crate::cli::args::PlanSelectionArgs;
+use crate::cli::checked_args::{ValidatedArgs, bugs_by_slug};
+use crate::cli::etcd;
+use gatehouse_judge::history_file::load_history;
+use gatehouse_judge::record::Header;
+use gatehouse_sim::fuzz::{self, ETCD_PROFILES, FuzzProfile};
+use gatehouse_sim::plan::{self, Plan, scenarios};
+use gatehouse_sim::run::plan_hash;
+use std::path::{Path, PathBuf};
+
+pub(super) enum StoredPlan {
+    Generated(FuzzProfile, Box<Plan>),
+    File(PathBuf),
+    /// The scenario that the header names.
+    Scenario,
+}
+
+/// Returns the plan of the history in `file`. Without a hash in `header`, the plan beside the file is trusted, and
+/// then the name.
+pub(super) fn find_plan(file: &Path, header: &Header) -> Option<StoredPlan> {
+    let beside = file.with_extension("toml");
+    let hash_beside = || Some(plan_hash(&plan::read(&beside).ok()?));
+    let hash = header.plan_hash.clone().or_else(hash_beside);
+    let has_hash = |plan: &Plan| hash.as_ref().is_none_or(|hash| *hash == plan_hash(plan));
+    let matches = |mut plan: Plan| {
+        if header.etcd.is_some() && !has_hash(&plan) {
+            fuzz::adapt_scenario_to_etcd(&mut plan);
+        }
+        has_hash(&plan)
+    };
+    let generated = || {
+        let profile = FuzzProfile::named(header.scenario.strip_prefix("fuzz-")?)?;
+        let generators: &[fn(FuzzProfile, u64) -> Plan] = match header.etcd {
+            None => &[fuzz::plan],
+            Some(_) if ETCD_PROFILES.contains(&profile) => {
+                &[fuzz::etcd_plan, fuzz::etcd_plan_with_range_stream]
+            }
+            Some(_) => &[],
+        };
+        let mut plans = generators.iter().map(|it| it(profile, header.seed));
+        Some(StoredPlan::Generated(profile, plans.find(has_hash)?.into()))
+    };
+    // `shrink` saves a plan under its own name.
+    let minimised = file.with_file_name(format!("{}.toml", header.scenario.replace('/', "")));
+    let mut files = [beside, minimised].into_iter();
+    let mut stored = || files.find(|file| plan::read(file).is_ok_and(matches));
+    let scenario = || scenarios::built_in(&header.scenario).filter(|it| matches(Plan::clone(it)));
+    generated()
+        .or_else(|| stored().map(StoredPlan::File))
+        .or_else(|| scenario().map(|_| StoredPlan::Scenario))
+}
+
+/// If `selection` names a history file, replaces it by that run's plan and seed, and enables its planted bug.
+pub(crate) fn resolve(
+    selection: &mut PlanSelectionArgs,
+    args: &mut ValidatedArgs,
+) -> Result<(), CommandError> {
+    let file = PathBuf::from(&selection.what);
+    if file.extension() != Some("jsonl".as_ref()) {
+        return Ok(());
+    }
+    let usage = |problem: &str| CommandError::Usage(format!("{}: {problem}", file.display()));
+    if selection.seed.is_some() || selection.scenario.is_some() || selection.profile.is_some() {
+        return Err(usage(
+            "a history cannot be used with --seed, --scenario or --profile",
+        ));
+    }
+    let header = load_history(&file)?.header;
+    if header.rules.is_some() && header.etcd.is_none() {
+        return Err(usage("the simulator cannot repeat a run on a real cluster"));
+    }
+    // A file must not select the code that is built and executed.
+    if header.etcd.is_some() && args.etcd.is_none() {
+        let options = etcd::arguments(header.etcd.as_ref());
+        return Err(usage(&format!("this is a run on etcd; add{options}")));
+    }
+    if let (Some(slug), None) = (&header.bug, &args.bug_name) {
+        args.bugs = bugs_by_slug(slug).map_err(|problem| usage(&problem))?;
+        args.bug_name = Some(slug.clone());
+    }
+    selection.what = header.run_name();
+    let name = selection.what.parse().map_err(|it: String| usage(&it))?;
+    let missing = "its plan is missing or has changed; name a plan file and --seed instead";
+    match find_plan(&file, &header).ok_or_else(|| usage(missing))? {
+        StoredPlan::Generated(profile, _) => selection.profile = Some(profile),
+        StoredPlan::Scenario => selection.scenario = Some(header.scenario),
+        StoredPlan::File(plan) => {
+            (selection.what, selection.seed) = (plan.display().to_string(), Some(name))
+        }
+    }
+    Ok(())
+}
