@@ -149,6 +149,11 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
             save_history(&file, &run.history)?;
             let stored = load_history(&file)?;
             assert_eq!(diagnose(&stored).0, run.finding());
+            // The checker derives these violations from the calls, so the simulator must not have recorded them.
+            if let Some("P23" | "P30" | "P31" | "P35" | "P36") = run.verdict.property.as_deref() {
+                let recorded = stored.end().and_then(Result::err).map(|it| &it.property);
+                assert_ne!(recorded, run.verdict.property.as_ref());
+            }
             run.verdict = assess_briefly(&stored).verdict;
             expect_detection(&run, bug, &by)
         })

@@ -574,18 +574,24 @@ fn freeze_generated(history: &record::History) -> History {
 fn freeze(history: &record::History) -> Result<History, (usize, serde_json::Error)> {
     let header = freeze_header(&history.header).map_err(|cause| (1, cause))?;
     let events = (2..).zip(&history.events);
-    // These events only explain a verdict.
+    // These events only explain a verdict, or their result is put into the last event.
     let events = events.filter(|(_, event)| {
         !matches!(
             event.what,
-            record::HistoryEventKind::Annotations { .. } | record::HistoryEventKind::Found { .. }
+            record::HistoryEventKind::Annotations { .. }
+                | record::HistoryEventKind::Found { .. }
+                | record::HistoryEventKind::Workload { .. }
         )
     });
     let events = events.map(|(line, event)| convert(event).map_err(|cause| (line, cause)));
-    Ok(History {
-        header,
-        events: events.collect::<Result<_, _>>()?,
-    })
+    let mut events: Vec<history::Event> = events.collect::<Result<_, _>>()?;
+    let found = crate::workloads::check(history);
+    if let Some(history::What::Over { failure }) = events.last_mut().map(|event| &mut event.what)
+        && !found.is_ok()
+    {
+        *failure = Some(Box::new((&found.verdict).into()));
+    }
+    Ok(History { header, events })
 }
 
 /// Converts a header to the frozen type. Without the newer settings, it is checked as in earlier releases.
@@ -595,6 +601,8 @@ fn freeze_header(header: &record::Header) -> serde_json::Result<Header> {
         versions: Vec::new(),
         omitted: Vec::new(),
         plan_hash: None,
+        healthy_clients: Vec::new(),
+        compares_at_start: false,
         rules: header
             .rules
             .filter(|rules| *rules != record::RuleSet::Gatehouse),

@@ -9,6 +9,7 @@ use crate::recovery::ForceNewClusterRecovery;
 use crate::search;
 use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
+use crate::workloads;
 
 /// Result of checking a run. It holds the verdict, and measurements of how long a revoked permission or token remained
 /// usable.
@@ -68,7 +69,7 @@ fn diagnose_with(history: &History, examine: fn(&History) -> Diagnosis) -> Diagn
         return (verdict.into(), RevokedAccessStats::default());
     }
     followed_by(with_recovery(history, examine), || {
-        history.recorded_finding()
+        workloads::check(history).or(history.recorded_finding())
     })
 }
 

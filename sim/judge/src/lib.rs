@@ -108,6 +108,10 @@ mod v2;
 // Histories in which a member forced a new cluster.
 mod recovery;
 
+// Checks of healthy clusters, the mirror and greedy clients.
+#[doc(hidden)]
+pub mod workloads;
+
 // Generated histories.
 #[doc(hidden)]
 pub mod synthetic;

@@ -144,6 +144,7 @@ impl EventValidator {
             | HistoryEventKind::Committed { .. }
             | HistoryEventKind::Annotations { .. }
             | HistoryEventKind::Found { .. }
+            | HistoryEventKind::Workload { .. }
             | HistoryEventKind::Over { .. } => return Ok(()),
         };
         let members = self.members;

@@ -147,3 +147,16 @@ fn deprecated_functions_give_the_same_results_for_a_generated_history() {
         marks::count(&synthetic::generate(500, 2))
     );
 }
+
+#[test]
+fn deprecated_reader_keeps_the_verdict_of_workload_records() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let mut history = synthetic::generate(20, 1);
+    let unanswered = record::workload::WorkloadRecord::TimedCall(Default::default());
+    let (mut event, records) = (history.ending(None), [unanswered].into());
+    event.what = record::HistoryEventKind::Workload { records };
+    history.events.extend([event, history.ending(None)]);
+    gatehouse_judge::history_file::save_history(file.path(), &history).unwrap();
+    let verdict = examine_briefly(&read_history(file.path()).unwrap()).verdict;
+    assert_eq!(verdict.property.as_deref(), Some("P32"));
+}

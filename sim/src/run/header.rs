@@ -21,6 +21,11 @@ pub(super) fn header(
 ) -> Header {
     let mut header = Header::new(&plan.name, plan.cluster.machines());
     header.seed = seed;
+    // Only Gatehouse promises to serve every call of a slow cluster in time.
+    if etcd.is_none() && plan.is_healthy() {
+        header.healthy_clients = plan.clients.iter().flat_map(|it| it.names()).collect();
+    }
+    header.compares_at_start = plan.cluster.compare_at_start;
     header.plan_hash = Some(plan_hash(plan));
     header.variation = notes.variation.to_string();
     header.bug = bug.map(|bug| bug.slug().to_owned());

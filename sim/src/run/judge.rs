@@ -50,11 +50,7 @@ pub(super) fn judge(
         );
     }
     let length = history.events.len();
-    history.finish(
-        super::health::check(plan, &history.events)
-            .unwrap_or_default()
-            .or(probed.clone()),
-    );
+    history.finish(probed.clone());
     marks.extend(marks::count(history));
     notes.exercised = exercised::exercised(plan, history, marks);
     let check = if options.brief {

@@ -15,7 +15,6 @@ mod expectations;
 mod faults;
 mod finished;
 mod header;
-mod health;
 mod judge;
 pub mod log_lines;
 mod options;

@@ -191,6 +191,7 @@ fn recorded_events(run: &FinishedRun) -> &[Event] {
             HistoryEventKind::Messages { .. }
                 | HistoryEventKind::Annotations { .. }
                 | HistoryEventKind::Found { .. }
+                | HistoryEventKind::Workload { .. }
                 | HistoryEventKind::Over { .. }
         )
     };

@@ -123,9 +123,21 @@ const JUDGE: &ModuleLayerTable = &[
         ],
     ),
     (
+        "workloads",
+        &["finding", "operations", "property", "record", "words"],
+    ),
+    (
         "judgement",
         &[
-            "finding", "checker", "live", "record", "recovery", "search", "v2", "verdict",
+            "workloads",
+            "finding",
+            "checker",
+            "live",
+            "record",
+            "recovery",
+            "search",
+            "v2",
+            "verdict",
         ],
     ),
     (

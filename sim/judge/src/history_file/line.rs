@@ -4,6 +4,7 @@
 //! would buffer each line again and lose the column numbers.
 
 use crate::finding::RunFinding;
+use crate::record::workload::WorkloadRecord;
 use crate::record::{
     Annotation, CommittedEntry, EntryAppliedEvent, Event, Failure, HistoryEventKind, IssuedJwt,
     LeaseExpiryDetails, Op, Outcome, RaftMessageGroup, RefreshedOrExpiredToken,
@@ -43,6 +44,7 @@ enum EventKind {
     WatchStream,
     Committed,
     Reached,
+    Workload,
     Found,
     Over,
 }
@@ -96,6 +98,7 @@ pub(super) struct EventLine {
     entry: Option<Box<CommittedEntry>>,
     snapshot: Option<bool>,
     responses: Option<Box<[WatchResponse]>>,
+    records: Option<Box<[WorkloadRecord]>>,
     finding: Option<Box<RunFinding>>,
 }
 
@@ -122,6 +125,7 @@ impl EventLine {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one arm for each kind of event")]
     fn take_what(&mut self) -> Result<HistoryEventKind, String> {
         Ok(match self.event {
             EventKind::Invoke => HistoryEventKind::Invoke {
@@ -199,6 +203,9 @@ impl EventLine {
             EventKind::Reached => self.take_reached()?,
             EventKind::Found => HistoryEventKind::Found {
                 finding: take_required("finding", &mut self.finding)?,
+            },
+            EventKind::Workload => HistoryEventKind::Workload {
+                records: take_required("records", &mut self.records)?,
             },
             EventKind::Over => HistoryEventKind::Over {
                 failure: self.failure.take(),
@@ -371,6 +378,7 @@ impl EventLine {
             ("annotations", self.annotations.is_some()),
             ("lines", self.lines.is_some()),
             ("failure", self.failure.is_some()),
+            ("records", self.records.is_some()),
             ("finding", self.finding.is_some()),
         ];
         fields

@@ -301,6 +301,8 @@ fn saved_history_loads_unchanged() {
         }),
         retention: Some(RecordedCompactionRetention::TimeMs(u64::MAX)),
         leader_restarts_leases: true,
+        healthy_clients: vec!["alice".into()],
+        compares_at_start: true,
         plan_hash: Some("00ff".into()),
         versions: vec!["0.2.0".to_owned()],
         rules: Some(crate::record::RuleSet::Etcd),

@@ -22,6 +22,8 @@ mod stall;
 mod v2;
 mod v2_extended;
 mod watch_stream;
+#[doc(hidden)]
+pub mod workload;
 
 pub use annotation::{Annotation, AnnotationKind};
 pub use compare::{Compare, CompareOperatorKind, CompareTargetValue, RangeOrInequalityCompare};
@@ -136,6 +138,12 @@ pub struct Header {
     /// The parts of the plan that the run lacks, such as a fault that never happened.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omitted: Vec<String>,
+    /// The clients whose calls must all be served (P22), if the plan describes a healthy cluster of Gatehouse.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub healthy_clients: Vec<String>,
+    /// Whether the members run with `--initial-corrupt-check`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compares_at_start: bool,
 }
 
 impl Header {
@@ -499,6 +507,12 @@ pub enum HistoryEventKind {
         /// Whether the member skipped entries by installing a snapshot from the leader.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         snapshot: bool,
+    },
+    /// A batch of the calls and observations of a plan with the mirror or greedy clients. Events of this kind are written
+    /// at the end of the run.
+    Workload {
+        /// The records, which have their own times.
+        records: Box<[workload::WorkloadRecord]>,
     },
     /// The failure of the `Over` event that follows, with its subjects and its explanation.
     Found {

@@ -1,5 +1,4 @@
-//! Clusters whose members report nothing to the history, for the runs that have their own checks: those of the mirror
-//! and of greedy clients.
+//! Clusters whose members report nothing to the history, for the mirror and for greedy clients.
 
 use crate::run::recorder::HistoryRecorder;
 use gatehouse::pb::etcdserverpb as pb;

@@ -40,6 +40,7 @@ use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::state::{self, StateMeta};
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
+use gatehouse_judge::record::workload::WorkloadRecord;
 use gatehouse_judge::record::{
     AnnotationKind, Event, History, HistoryEventKind, Op, SnapshotInstalledEvent,
 };
@@ -56,8 +57,8 @@ use std::time::Duration;
 use trace::TraceHasher;
 use votes::VoteTracker;
 
-/// Number of annotations on one line of a history file.
-const ANNOTATIONS_PER_EVENT: usize = 200;
+/// Number of annotations or workload records on one line of a history file.
+const RECORDS_PER_EVENT: usize = 200;
 
 /// Maximum number of events in one run: enough for more than a million calls, at about a gigabyte of memory.
 ///
@@ -98,6 +99,7 @@ pub(crate) struct RecordedRun {
     pub(crate) votes: VoteTracker,
     pub(crate) digests: DigestCheck,
     activity: MemberActivity,
+    workload: Vec<WorkloadRecord>,
     /// Whether the history has ended, although the members still run.
     is_closed: bool,
     /// The client name and auth token of each call to the Lock or Election service, keyed by call number.
@@ -196,6 +198,11 @@ impl HistoryRecorder {
             op: Box::new(op.clone()),
         });
         call
+    }
+
+    /// Adds records that the history gets at its end. They do not count for the trace hash.
+    pub(crate) fn add_records(&self, records: impl IntoIterator<Item = WorkloadRecord>) {
+        self.record().workload.extend(records);
     }
 
     /// Counts a call that the history does not contain as an `Invoke` event.
@@ -317,13 +324,15 @@ impl RecordedRun {
         let message_events =
             message_events.map(|messages| messages.to_events(at_us, &self.members));
         let message_events = message_events.into_iter().flatten();
-        let annotations = self.collector.annotations.chunks(ANNOTATIONS_PER_EVENT);
+        let annotations = self.collector.annotations.chunks(RECORDS_PER_EVENT);
         let annotations = annotations.map(|batch| HistoryEventKind::Annotations {
             annotations: batch.into(),
         });
+        let records = self.workload.chunks(RECORDS_PER_EVENT).map(Box::from);
         self.events.extend(
             message_events
                 .chain(annotations)
+                .chain(records.map(|records| HistoryEventKind::Workload { records }))
                 .map(|what| Event { at_us, what }),
         );
         History {

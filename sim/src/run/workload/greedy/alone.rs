@@ -1,6 +1,6 @@
 //! The greedy clients without a competitor. Each of their calls must succeed (P35).
 
-use super::ordinary::in_time;
+use super::timer::Abandoned;
 use super::{ADMIN_TIMEOUT, GreedyRun, setup};
 use crate::run::cluster::unobserved::record_first_put;
 use crate::support::session::{Session, put, watch};
@@ -41,14 +41,15 @@ const WATCHED_EVENTS: usize = 240;
 type WatchStream = Streaming<pb::WatchResponse>;
 
 impl GreedyRun {
-    pub(super) async fn check_alone(self: Arc<Self>) -> Result<(), String> {
+    pub(super) async fn check_alone(self: Arc<Self>) -> Result<(), Abandoned> {
         speed_up_passwords(PASSWORD_SPEEDUP);
         for (name, value) in WATCH_LIMITS {
             gatehouse::tuning::set(name, value);
         }
         let session = self.connect(1, None);
         record_first_put(&self.recorder, session.channel.clone()).await;
-        let user = in_time("set-up call", ADMIN_TIMEOUT, async {
+        let timer = self.timer(ADMIN_TIMEOUT);
+        let user = timer.call("set-up call", async {
             self.enable_auth_under_watch(&session).await?;
             // Only root may compact.
             session.log_in("root", "root").await
@@ -83,7 +84,7 @@ impl GreedyRun {
         }
     }
 
-    async fn run_load(&self, client: &GreedyClient, token: Option<&str>) -> Result<(), String> {
+    async fn run_load(&self, client: &GreedyClient, token: Option<&str>) -> Result<(), Abandoned> {
         sleep(Duration::from_millis(client.at_ms)).await;
         let GreedyClient {
             kind,
@@ -97,7 +98,9 @@ impl GreedyRun {
         self.recorder.fault(format!("a heavy user starts {load}"));
         let count = usize::try_from(count).expect("a validated plan has a small count");
         let sessions = Vec::from_iter((0..connections).map(|_| self.connect(member, token)));
-        let served = in_time("call", ADMIN_TIMEOUT, async {
+        let mut timer = self.timer(ADMIN_TIMEOUT);
+        timer.caller.load = Some(load);
+        let served = timer.call("call", async {
             if kind == GreedyKind::SharedWatches {
                 return share_watches(&sessions, &self.connect(member, token), count).await;
             }
@@ -106,9 +109,7 @@ impl GreedyRun {
                 .map(|session| run_connection(session, kind, count));
             try_join_all(calls).await.map(drop)
         });
-        let served = served.await;
-        served
-            .map_err(|problem| format!("a user without a competitor started {load}, and {problem}"))
+        served.await
     }
 }
 

@@ -2,12 +2,14 @@
 //! clients without a competitor are served completely (P35).
 //!
 //! The members' large limits are divided by [`LIMIT_DIVISOR`], and their CPU is slow, so that hundreds of requests have
-//! the effect of tens of thousands. The history gets only one call, the starts of the greedy clients and the verdict.
+//! the effect of tens of thousands. The history gets the calls that must succeed, and the checker judges them. The
+//! members' terms, logs, queues and stores are probed here.
 
 mod alone;
 mod clients;
 mod ordinary;
 mod setup;
+mod timer;
 
 use super::{Workload, WorkloadEnvironment};
 use crate::run::cluster::boot_clients;
@@ -23,9 +25,10 @@ use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_madsim::Members;
 use madsim::runtime::NodeHandle;
-use ordinary::{OrdinaryUser, WATCHED_VALUE_BYTES, in_time};
+use ordinary::{OrdinaryUser, WATCHED_VALUE_BYTES};
 use std::sync::Arc;
 use std::time::Duration;
+use timer::{Abandoned, CallTimer};
 use tokio::time::{Instant, sleep};
 
 const LIMIT_DIVISOR: usize = 64;
@@ -86,15 +89,10 @@ impl Workload for GreedyWorkload {
     async fn work(&mut self) {
         let run = Arc::clone(&self.run);
         // The task is never aborted, and a panic would end the whole simulation.
-        let (property, checked) = match run.spec.alone {
-            true => (Property::P35, self.clients.spawn(run.check_alone()).await),
-            false => (Property::P32, self.clients.spawn(run.check()).await),
+        let _ = match run.spec.alone {
+            true => self.clients.spawn(run.check_alone()).await,
+            false => self.clients.spawn(run.check()).await,
         };
-        if let Ok(Err(sentence)) = checked {
-            self.run
-                .recorder
-                .report(RunFinding::violation(property, sentence));
-        }
     }
 
     async fn collect(self) {
@@ -105,10 +103,11 @@ impl Workload for GreedyWorkload {
 }
 
 impl GreedyRun {
-    async fn check(self: Arc<Self>) -> Result<(), String> {
+    async fn check(self: Arc<Self>) -> Result<(), Abandoned> {
         let session = self.connect(1, None);
         record_first_put(&self.recorder, session.channel.clone()).await;
-        let prepared = in_time("set-up call", ADMIN_TIMEOUT, async {
+        let (timer, prompt) = (self.timer(ADMIN_TIMEOUT), self.timer(self.limit));
+        let prepared = timer.call("set-up call", async {
             setup::prepare(&session, &self.spec).await?;
             let mut tokens = [None, None, None];
             for (token, user) in tokens.iter_mut().zip(["root", "app", "greedy"]) {
@@ -118,7 +117,7 @@ impl GreedyRun {
         });
         let [root, app, greedy] = prepared.await?;
         let admin = self.connect(1, root.as_deref());
-        let before = in_time("status call", self.limit, admin.status()).await?;
+        let before = prompt.call("status call", admin.status()).await?;
         for client in &self.spec.clients {
             tokio::spawn(Arc::clone(&self).run_greedy(client.clone(), greedy.clone()));
         }
@@ -126,9 +125,9 @@ impl GreedyRun {
         let ordinary =
             (1..=self.size).map(|member| self.run_ordinary(member, app.as_deref(), until));
         let entries = try_join_all(ordinary).await?.into_iter().sum();
-        let after = in_time("status call", self.limit, admin.status()).await?;
+        let after = prompt.call("status call", admin.status()).await?;
         if after.raft_term != before.raft_term {
-            return Err("no fault was injected, but there was an election".to_owned());
+            return Err(self.fail("no fault was injected, but there was an election".to_owned()));
         }
         self.check_log_growth(after.raft_index - before.raft_index, entries)?;
         for member in 1..=self.size {
@@ -138,6 +137,17 @@ impl GreedyRun {
             self.check_store(root.as_deref()).await?;
         }
         Ok(())
+    }
+
+    fn timer(&self, limit: Duration) -> CallTimer {
+        CallTimer::new(&self.recorder, limit, self.spec.alone)
+    }
+
+    /// Reports what a probe of the members has found.
+    fn fail(&self, sentence: String) -> Abandoned {
+        self.recorder
+            .report(RunFinding::violation(Property::P32, sentence));
+        Abandoned
     }
 
     fn connect(&self, member: u64, token: Option<&str>) -> Session {
@@ -175,19 +185,20 @@ impl GreedyRun {
         member: u64,
         token: Option<&str>,
         until: Instant,
-    ) -> Result<u64, String> {
+    ) -> Result<u64, Abandoned> {
+        let mut timer = self.timer(self.limit);
+        timer.caller.member = Some(member);
         let user = OrdinaryUser {
             session: self.connect(member, token),
-            limit: self.limit,
+            timer,
             until,
             makes_large_puts: setup::has_kind(&self.spec, &[GreedyKind::UnfinishedPuts]),
         };
-        let result = user.run().await;
-        result.map_err(|problem| format!("the ordinary user was starved on n{member}: {problem}"))
+        user.run().await
     }
 
     /// Checks that clients without a valid token have added no entries to the log.
-    fn check_log_growth(&self, growth: u64, ordinary_entries: u64) -> Result<(), String> {
+    fn check_log_growth(&self, growth: u64, ordinary_entries: u64) -> Result<(), Abandoned> {
         let writes = |client: &GreedyClient| {
             client.token == GreedyToken::Valid
                 && matches!(
@@ -202,14 +213,14 @@ impl GreedyRun {
             .div_duration_f64(self.heartbeat);
         let expected = (ordinary_entries + greedy_entries) as f64 + self.size as f64 * heartbeats;
         if growth as f64 > expected {
-            return Err(format!(
+            return Err(self.fail(format!(
                 "the log grew by {growth} entries, but the calls with a valid token explain at most {expected:.0}"
-            ));
+            )));
         }
         Ok(())
     }
 
-    async fn check_queued_events(&self, member: u64) -> Result<(), String> {
+    async fn check_queued_events(&self, member: u64) -> Result<(), Abandoned> {
         let page = fetch_metrics(self.members.tonic_channel_to(member))
             .await
             .unwrap_or_default();
@@ -217,27 +228,28 @@ impl GreedyRun {
             let value = page
                 .lines()
                 .find_map(|line| line.strip_prefix(name)?.trim().parse::<usize>().ok());
-            value.ok_or_else(|| format!("n{member} did not report {name}"))
+            value.ok_or_else(|| self.fail(format!("n{member} did not report {name}")))
         };
         // One event exceeds the limit of a simulated stream, so the watches of a stream can hold only the one that they
         // share.
         let queued = gauge("etcd_debugging_mvcc_pending_events_total")?;
         let watches = gauge("etcd_debugging_mvcc_watcher_total")?;
         if queued > watches {
-            return Err(format!(
+            return Err(self.fail(format!(
                 "n{member} has queued {queued} events of {WATCHED_VALUE_BYTES} bytes for {watches} watches, above its limit"
-            ));
+            )));
         }
         Ok(())
     }
 
     /// Checks that streams that nobody reads keep neither root from taking a backup, nor a store from shrinking.
-    async fn check_store(&self, root: Option<&str>) -> Result<(), String> {
+    async fn check_store(&self, root: Option<&str>) -> Result<(), Abandoned> {
         let admins: Vec<Session> = (1..=self.size)
             .map(|member| self.connect(member, root))
             .collect();
+        let timer = self.timer(ADMIN_TIMEOUT);
         for admin in &admins {
-            let backup = in_time("backup by root", ADMIN_TIMEOUT, async {
+            let backup = timer.call("backup by root", async {
                 let request = admin.request(pb::SnapshotRequest {});
                 let mut chunks = admin.maintenance().snapshot(request).await?.into_inner();
                 while chunks.message().await?.is_some() {}
@@ -249,11 +261,11 @@ impl GreedyRun {
             sleep(BACKUP_IDLE_TIMEOUT).await;
         }
         for (member, admin) in (1..).zip(&admins) {
-            let size = in_time("maintenance call", ADMIN_TIMEOUT, shrink(admin)).await?;
+            let size = timer.call("maintenance call", shrink(admin)).await?;
             if usize::try_from(size).is_ok_and(|size| size >= setup::BULK_BYTES) {
-                return Err(format!(
+                return Err(self.fail(format!(
                     "n{member} has no keys, but {size} bytes after a defragmentation"
-                ));
+                )));
             }
         }
         Ok(())

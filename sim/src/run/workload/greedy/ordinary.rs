@@ -1,12 +1,13 @@
 //! The ordinary user, every one of whose calls must succeed in time.
 
+use super::timer::{Abandoned, CallTimer};
 use crate::support::session::{Session, watch};
 use futures_util::stream::{self, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use pb::lease_client::LeaseClient;
 use pb::watch_client::WatchClient;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 /// Size of the values that the watches of the greedy clients receive.
@@ -24,8 +25,7 @@ const COSTLY_CALL_ROUNDS: u64 = 10;
 /// The calls of the ordinary user on one member.
 pub(super) struct OrdinaryUser {
     pub(super) session: Session,
-    /// Time within which each call must succeed.
-    pub(super) limit: Duration,
+    pub(super) timer: CallTimer,
     pub(super) until: Instant,
     pub(super) makes_large_puts: bool,
 }
@@ -33,21 +33,18 @@ pub(super) struct OrdinaryUser {
 impl OrdinaryUser {
     /// Writes, reads and watches keys, logs in, and renews a lease, each on its own schedule. Returns the number of
     /// log entries that the calls needed.
-    ///
-    /// # Errors
-    /// Describes the first call that failed or was late.
-    pub(super) async fn run(&self) -> Result<u64, String> {
+    pub(super) async fn run(&self) -> Result<u64, Abandoned> {
         let all =
             futures_util::future::try_join3(self.use_keys(), self.log_in(), self.keep_lease());
         all.await
             .map(|(puts, logins, renewals)| puts + logins + renewals)
     }
 
-    async fn use_keys(&self) -> Result<u64, String> {
+    async fn use_keys(&self) -> Result<u64, Abandoned> {
         let (session, mut puts) = (&self.session, 0);
         let mut watches = WatchClient::new(session.channel.clone());
         let request = session.request(stream::iter([watch("watched", 0)]));
-        let opened = in_time("watch", self.limit, async {
+        let opened = self.timer.call("watch", async {
             let mut events = watches.watch(request).await?.into_inner();
             events.message().await?;
             Ok(events)
@@ -55,7 +52,7 @@ impl OrdinaryUser {
         let mut events = opened.await?;
         while Instant::now() < self.until {
             let put = session.put("watched/key", WATCHED_VALUE_BYTES);
-            let revision = in_time("put", self.limit, put).await?;
+            let revision = self.timer.call("put", put).await?;
             let is_delivered = |response: pb::WatchResponse| {
                 let mut changed = response.events.into_iter().filter_map(|event| event.kv);
                 changed.any(|kv| kv.mod_revision == revision)
@@ -66,20 +63,17 @@ impl OrdinaryUser {
                 }
                 Ok(())
             };
-            in_time("watch event", self.limit, delivered).await?;
+            self.timer.call("watch event", delivered).await?;
             let get = session.request(pb::RangeRequest {
                 key: "watched/key".into(),
                 ..Default::default()
             });
-            in_time("get", self.limit, session.kv().range(get)).await?;
+            self.timer.call("get", session.kv().range(get)).await?;
             puts += 1;
             if self.makes_large_puts && puts % COSTLY_CALL_ROUNDS == 0 {
-                in_time(
-                    "large put",
-                    self.limit,
-                    session.put("large", LARGE_VALUE_BYTES),
-                )
-                .await?;
+                self.timer
+                    .call("large put", session.put("large", LARGE_VALUE_BYTES))
+                    .await?;
                 puts += 1;
             }
             sleep(PAUSE).await;
@@ -87,10 +81,12 @@ impl OrdinaryUser {
         Ok(puts)
     }
 
-    async fn log_in(&self) -> Result<u64, String> {
+    async fn log_in(&self) -> Result<u64, Abandoned> {
         let mut logins = 0;
         while Instant::now() < self.until {
-            in_time("login", self.limit, self.session.log_in("app", "app")).await?;
+            self.timer
+                .call("login", self.session.log_in("app", "app"))
+                .await?;
             logins += 1;
             sleep(5 * PAUSE).await;
         }
@@ -98,43 +94,28 @@ impl OrdinaryUser {
     }
 
     /// Renews a lease of the shortest TTL. Each renewal has a new stream, as the gateway's clients do.
-    async fn keep_lease(&self) -> Result<u64, String> {
+    async fn keep_lease(&self) -> Result<u64, Abandoned> {
         let (session, mut entries) = (&self.session, 1);
         let mut leases = LeaseClient::new(session.channel.clone());
         let grant = session.request(pb::LeaseGrantRequest { ttl: 1, id: 0 });
-        let id = in_time("lease grant", self.limit, leases.lease_grant(grant)).await?;
+        let id = self
+            .timer
+            .call("lease grant", leases.lease_grant(grant))
+            .await?;
         let id = id.into_inner().id;
         while Instant::now() < self.until {
             let renewals = stream::repeat(pb::LeaseKeepAliveRequest { id }).take(2);
-            let renewed = in_time("lease renewal", self.limit, async {
+            let renewed = self.timer.call("lease renewal", async {
                 let responses = leases.lease_keep_alive(session.request(renewals)).await?;
                 let mut responses = responses.into_inner();
                 responses.message().await?;
-                responses.message().await
+                let renewal = responses.message().await?.filter(|it| it.ttl > 0);
+                renewal.ok_or_else(|| Status::aborted("the lease expired although it was renewed"))
             });
-            if renewed.await?.is_none_or(|renewal| renewal.ttl <= 0) {
-                return Err("the lease expired although it was renewed".to_owned());
-            }
+            renewed.await?;
             entries += 2;
             sleep(2 * PAUSE).await;
         }
         Ok(entries)
-    }
-}
-
-/// Waits for `call`.
-///
-/// # Errors
-/// Says, with the call's `name`, that it failed or took longer than `limit`.
-pub(super) async fn in_time<T>(
-    name: &str,
-    limit: Duration,
-    call: impl Future<Output = Result<T, Status>>,
-) -> Result<T, String> {
-    match timeout(limit, call).await {
-        Ok(result) => {
-            result.map_err(|status| format!("a {name} failed with \"{}\"", status.message()))
-        }
-        Err(_) => Err(format!("a {name} took more than {} ms", limit.as_millis())),
     }
 }

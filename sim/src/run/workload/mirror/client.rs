@@ -1,13 +1,13 @@
 //! A client that writes its own keys, first in the source and then in the destination.
 
-use super::check::describe;
 use super::context::{CALL_TIMEOUT, MirrorContext, now};
-use super::evidence::{ClientCall, ClientRequest, ClusterHistory, KeyState, POSITION_KEY, PREFIX};
 use gatehouse::mirror::POSITION_KEY_PREFIX;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, with_deadline};
 use gatehouse_clients::plan::{MirrorSide, MovingClient};
 use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::record::workload::{ClientCall, ClientRequest, KeyState};
+use gatehouse_judge::workloads::mirror_evidence::{ClusterHistory, POSITION_KEY, PREFIX};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::request_op::Request;
@@ -220,19 +220,9 @@ impl Client {
         let ttl = self.ttl.as_secs().cast_signed();
         let sending = send(channel.clone(), &request, ttl);
         let result = with_deadline(CALL_TIMEOUT, (), |_| sending).await;
-        let text = match &request {
-            ClientRequest::Write(changes) => {
-                let changes = changes.iter();
-                let changes = changes.map(|(key, state)| format!("{key} to {}", describe(state)));
-                format!("set {}", changes.collect::<Vec<_>>().join(", "))
-            }
-            ClientRequest::Grant(id) => format!("grant lease {id}"),
-            ClientRequest::Renew(id) => format!("renew lease {id}"),
-            ClientRequest::Revoke(id) => format!("revoke lease {id}"),
-        };
         let outcome = result.as_ref().map_or_else(Status::message, |_| "ok");
         tracing::debug!(
-            "client {} in the {}: {text}: {outcome}",
+            "client {} in the {}: {request}: {outcome}",
             self.number,
             self.side.name()
         );
@@ -245,13 +235,10 @@ impl Client {
         let revision = acknowledged.map_or(0, |(_, revision)| revision.cast_unsigned());
         self.context.recorder.count_call();
         self.context.recorder.add_to_trace(&[self.number, revision]);
-        self.context.evidence().calls.push(ClientCall {
-            in_destination: self.side == MirrorSide::Destination,
-            request,
-            sent,
-            acknowledged,
-            ttl: self.ttl,
-        });
+        let in_destination = self.side == MirrorSide::Destination;
+        let mut call = ClientCall::new(in_destination, request, sent, self.ttl);
+        call.acknowledged = acknowledged;
+        self.context.evidence().calls.push(call);
         acknowledged.is_some()
     }
 }
@@ -295,6 +282,7 @@ async fn send(
                 None => return Err(Status::unavailable("the stream was closed")),
             }
         }
+        _ => unreachable!("the client makes no other request"),
     })
 }
 

@@ -1,14 +1,14 @@
 //! State shared by the tasks of a mirror's run: the two clusters and the evidence.
 
-use super::evidence::{ClusterHistory, MirrorEvidence};
 use crate::run::recorder::HistoryRecorder;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, with_deadline};
 use gatehouse_clients::plan::{MirrorSide, MirrorSpec};
+use gatehouse_judge::workloads::mirror_evidence::{ClusterHistory, MirrorEvidence};
 use gatehouse_madsim::Members;
 use madsim::time::TimeHandle;
 use pb::kv_client::KvClient;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -23,11 +23,22 @@ pub(super) struct MirroredCluster {
     pub(super) channels: Vec<Channel>,
 }
 
+/// A start or a progress report of the mirror. It is not preparing a transaction at that moment.
+#[derive(Clone, Copy, Default)]
+pub(super) struct QuietMoment {
+    pub(super) time: Duration,
+    /// A revision that the destination had reached. The watch that tells it can lag.
+    pub(super) reached: i64,
+}
+
 pub(super) struct MirrorContext {
     pub(super) spec: MirrorSpec,
     pub(super) clusters: [MirroredCluster; 2],
     pub(super) recorder: HistoryRecorder,
     pub(super) evidence: Mutex<MirrorEvidence>,
+    pub(super) last_report: Mutex<QuietMoment>,
+    /// The error with which the mirror exited.
+    pub(super) exit: OnceLock<String>,
 }
 
 impl MirrorContext {
@@ -40,16 +51,18 @@ impl MirrorContext {
         self.evidence.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn last_report(&self) -> MutexGuard<'_, QuietMoment> {
+        self.last_report
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn with_history<T>(
         &self,
         side: MirrorSide,
         access: impl FnOnce(&mut ClusterHistory) -> T,
     ) -> T {
-        let mut evidence = self.evidence();
-        access(match side {
-            MirrorSide::Source => &mut evidence.source,
-            MirrorSide::Destination => &mut evidence.destination,
-        })
+        access(self.evidence().cluster(side == MirrorSide::Destination))
     }
 
     /// Returns a cluster's revision from a linearizable read, which is repeated until it succeeds.
@@ -77,7 +90,7 @@ impl MirrorContext {
         let start = now();
         let is_reported = || {
             let evidence = self.evidence();
-            evidence.exit.is_some()
+            self.exit.get().is_some()
                 || evidence.zeros.last().is_some_and(|zero| {
                     zero.measured > start && zero.expiring_leases <= expiring_max
                 })

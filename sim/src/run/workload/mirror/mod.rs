@@ -1,13 +1,10 @@
 //! Runs a plan with the section `[mirror]`: the real mirror copies keys between two simulated clusters, while clients
 //! move from one to the other.
 //!
-//! The history file describes one cluster, so it gets only one call, the faults, the mirror's output and the verdict.
-//! The checks (P30, P31, P36) read the separate [`evidence`], which `replay --verbose` prints.
+//! The history gets the calls, the changes of both clusters and the mirror's reports as workload records.
 
-mod check;
 mod client;
 mod context;
-mod evidence;
 mod faults;
 mod process;
 mod progress;
@@ -20,13 +17,14 @@ use crate::run::cluster::boot_clients;
 use crate::run::cluster::unobserved::{record_first_put, shut_down, start_members};
 use client::Client;
 use context::{MirrorContext, MirroredCluster, RETRY_PAUSE, now};
-use evidence::{ClientRequest, PREFIX};
 use gatehouse_clients::plan::{MirrorSide, Plan};
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::record::workload::ClientRequest;
+use gatehouse_judge::workloads::mirror_evidence::PREFIX;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -57,6 +55,8 @@ impl Workload for MirrorWorkload {
             clusters: [start_cluster(plan, 2).await, start_cluster(plan, 3).await],
             recorder: run.recorder,
             evidence: Mutex::default(),
+            last_report: Mutex::default(),
+            exit: OnceLock::new(),
         });
         let clients = boot_clients();
         let _ = clients.spawn(prepare(Arc::clone(&context), seed)).await;
@@ -76,7 +76,7 @@ impl Workload for MirrorWorkload {
     async fn heal(&mut self) {
         let catching_up = self.clients.spawn(catch_up(Arc::clone(&self.context)));
         let caught_up = timeout(CATCH_UP_LIMIT, catching_up).await;
-        let sentence = match (&self.context.evidence().exit, caught_up) {
+        let sentence = match (self.context.exit.get(), caught_up) {
             (Some(reason), _) => format!("the mirror exited: {reason}"),
             (None, Err(_)) => {
                 "the mirror did not report `0 revisions behind` after the faults".to_owned()
@@ -94,12 +94,12 @@ impl Workload for MirrorWorkload {
             .await;
         context.recorder.add_to_trace(&[madsim::rand::random()]);
         shut_down(&clients, &context.clusters.each_ref().map(|it| &it.members)).await;
-        let evidence = context.evidence();
-        context.recorder.report(
-            check::check(&evidence)
-                .and_then(|()| progress::check(&evidence, &context.spec, self.start))
-                .err(),
-        );
+        let mut evidence = std::mem::take(&mut *context.evidence());
+        if context.exit.get().is_none() {
+            let calm = progress::calm_period(&context.spec);
+            evidence.calm = self.start + calm.start..self.start + calm.end;
+        }
+        context.recorder.add_records(evidence.into_records());
     }
 }
 

@@ -1,12 +1,13 @@
 //! The machine that runs the mirror, and the recording of the mirror's output.
 
-use super::context::{MirrorContext, now};
-use super::evidence::{POSITION_KEY, PREFIX, QuietMoment, ZeroLagReport};
+use super::context::{MirrorContext, QuietMoment, now};
 use bytes::Bytes;
 use gatehouse::mirror::{
     Mirror, MirrorConnectionSettings, MirrorPhase, MirrorReport, MirrorSettings,
 };
 use gatehouse_clients::plan::MirrorSide;
+use gatehouse_judge::record::workload::ZeroLagReport;
+use gatehouse_judge::workloads::mirror_evidence::{POSITION_KEY, PREFIX};
 use gatehouse_madsim::CLIENT_PORT;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
@@ -25,7 +26,7 @@ pub(super) fn boot(context: &Arc<MirrorContext>, clients: &NodeHandle) -> NodeId
             let reason = mirror
                 .run(&|report| record(&context, clients, report))
                 .await;
-            context.evidence().exit = Some(reason);
+            context.exit.get_or_init(|| reason);
         }
     };
     let handle = Handle::current();
@@ -58,17 +59,17 @@ fn settings(context: &MirrorContext) -> MirrorSettings {
 
 /// Records the current moment, and returns the one that it replaces.
 fn note_quiet_moment(context: &MirrorContext) -> QuietMoment {
-    let mut evidence = context.evidence();
+    let evidence = context.evidence();
     let moment = QuietMoment {
         time: now(),
         reached: evidence.destination.revision(),
     };
-    std::mem::replace(&mut evidence.last_report, moment)
+    std::mem::replace(&mut context.last_report(), moment)
 }
 
 fn note_write(context: &MirrorContext, position: &[u8], keys: &[Bytes]) {
     let mut evidence = context.evidence();
-    let reached = evidence.last_report.reached;
+    let reached = context.last_report().reached;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     for key in keys {
         // If a transaction is repeated, the first one may be the one that is applied.
@@ -101,17 +102,13 @@ fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
     } = progress.phase
     {
         let mut evidence = context.evidence();
-        let earliest = evidence.destination.revision();
         zero_at = Some(evidence.zeros.len());
-        evidence.zeros.push(ZeroLagReport {
-            // The mirror cannot claim a measurement from before its previous report.
-            measured: now().saturating_sub(measured.elapsed()).max(previous.time),
-            reported: now(),
-            conflicts: progress.conflicts,
-            expiring_leases: progress.expiring_leases,
-            earliest,
-            latest: None,
-        });
+        let mut zero = ZeroLagReport::default();
+        // The mirror cannot claim a measurement from before its previous report.
+        zero.measured = now().saturating_sub(measured.elapsed()).max(previous.time);
+        (zero.reported, zero.earliest) = (now(), evidence.destination.revision());
+        (zero.conflicts, zero.expiring_leases) = (progress.conflicts, progress.expiring_leases);
+        evidence.zeros.push(zero);
     }
     // Only a report of zero lag needs the result, but the timing of plans in `scenarios/found` depends on every read.
     let (clients, context) = (Handle::current().get_node(clients), Arc::clone(context));

@@ -1,11 +1,11 @@
 //! Records the complete history of a cluster with a watch.
 
-use super::check::describe;
 use super::context::{MirrorContext, RETRY_PAUSE};
-use super::evidence::KeyEvent;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use gatehouse::platform::Channel;
 use gatehouse_clients::plan::MirrorSide;
+use gatehouse_judge::record::workload::KeyEvent;
+use gatehouse_judge::record::workload::describe;
 use pb::watch_client::WatchClient;
 use std::sync::Arc;
 use tokio::time::sleep;
@@ -42,11 +42,9 @@ async fn watch(context: &MirrorContext, side: MirrorSide, channel: Channel) -> R
             let is_put = event.r#type() == mvccpb::event::EventType::Put;
             let kv = event.kv.unwrap_or_default();
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-            let event = KeyEvent {
-                revision: kv.mod_revision,
-                key: text(&kv.key),
-                state: is_put.then(|| (text(&kv.value), kv.lease)),
-            };
+            let mut event = KeyEvent::default();
+            (event.revision, event.key) = (kv.mod_revision, text(&kv.key));
+            event.state = is_put.then(|| (text(&kv.value), kv.lease));
             let (cluster, state) = (side.name(), describe(&event.state));
             tracing::debug!(
                 "{cluster}, revision {}: {} is {state}",

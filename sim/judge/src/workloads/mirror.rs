@@ -1,14 +1,23 @@
-//! Checks the mirror's two properties, from the recorded evidence alone. The only knowledge about the mirror is that
+//! Checks the mirror's properties (P30, P31, P36), from its records alone. The only knowledge about the mirror is that
 //! each of its transactions writes the position key, with a value that the mirror reports when it sends it.
 
-use super::evidence::{
-    ClientCall, ClientRequest, ClusterHistory, KeyEvent, KeyState, MirrorEvidence, POSITION_KEY,
-    PREFIX, ZeroLagReport,
+use super::mirror_evidence::{ClusterHistory, MirrorEvidence, POSITION_KEY, PREFIX};
+use crate::finding::{RunFinding, Subjects};
+use crate::property::Property;
+use crate::record::workload::{
+    ClientCall, ClientRequest, KeyEvent, KeyState, ZeroLagReport, describe,
 };
-use gatehouse_judge::finding::RunFinding;
-use gatehouse_judge::property::Property;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+/// Longest time without a report of `0 revisions behind`.
+pub const GAP_MAX: Duration = Duration::from_secs(10);
+
+/// `docs/moving.md`: the mirror "stops showing a measurement that is three seconds old".
+const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(3);
+
+/// Number of calls that the explanation of a violation lists.
+const CALLS_SHOWN: usize = 6;
 
 /// Returns the first violation.
 pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
@@ -34,16 +43,36 @@ pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
         keys: keys.filter(|key| key.starts_with(PREFIX)).collect(),
     };
     for key in &checker.keys {
-        let violation = |sentence| RunFinding::violation(Property::P31, sentence);
+        let violation = |sentence| checker.violation(Property::P31, key, None, sentence);
         checker.check_writes(key).map_err(violation)?;
     }
     for report in &evidence.zeros {
-        let violation = |sentence| RunFinding::violation(Property::P30, sentence);
-        checker.check_zero_lag(report).map_err(violation)?;
+        checker.check_zero_lag(report)?;
     }
     for key in &evidence.conflicts {
-        let violation = |sentence| RunFinding::violation(Property::P30, sentence);
+        let violation = |sentence| checker.violation(Property::P30, key, None, sentence);
         checker.check_conflict(key).map_err(violation)?;
+    }
+    check_progress(evidence)
+}
+
+/// Checks that the mirror keeps giving its signal to switch while clients work and no fault is active.
+fn check_progress(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
+    let (mut last, end) = (evidence.calm.start, evidence.calm.end);
+    let zeros = evidence.zeros.iter();
+    let shown =
+        zeros.filter(|zero| zero.reported < zero.measured.saturating_add(MEASUREMENT_AGE_MAX));
+    let reports = shown.map(|zero| zero.reported.min(end));
+    for time in reports.chain([end]) {
+        if time > last.saturating_add(GAP_MAX) {
+            let sentence = format!(
+                "no fault was active, but the mirror did not report `0 revisions behind` from {:.3} s to {:.3} s",
+                last.as_secs_f64(),
+                time.as_secs_f64()
+            );
+            return Err(RunFinding::violation(Property::P36, sentence));
+        }
+        last = last.max(time);
     }
     Ok(())
 }
@@ -59,6 +88,35 @@ struct Checker<'e> {
 }
 
 impl Checker<'_> {
+    /// Returns a violation whose explanation lists the last calls that wrote `key`, up to the time `until`.
+    fn violation(
+        &self,
+        property: Property,
+        key: &str,
+        until: Option<Duration>,
+        sentence: String,
+    ) -> RunFinding {
+        let is_shown = |call: &&ClientCall| {
+            until.is_none_or(|until| call.sent <= until)
+                && matches!(&call.request, ClientRequest::Write(changes) if changes.iter().any(|it| it.0 == key))
+        };
+        let subjects = Subjects {
+            keys: vec![key.to_owned()],
+            ..Subjects::default()
+        };
+        let mut finding = RunFinding::violation(property, sentence).about(subjects);
+        let shown = self.evidence.calls.iter().rev().filter(is_shown);
+        for call in shown.take(CALLS_SHOWN) {
+            let side = ["source", "destination"][usize::from(call.in_destination)];
+            let (sent, request) = (call.sent.as_secs_f64(), &call.request);
+            let outcome = call.acknowledged.map(|(_, at)| format!("revision {at}"));
+            let outcome = outcome.as_deref().unwrap_or("not acknowledged");
+            let line = format!("call to the {side} at {sent:.3} s: {request} ({outcome})");
+            finding.verdict.explanation.insert(0, line);
+        }
+        finding
+    }
+
     /// Checks that no write of the mirror to `key` undoes what a client has done in the destination. Clients never
     /// return to the source, so all that the source has about such a key is older.
     fn check_writes(&self, key: &str) -> Result<(), String> {
@@ -197,7 +255,9 @@ impl Checker<'_> {
                 Some((call, call.acknowledged?)).filter(|_| renews.contains(&call.request))
             })
         };
-        let valid_until = renewals(false).map(|(call, _)| call.sent + call.ttl).max();
+        let valid_until = renewals(false)
+            .map(|(call, _)| call.sent.saturating_add(call.ttl))
+            .max();
         renewals(true).any(|(_, (time, _))| Some(time) < valid_until)
             && renewals(true).any(|(_, (_, revision))| revision >= copied)
     }
@@ -222,7 +282,7 @@ impl Checker<'_> {
     }
 
     /// Checks that every key of the destination has the state that the source had acknowledged, or a later one.
-    fn check_zero_lag(&self, report: &ZeroLagReport) -> Result<(), String> {
+    fn check_zero_lag(&self, report: &ZeroLagReport) -> Result<(), RunFinding> {
         let (source, destination) = (&self.evidence.source, &self.evidence.destination);
         let acknowledged = self.acknowledged_at(report.measured);
         let latest = report.latest.unwrap_or(i64::MAX);
@@ -246,13 +306,14 @@ impl Checker<'_> {
             } else {
                 continue;
             };
-            return Err(format!(
+            let sentence = format!(
                 "{problem} at `0 revisions behind`: measured at {:.3} s, when the source had acknowledged revision \
                  {acknowledged}; {key} was {} there, but {} in the destination",
                 report.measured.as_secs_f64(),
                 describe(&allowed[0]),
                 describe(&found[0])
-            ));
+            );
+            return Err(self.violation(Property::P30, key, Some(report.reported), sentence));
         }
         Ok(())
     }
@@ -270,7 +331,8 @@ impl Checker<'_> {
                 if valid_until.is_some_and(|until| until <= at) {
                     return true;
                 }
-                valid_until = Some(call.sent + call.ttl.saturating_sub(Duration::from_secs(1)));
+                let ttl = call.ttl.saturating_sub(Duration::from_secs(1));
+                valid_until = Some(call.sent.saturating_add(ttl));
             }
         }
         valid_until.is_some_and(|until| until <= time)
@@ -363,13 +425,4 @@ fn writes(call: &ClientCall, key: &str, state: &KeyState) -> bool {
 
 fn lease_of(state: &KeyState) -> i64 {
     state.as_ref().map_or(0, |(_, lease)| *lease)
-}
-
-/// Formats the state of a key for messages and logs.
-pub(super) fn describe(state: &KeyState) -> String {
-    match state {
-        None => "absent".to_owned(),
-        Some((value, 0)) => format!("\"{value}\""),
-        Some((value, lease)) => format!("\"{value}\" with lease {lease}"),
-    }
 }

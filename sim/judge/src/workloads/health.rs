@@ -1,24 +1,17 @@
 //! Checks that a fault-free cluster, however slow, serves every call and keeps its leader (property P22), and that
-//! compaction, defragmentation and large deletions cause no leader election (P23). [`Plan::is_healthy`] selects the
-//! plans to which these properties apply.
+//! compaction, defragmentation and large deletions cause no leader election (P23). The header says whether
+//! these properties apply.
 
-use gatehouse_clients::plan::{Plan, may_delete_many_keys};
-use gatehouse_judge::finding::{RunFinding, Subjects};
-use gatehouse_judge::property::Property;
-use gatehouse_judge::record::{Event, HistoryEventKind, Op, Outcome};
-use gatehouse_judge::words;
+use crate::finding::{RunFinding, Subjects};
+use crate::operations::leaf_ops;
+use crate::property::Property;
+use crate::record::{Event, History, HistoryEventKind, Op, Outcome};
+use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks two properties of a run without faults, and returns the first violation in `events`. P22 says that the
-/// cluster serves every call and keeps its leader. P23 says that compaction, defragmentation and large deletions cause
-/// no leader election.
-///
-/// Returns `None` if neither is violated, or if the properties do not apply, for example because the plan injects
-/// faults.
-pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<RunFinding> {
-    if !plan.is_healthy() {
-        return None;
-    }
+/// Returns the first violation.
+pub(super) fn check(History { header, events }: &History) -> Option<RunFinding> {
+    let clients = BTreeSet::from_iter(header.healthy_clients.iter().map(String::as_str));
     let mut pending = BTreeMap::new();
     let (mut leader, mut maintenance) = (None, None);
     // The cluster counts as formed once any member has served a client call.
@@ -31,11 +24,9 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<RunFinding> {
                 member,
                 op,
                 ..
-            } if plan.clients.iter().any(|planned| planned.is_called(client)) => {
+            } if clients.contains(client.as_str()) => {
                 pending.insert(*call, (*member, &**op));
-                if matches!(**op, Op::Compact { .. } | Op::Defragment {})
-                    || may_delete_many_keys(op)
-                {
+                if leaf_ops(op).any(is_maintenance) {
                     maintenance = Some((*call, &**op));
                 }
             }
@@ -47,7 +38,7 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<RunFinding> {
                     has_served.insert(member);
                 }
                 // `docs/running.md`: "With `--initial-corrupt-check`, a member makes this comparison before it serves clients."
-                let is_starting = plan.cluster.compare_at_start && !has_served.contains(&member);
+                let is_starting = header.compares_at_start && !has_served.contains(&member);
                 // `docs/running.md`: "A large store takes longer than `etcdctl` waits by default".
                 let may_time_out = matches!(op, Op::Defragment {});
                 if is_unanswered(outcome) && !is_starting && !may_time_out {
@@ -76,6 +67,14 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<RunFinding> {
         }
     }
     None
+}
+
+fn is_maintenance(op: &Op) -> bool {
+    match op {
+        Op::Delete { range_end, .. } => !range_end.is_empty(),
+        Op::Compact { .. } | Op::Defragment {} | Op::LeaseRevoke { .. } => true,
+        _ => false,
+    }
 }
 
 fn is_unanswered(outcome: &Outcome) -> bool {
