@@ -23,6 +23,8 @@ pub struct RunFinding {
 pub struct Subjects {
     /// The calls that prove the failure. The first one reveals it.
     pub calls: Vec<u64>,
+    /// The earlier call that went wrong, if the first of `calls` is only its consequence.
+    pub cause: Option<u64>,
     /// Further calls that help to explain it.
     pub related_calls: Vec<u64>,
     /// The users on whose behalf `calls` were made.

@@ -53,4 +53,6 @@ pub enum AnnotationKind {
     Inconsistency,
     /// The end of a process of etcd. The description has its stack trace, or the end of its log.
     Crash,
+    /// The first difference between the auth data of the member and that of the first voter.
+    Disagreement,
 }

@@ -176,6 +176,8 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
                 "visible to clients: no order explains the answers of {}{minimal_note}",
                 format_call_numbers(&counterexample.calls)
             ));
+            let order = order_by_revision(history, &verdict.calls);
+            verdict.explanation.extend(order);
             verdict.explanation.extend(counterexample.lines);
         }
         SearchOutcome::Ordered => {
@@ -193,6 +195,31 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
         | SearchOutcome::Unreadable { .. } => {}
     }
     verdict
+}
+
+/// Says why the first two of `numbers` cannot be swapped, if they overlap in time but returned different revisions.
+fn order_by_revision(history: &History, numbers: &[u64]) -> Option<String> {
+    let calls = crate::calls::read(history);
+    let answered = |at: usize| {
+        let call = calls.get(numbers.get(at)?)?;
+        // The revision of these calls does not tell when they took effect.
+        let is_loose = call.op.is_local() || call.op.is_watch() || call.op.place().is_some();
+        match call.outcome? {
+            Outcome::Ok(reply) if reply.revision > 0 && !is_loose => Some((reply.revision, call)),
+            _ => None,
+        }
+    };
+    let mut both = [answered(0)?, answered(1)?];
+    both.sort_by_key(|(revision, _)| *revision);
+    let [(low, first), (high, second)] = both;
+    let overlap = first.sent < second.ended && second.sent < first.ended;
+    let (first, second) = (first.number, second.number);
+    (overlap && low < high).then(|| {
+        format!(
+            "two calls overlap, but the returned revisions fix their order: call {first} (revision {low}) took effect \
+             before call {second} (revision {high})"
+        )
+    })
 }
 
 /// Returns a copy of `history` that ends with the last response to any of the given `calls`. All later events are left

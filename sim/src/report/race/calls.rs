@@ -109,6 +109,7 @@ impl<'h> CallScan<'_, 'h> {
             label,
             text,
             is_blamed,
+            call: number,
             importance: if is_blamed {
                 Importance::Cause
             } else {
@@ -281,12 +282,27 @@ impl<'h> CallScan<'_, 'h> {
         );
         let mut step = self.decision(number, member, format!("applies entry {index}"), text);
         step.kind = "entry";
+        if is_first && step.is_blamed {
+            self.mark_early_check(number, entry);
+        }
         if divergence.is_some() {
             (step.importance, self.has_divergence) = (Importance::Cause, true);
         } else if !is_first && subjects.blamed.is_some() {
             step.importance = Importance::Replication;
         }
         Some(step)
+    }
+
+    /// Adds to the proposal of a call that its member checked the caller on older auth data than `entry` met.
+    fn mark_early_check(&mut self, number: Option<u64>, entry: &EntryAppliedEvent) {
+        let checked = entry.header_auth_revision;
+        let is_early =
+            !entry.user.is_empty() && (1..self.previous(entry).auth_revision).contains(&checked);
+        let is_proposal = |step: &&mut RaceStep| step.call == number && step.kind == "check";
+        if is_early && let Some(step) = self.steps.iter_mut().rfind(is_proposal) {
+            step.text += &format!("; it checked the caller at auth revision {checked}");
+            (step.label, step.importance) = ("checked, proposes".to_owned(), Importance::Decision);
+        }
     }
 
     fn previous<'e>(&'e self, entry: &'e EntryAppliedEvent) -> &'e EntryAppliedEvent {

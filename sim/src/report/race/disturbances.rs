@@ -228,6 +228,7 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
                 text
             },
             is_blamed: false,
+            call: None,
             importance,
         });
     }
@@ -338,6 +339,7 @@ fn annotated(
         label: label.to_owned(),
         text: annotation.description.clone(),
         is_blamed: false,
+        call: None,
         importance,
     }
 }

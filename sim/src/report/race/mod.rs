@@ -83,6 +83,9 @@ pub(super) fn steps(history: &History, finding: &RunFinding, count: usize) -> Ve
     }
     steps.sort_by_key(|step| (step.importance, Reverse((step.at_us, step.event))));
     steps.truncate(count);
+    for step in steps.iter_mut().filter(|_| found.cause.is_some()) {
+        step.is_blamed = step.call == found.cause;
+    }
     steps.sort_by_key(|step| (step.at_us, step.event));
     steps
 }

@@ -60,6 +60,7 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         (Bug::RoleDeleteKeepsMembership, &["role-delete"]),
         (Bug::ProviderTokenB, &["provider's token for root"]),
         (Bug::ForwardedInAnyTerm, &["and again in term"]),
+        (Bug::SharedIdentitySlotA, &["(alice"]),
         (Bug::SharedIdentitySlotB, &["the entry names the user"]),
         (Bug::ServesWhileStartingB, &["without"]),
         (
@@ -135,4 +136,43 @@ fn passing_run_has_no_race() {
         &RunOptions::default(),
     );
     assert!(race(&run.history, &run.finding()).is_empty());
+}
+
+#[test]
+fn verdict_names_the_cause() {
+    for (bug, expected) in [
+        ("snapshot-staging-kept", "tokens differ: only n3 has"),
+        ("buffered-size-too-low", "[\"step "),
+        ("shared-identity-slot/a", "roles grants read access to a/x"),
+    ] {
+        let run = failing_run(Bug::named(bug)[0]);
+        let text = format!("{} {:?}", run.verdict, run.verdict.explanation);
+        assert!(text.contains(expected), "{text}");
+        assert!(!text.contains("lost access"), "{text}");
+    }
+}
+
+fn scheduled_run(scenario: &str, variation: &str, bug: &str) -> FinishedRun {
+    let mut plan = (*scenarios::named(scenario).unwrap().plan).clone();
+    (plan.variation, plan.bug) = (variation.parse().unwrap(), Some(bug.to_owned()));
+    run(&plan.into(), 1, &RunOptions::default())
+}
+
+#[test]
+fn login_with_an_old_password_is_marked_and_not_the_use_of_its_token() {
+    let run = scheduled_run("race-login", "+7", "authn-changepw-toctou/a");
+    let mut steps = super::steps(&run.history, &run.finding(), 24);
+    steps.retain(|step| step.is_blamed);
+    assert!(!steps.is_empty());
+    assert!(steps.iter().all(|step| step.text.contains("login alice")));
+}
+
+#[test]
+fn revoked_write_shows_its_check_and_what_fixes_the_order() {
+    let run = scheduled_run("race-revoked-write", "+13", "check-at-api-layer/a");
+    let lines = race(&run.history, &run.finding()).concat();
+    assert!(lines.contains("it checked the caller at auth revision 7"));
+    assert!(run.verdict.sentence.contains("n3 had checked the caller"));
+    let order = "call 11 (revision 1) took effect before call 10 (revision 2)";
+    assert!(run.verdict.explanation.concat().contains(order));
 }

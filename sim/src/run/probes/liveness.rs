@@ -9,7 +9,7 @@
 //! that was removed stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its
 //! data directory cannot start again under its old identity".
 
-use super::no_progress;
+use super::{auth_difference, no_progress};
 use crate::run::cluster::{SimulatedCluster, client_keepalive};
 use crate::run::context::RunContext;
 use gatehouse::pb::etcdserverpb::HashKvResponse;
@@ -414,6 +414,11 @@ async fn record_hashes(
         if let Some((index, probes)) = hashes_by_index.iter().find(is_complete) {
             for (member, hashes) in probes {
                 context.recorder.event(probe_event(*member, hashes));
+                if let Some((first, expected)) = probes.first_key_value()
+                    && expected.auth_hash != hashes.auth_hash
+                {
+                    auth_difference::annotate(&context.recorder, [*first, *member]);
+                }
             }
             return await_learners(context, *index, limits.service).await;
         }

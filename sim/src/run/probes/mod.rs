@@ -2,6 +2,7 @@
 //!
 //! [`run`] makes the optional ones, which a plan lists in `checks`. Their requests change nothing, and are not recorded.
 
+mod auth_difference;
 mod backups;
 mod invalid_requests;
 pub(super) mod liveness;

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub(crate) struct PublishedStates {
-    /// Whether states and values are kept. Only plans with extra checks need them.
+    /// Whether earlier states and values are kept. Only plans with extra checks need them.
     pub(super) is_kept: bool,
     latest_by_member: BTreeMap<u64, State>,
     by_index: BTreeMap<u64, State>,
@@ -25,8 +25,8 @@ impl PublishedStates {
     /// Keeps `state`, and returns a violation if it is inconsistent.
     pub(super) fn publish(&mut self, member: u64, state: &State) -> Option<RunFinding> {
         let meta = state.meta();
+        self.latest_by_member.insert(member, state.clone());
         if self.is_kept {
-            self.latest_by_member.insert(member, state.clone());
             self.by_index.insert(meta.applied_index, state.clone());
         }
         if meta.auth_revision <= self.checked_auth_revision {

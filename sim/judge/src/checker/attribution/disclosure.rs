@@ -4,7 +4,7 @@ use crate::checker::evidence::ClientCall;
 use crate::checker::findings::PropertyViolation;
 use crate::checker::pass::RaftLogReplayState;
 use crate::model::Refusal;
-use crate::record::{Outcome, Reply};
+use crate::record::{Op, Outcome, Reply};
 
 /// Returns `violation`, with an added remark if the serializable read `call` returned data that was written after the
 /// caller had lost access.
@@ -32,6 +32,10 @@ pub(crate) fn annotate(
     }
     let subject = match pass.evidence.run.user_of(call) {
         "" => "an anonymous caller",
+        // Such a user had no grant to lose.
+        _ if *pass.evidence.run.call(revocation.call).op == (Op::AuthEnable {}) => {
+            return violation;
+        }
         user => user,
     };
     let sentence = format!(

@@ -93,12 +93,38 @@ pub(crate) fn wrong_decision(
         "{} was {was} {location} {index}, but {reason}",
         describe::headline_with_call(pass.evidence.run, call, kind)
     );
+    let mut subjects = Subjects::from(vec![call.number]);
+    let position = |call| Some(pass.evidence.log.deciding_entry(call)?.applied.index);
+    match (property, &calls[..]) {
+        // A login that took effect after the change should not have issued the token.
+        (Property::P6, &[login, change]) if position(login) > position(change) => {
+            subjects.cause = Some(login)
+        }
+        (_, []) if expected == Err(Refusal::PermissionDenied) => {
+            subjects.related_calls = calls_in_flight(pass, call)
+        }
+        _ => {}
+    }
     PropertyViolation {
         event: detected_at.event,
         property,
         sentence,
-        subjects: Subjects::default().with_calls(std::iter::once(call.number).chain(calls)),
+        subjects: subjects.with_calls(calls),
     }
+}
+
+/// Returns the two calls of other users that were in flight at the same member, and were sent closest to `call`.
+fn calls_in_flight(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> Vec<u64> {
+    let run = pass.evidence.run;
+    let end = |call: &ClientCall<'_>| call.returned.map_or(usize::MAX, |(end, _)| end.event);
+    let mut others = Vec::from_iter(run.calls.values().filter(|other| {
+        other.member == call.member
+            && other.invoked.event < end(call)
+            && call.invoked.event < end(other)
+            && !["", run.user_of(call)].contains(&run.user_of(other))
+    }));
+    others.sort_by_key(|other| other.invoked.at_us.abs_diff(call.invoked.at_us));
+    others.iter().take(2).map(|other| other.number).collect()
 }
 
 /// Builds the violation for a stale linearizable read. Such a read did not see the effect of a call that had returned
@@ -181,10 +207,7 @@ fn wrongly_allowed(
     if !was_granted && was_known && required_access::is_missing_at_boundary(accounts, user, op) {
         let grants = reasons::describe_grants(pass, user);
         let text = format!("{user} may only {grants}, which does not cover the range");
-        return (
-            Property::P14,
-            (text, revocation.map(|t| t.call).into_iter().collect()),
-        );
+        return (Property::P14, (text, Vec::new()));
     }
     let is_before = revocation.is_none_or(|revocation| revocation.index <= low);
     let lacking = required_access::lacking(accounts, user, op);
@@ -197,7 +220,14 @@ fn wrongly_allowed(
         (false, false) if discloses || (from_view && is_admin(call.op)) => Property::P12,
         (false, false) => Property::P1,
     };
-    (property, reasons::no_permission(pass, user, revocation))
+    // Enabling auth is part of a race only if the member may not have known of it.
+    if !was_granted && was_known {
+        let text = reasons::missing_grant(pass, user, op);
+        return (property, (text, Vec::new()));
+    }
+    let (mut text, calls) = reasons::no_permission(pass, user, revocation);
+    text.extend(revocation.and_then(|revocation| reasons::early_check(pass, call, revocation)));
+    (property, (text, calls))
 }
 
 /// Classifies a call that was denied although the caller had permission. Returns the id of the violated property, such

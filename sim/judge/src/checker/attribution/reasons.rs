@@ -1,6 +1,7 @@
 //! Builds the second half of a violation message: why a permission or token was or was not valid, and which calls
 //! granted or revoked it.
 
+use super::required_access;
 use crate::checker::evidence::{ClientCall, describe};
 use crate::checker::pass::{AuthChange, RaftLogReplayState};
 use crate::model::TokenInvalidationCause;
@@ -43,10 +44,13 @@ pub(crate) fn invalid_token(
     match ended {
         Some(ended) => {
             let by = describe::call_with_outcome(pass.evidence.run.call(ended.call));
-            let text = format!(
+            let mut text = format!(
                 "{presented}, and {by} invalidated it at index {}",
                 ended.index
             );
+            if ended.index < token.index {
+                text += &format!(", before the login took effect at index {}", token.index);
+            }
             (text, vec![login, ended.call])
         }
         None => (presented, vec![login]),
@@ -164,6 +168,34 @@ pub(crate) fn no_permission(
         }
         None => (format!("{subject} had no permission"), Vec::new()),
     }
+}
+
+/// Names the permission that `user` lacks for `op`.
+pub(crate) fn missing_grant(pass: &RaftLogReplayState<'_>, user: &str, op: &Op) -> String {
+    let missing = match required_access::lacking(pass.model.accounts(), user, op).first() {
+        Some(need) if need.to_write => format!("grants write access to {}", need.keys),
+        Some(need) => format!("grants read access to {}", need.keys),
+        None => format!("allows this {}", words::op_name(op)),
+    };
+    let (text, _) = no_permission(pass, user, None);
+    format!("{text}: none of that user's roles {missing}")
+}
+
+/// Says where the caller was checked, if that was on a state from before `revocation`.
+pub(crate) fn early_check(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    revocation: AuthChange,
+) -> Option<String> {
+    let (log, member) = (&pass.evidence.log, call.member);
+    let entry = log.deciding_entry(call.number)?;
+    let checked = entry.applied.header_auth_revision;
+    let revoked = log.entry(revocation.index)?.applied.auth_revision;
+    (1..revoked).contains(&checked).then(|| {
+        format!(
+            "; n{member} had checked the caller without that change, at auth revision {checked}"
+        )
+    })
 }
 
 /// Builds the part of a violation message which says that `user` had permission for a call. `grant` is the auth change

@@ -5,11 +5,14 @@
 use crate::model::{AuthAccounts, KeyRange};
 use crate::operations::key_accesses;
 use crate::record::{GrantKind, Op};
+use crate::words;
 
 /// One access that a call needs permission for: either a read or a write of one key range.
 #[derive(Clone, Debug)]
 pub(crate) struct RequiredKeyAccess {
     pub(crate) key_range: KeyRange,
+    /// The range as a message shows it.
+    pub(crate) keys: String,
     pub(crate) to_write: bool,
     /// Whether the operation that needs this access is inside a nested transaction.
     pub(crate) is_nested: bool,
@@ -26,6 +29,7 @@ pub(crate) fn of(op: &Op) -> Vec<RequiredKeyAccess> {
         };
         needs.extend(modes.iter().map(|to_write| RequiredKeyAccess {
             key_range: KeyRange::new(access.key, access.range_end),
+            keys: words::range(access.key, access.range_end),
             to_write: *to_write,
             is_nested: access.depth > 1,
         }));

@@ -5,7 +5,7 @@ use super::log::AgreedLog;
 use crate::checker::findings::CheckFindings;
 use crate::finding::Subjects;
 use crate::property::Property;
-use crate::record::{Event, History, HistoryEventKind};
+use crate::record::{AnnotationKind, Event, History, HistoryEventKind};
 use std::collections::BTreeMap;
 
 /// Hashes of one member's state at one applied index.
@@ -52,8 +52,11 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Check
         ];
         if let Some((what, _)) = hashes.into_iter().find(|(_, equal)| !equal) {
             let one = other.member;
-            let sentence =
-                format!("n{one} and n{member} are both at index {index}, but their {what} differ");
+            let first = first_difference(history, member).filter(|_| kv_hash == other.kv_hash);
+            let first = first.unwrap_or_default();
+            let sentence = format!(
+                "n{one} and n{member} are both at index {index}, but their {what} differ{first}"
+            );
             findings.violation(
                 event,
                 Property::P9,
@@ -77,4 +80,14 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Check
             );
         }
     }
+}
+
+/// Returns the end of a sentence that says how the auth data of `member` differs, if the simulator has noted that.
+fn first_difference(history: &History, member: u64) -> Option<String> {
+    let mut all = history.events.iter().flat_map(|event| match &event.what {
+        HistoryEventKind::Annotations { annotations } => &annotations[..],
+        _ => &[],
+    });
+    let noted = all.find(|it| it.kind == AnnotationKind::Disagreement && it.member == member)?;
+    Some(format!(": {}", noted.description))
 }

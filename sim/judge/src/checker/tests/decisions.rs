@@ -84,8 +84,7 @@ fn compare_in_a_nested_txn_needs_read_permission() {
         "txn of txn of compare /secret, put /app/x",
         "alice had no permission",
     ];
-    let enable = root - 1;
-    assert_violates(&script.history(), "P12", &[call, enable], &words);
+    assert_violates(&script.history(), "P12", &[call], &words);
 }
 
 #[test]
@@ -263,7 +262,7 @@ fn applying_an_unauthorised_write_is_a_violation_even_if_the_client_timed_out() 
     assert_violates(
         &script.history(),
         "P12",
-        &[call, 7],
+        &[call],
         &["alice had no permission"],
     );
 }

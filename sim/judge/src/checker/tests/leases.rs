@@ -97,7 +97,7 @@ fn listing_the_keys_of_a_lease_needs_read_permission() {
     assert_violates(
         &script.history(),
         "P12",
-        &[read, AUTH_ENABLE_CALL],
+        &[read],
         &["lease-time-to-live 7 with keys"],
     );
 }
@@ -112,7 +112,7 @@ fn put_with_a_lease_needs_write_permission_on_all_attached_keys() {
     assert_violates(
         &wrong.history(),
         "P1",
-        &[call, AUTH_ENABLE_CALL],
+        &[call],
         &["put /app/x with lease 7"],
     );
 }

@@ -56,17 +56,12 @@ fn allowing_a_forbidden_call_at_a_key_range_boundary_is_a_violation() {
         let (mut script, alice, _) = script_with_grants(grants);
         let call = script.force_allow("alice", 2, Some(alice), op);
         let words = ["alice may only readwrite /app/", "does not cover the range"];
-        assert_violates(&script.history(), "P14", &[call, AUTH_ENABLE_CALL], &words);
+        assert_violates(&script.history(), "P14", &[call], &words);
     }
     // A key far from every boundary is not a range error.
     let (mut script, alice, _) = script_with_grants(&[("a", "c")]);
     let call = script.force_allow("alice", 2, Some(alice), write("z"));
-    assert_violates(
-        &script.history(),
-        "P1",
-        &[call, AUTH_ENABLE_CALL],
-        &["no permission"],
-    );
+    assert_violates(&script.history(), "P1", &[call], &["no permission"]);
     // A permission that was revoked is not a range error either.
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
@@ -219,12 +214,7 @@ fn allowing_an_admin_call_from_a_non_admin_is_a_violation() {
     let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.force_allow("alice", 2, Some(alice), user_add("eve", "e"));
-    assert_violates(
-        &script.history(),
-        "P16",
-        &[call, AUTH_ENABLE_CALL],
-        &["no permission"],
-    );
+    assert_violates(&script.history(), "P16", &[call], &["no permission"]);
 
     // For a user whose admin role was revoked, the violation is P2.
     let (mut script, root) = TestHistoryBuilder::with_auth();
@@ -339,7 +329,9 @@ fn wrongly_allowing_or_denying_a_maintenance_call_is_a_violation() {
         ),
     ];
     for (user_name, op, response, property, words) in rows {
-        let depends_on_auth = matches!(op, Op::MoveLeader { .. } | Op::Defragment {});
+        // Only an anonymous caller loses access when auth is enabled.
+        let depends_on_auth =
+            user_name.is_empty() && matches!(op, Op::MoveLeader { .. } | Op::Defragment {});
         let (history, call) = history_with_response(user_name, op, response);
         let calls = [call, AUTH_ENABLE_CALL];
         let named = if depends_on_auth {
@@ -383,6 +375,6 @@ fn wrongly_allowed_txn_is_classified_by_the_kind_of_missing_permission() {
     for (property, op) in rows {
         let (mut script, alice, _) = script_with_grants(&[]);
         let call = script.force_allow("alice", 2, Some(alice), op);
-        assert_violates(&script.history(), property, &[call, AUTH_ENABLE_CALL], &[]);
+        assert_violates(&script.history(), property, &[call], &[]);
     }
 }

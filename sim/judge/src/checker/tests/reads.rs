@@ -234,8 +234,8 @@ fn allowing_a_read_without_permission_is_a_violation() {
     assert_violates(
         &script.history(),
         "P12",
-        &[call, 7],
-        &["alice had no permission"],
+        &[call],
+        &["alice had no permission", "read access to /other"],
     );
 }
 

@@ -5,8 +5,6 @@ use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
 use crate::record::{HistoryEventKind, Op, ReceivedWatchEvent, Reply, WatchCallResult};
 
-const AUTH_ENABLE_CALL: u64 = 7;
-
 fn watch(key: &str, range_end: &str) -> Op {
     Op::Watch {
         key: key.into(),
@@ -292,12 +290,7 @@ fn watch_must_not_be_created_without_permission() {
         ..Reply::default()
     };
     script.respond(open, Ok(reply));
-    assert_violates(
-        &script.history(),
-        "P14",
-        &[open, AUTH_ENABLE_CALL],
-        &["watch /app/x and up"],
-    );
+    assert_violates(&script.history(), "P14", &[open], &["watch /app/x and up"]);
 }
 
 #[test]
