@@ -3,6 +3,7 @@
 use gatehouse_judge::abbreviate::abbreviated;
 use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
+use std::fmt::Display;
 use std::io::{self, Write};
 
 /// Prints `object` as one line of JSON.
@@ -14,7 +15,46 @@ pub fn json_line(out: &mut impl Write, object: &impl Serialize) -> io::Result<()
 /// Prints the explanation of a verdict as indented lines.
 pub fn print_explanation(out: &mut impl Write, verdict: &Verdict) -> io::Result<()> {
     for line in &verdict.explanation {
-        writeln!(out, "    {}", abbreviated(line))?;
+        print_wrapped(out, format_args!("    {}", abbreviated(line)))?;
     }
     Ok(())
+}
+
+/// Prints `text` and a newline. If stdout is a terminal, long lines are wrapped at its width.
+pub fn print_wrapped(out: &mut impl Write, text: impl Display) -> io::Result<()> {
+    let Some((width, _)) = terminal_size::terminal_size_of(io::stdout()) else {
+        return writeln!(out, "{text}");
+    };
+    text.to_string()
+        .lines()
+        .try_for_each(|line| writeln!(out, "{}", wrapped(line, width.0.into())))
+}
+
+/// Breaks `line` between words. Further lines begin in the column of the text after a label such as `observed:`.
+fn wrapped(line: &str, width: usize) -> String {
+    const INDENT: usize = 14;
+    let (mut text, mut column) = (String::new(), 0);
+    for word in line.split_inclusive(' ') {
+        if column > INDENT && column + word.trim_end().chars().count() > width {
+            text.truncate(text.trim_end().len());
+            text += &format!("\n{:INDENT$}", "");
+            column = INDENT;
+        }
+        text += word;
+        column += word.chars().count();
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn long_line_is_wrapped_between_words_below_its_text() {
+        let line = "    observed: call 28 was allowed";
+        assert_eq!(super::wrapped(line, 33), line);
+        assert_eq!(
+            super::wrapped(line, 32),
+            "    observed: call 28 was\n              allowed"
+        );
+    }
 }

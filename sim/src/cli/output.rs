@@ -1,7 +1,7 @@
 //! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
 use crate::cli::member_states::{self, MemberSummary};
-pub(crate) use gatehouse_check::output::{json_line, print_explanation};
+pub(crate) use gatehouse_check::output::{json_line, print_explanation, print_wrapped};
 use gatehouse_clients::findings::{Triage, triage_all};
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::SimulatedEtcd;
@@ -110,7 +110,8 @@ pub(crate) fn print_race(out: &mut impl Write, race: &[String]) -> io::Result<()
     if !race.is_empty() {
         writeln!(out, "    the race:")?;
     }
-    race.iter().try_for_each(|line| writeln!(out, "    {line}"))
+    race.iter()
+        .try_for_each(|line| print_wrapped(out, format_args!("    {line}")))
 }
 
 /// Summary of one run, with the fields that the results table needs.

@@ -2,7 +2,7 @@
 
 use super::real_cluster;
 use crate::options::OutputFormat;
-use crate::output::{json_line, print_explanation};
+use crate::output::{json_line, print_explanation, print_wrapped};
 use crate::{CheckError, ExitStatus};
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::record::{History, HistoryEventKind};
@@ -90,12 +90,14 @@ pub(super) fn check(
             if !is_only_file {
                 write!(out, "{}: ", file.display())?;
             }
-            writeln!(
+            print_wrapped(
                 out,
-                "{} seed {}, {ops} calls: {}",
-                header.scenario,
-                header.seed,
-                VerdictSummary::new(&verdict, history)
+                format_args!(
+                    "{} seed {}, {ops} calls: {}",
+                    header.scenario,
+                    header.seed,
+                    VerdictSummary::new(&verdict, history)
+                ),
             )?;
             print_explanation(out, &verdict)?;
             if let (Some(bug), VerdictKind::Ok) = (&header.bug, verdict.kind) {

@@ -1,7 +1,7 @@
 //! Checks a history that `gatehouse-live` recorded, by the rule set that its header names.
 
 use crate::options::OutputFormat;
-use crate::output::{json_line, print_explanation};
+use crate::output::{json_line, print_explanation, print_wrapped};
 use crate::{CheckError, ExitStatus};
 use gatehouse_judge::live::{self, Report, RuleSet};
 use gatehouse_judge::record::{History, HistoryEventKind};
@@ -77,7 +77,7 @@ fn print_report(
         .skip(1)
         .map(|finding| &finding.verdict);
     for verdict in std::iter::once(&report.verdict).chain(further) {
-        writeln!(out, "{}", VerdictSummary::new(verdict, history))?;
+        print_wrapped(out, VerdictSummary::new(verdict, history))?;
         print_explanation(out, verdict)?;
     }
     for finding in &report.findings {

@@ -6,7 +6,7 @@ use super::history_page::write_page;
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::{JepsenOptions, OutputFormat};
-use crate::cli::output::{ResultsTable, json_line, print_race};
+use crate::cli::output::{ResultsTable, json_line, print_race, print_wrapped};
 use crate::cli::progress::print_stderr;
 use crate::cli::results_file::{RESULTS_SUFFIX, StoredRunResult};
 use gatehouse_check::check::{AnyHistory, find_histories, read_history};
@@ -92,11 +92,9 @@ fn report_history(
         )?,
         OutputFormat::Text => {
             let summary = VerdictSummary::new(verdict, history);
-            writeln!(
+            print_wrapped(
                 out,
-                "{} seed {}: {summary}",
-                header.scenario,
-                header.run_name()
+                format_args!("{} seed {}: {summary}", header.scenario, header.run_name()),
             )?;
             print_race(out, &race)?;
             if !race.is_empty() {

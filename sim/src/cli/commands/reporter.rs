@@ -5,7 +5,7 @@ use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{
-    ResultsTable, RunSummary, format_hash, json_run, print_explanation, print_race,
+    ResultsTable, RunSummary, format_hash, json_run, print_explanation, print_race, print_wrapped,
 };
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::quoting::quoted;
@@ -295,7 +295,10 @@ pub(super) fn describe_run(
     for (at, finding) in std::iter::once(run.finding()).chain(further).enumerate() {
         let verdict = &finding.verdict;
         let summary = VerdictSummary::new(verdict, &run.history);
-        writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
+        print_wrapped(
+            out,
+            format_args!("{} seed {}: {summary}", run.scenario, run.name()),
+        )?;
         print_race(out, &race(&run.history, &finding))?;
         print_explanation(out, verdict)?;
         if let Some(failure) = failures.get(at) {

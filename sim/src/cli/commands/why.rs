@@ -5,7 +5,7 @@ use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
-use crate::cli::output::{json_line, print_race};
+use crate::cli::output::{json_line, print_race, print_wrapped};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_check::file_error::with_path;
@@ -127,7 +127,10 @@ fn print_explanation(
     replay: &str,
 ) -> io::Result<()> {
     let summary = VerdictSummary::new(&run.verdict, &run.history);
-    writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
+    print_wrapped(
+        out,
+        format_args!("{} seed {}: {summary}", run.scenario, run.name()),
+    )?;
     print_race(out, &report::race(&run.history, &run.finding()))?;
     if let Some(delay) = &explanation.decisive_delay {
         let BranchComparison {
