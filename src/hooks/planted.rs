@@ -509,6 +509,8 @@ bugs! {
     BufferedSizeTooLow = "buffered-size-too-low" [P34],
     /// Members that were restored from backups with different values have the same digest.
     RestoredDigestLacksValues = "restored-digest-lacks-values" [P34 P26],
+    /// The response to an auth change has no header.
+    AuthResponseLacksHeader = "auth-response-lacks-header" [P1],
 }
 
 impl Bug {

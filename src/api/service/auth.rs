@@ -10,6 +10,7 @@ use crate::audit::{AuditedRequestResources, CredentialKind};
 use crate::credential::login::{PendingLogin, SuccessfulLogin};
 use crate::credential::passwords::PlainPassword;
 use crate::pb::etcdserverpb as pb;
+use crate::planted::{Bug, planted};
 use crate::state::{
     ApplyError, ApplyResponse as Applied, KeyAndRangeEnd, Op, PasswordHash, Permission, RoleName,
     UserAdd, UserName,
@@ -296,6 +297,7 @@ impl Api {
         op: Op,
     ) -> Result<Option<pb::ResponseHeader>, ApiError> {
         match self.write(call, op).await? {
+            _ if planted(Bug::AuthResponseLacksHeader) => Ok(None),
             (header, Applied::Done) => Ok(Some(header)),
             (_, other) => unreachable!("unexpected result for an auth change: {other:?}"),
         }

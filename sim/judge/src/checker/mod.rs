@@ -9,7 +9,7 @@
 //! 3. After each replayed entry, [`view_reads`], [`rejections`] and [`watches`] check responses that have no log entry,
 //!    [`queues`] checks lock holders, [`observers`] election observers, [`running_backups`] long backups, and
 //!    [`range_streams`] reads that end between two chunks.
-//! 4. [`member_status`] checks the members' status and health responses.
+//! 4. [`member_status`] checks the members' status and health responses, and [`response_headers`] all headers.
 //! 5. The last checks need the complete replay. [`token_lifetimes`] checks the expiry of simple tokens in virtual time,
 //!    [`jwt_expiry`] the expiry of JWTs on the members' clocks, and [`lease_expiry`] the expiry of leases.
 //!    [`key_rotation`] checks JWTs against the keys that each member has loaded, and [`provider_expiry`] the
@@ -44,6 +44,7 @@ mod queues;
 mod range_streams;
 mod rejections;
 mod replay;
+mod response_headers;
 mod retention;
 mod running_backups;
 mod serializable_reads;
@@ -125,6 +126,7 @@ impl<'h> ParsedHistory<'h> {
         observers.finish(&pass, &mut findings);
         backups.finish(&pass, &mut findings);
         member_status::check(&evidence, &mut findings);
+        response_headers::check(&evidence, &mut findings);
         token_lifetimes::check(
             &pass,
             pass.uses.iter().chain(&view_reads.uses),

@@ -1,0 +1,29 @@
+//! Checks that every response has a header (P1). The other checks compare its revision only if there is one, because
+//! histories from other sources may leave it out.
+
+use super::evidence::IndexedHistory;
+use super::evidence::describe::{ViolationKind, headline_with_call};
+use super::findings::CheckFindings;
+use crate::property::Property;
+use crate::record::{Op, Outcome};
+
+pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+    // The simulator, whose histories have this hash, records the revisions.
+    if evidence.history.header.plan_hash.is_none() {
+        return;
+    }
+    for call in evidence.run.calls.values() {
+        let is_recorded = !matches!(
+            call.op,
+            Op::MoveLeader { .. } | Op::Defragment {} | Op::Health { .. } | Op::Observe { .. }
+        );
+        if let Some((end, Outcome::Ok(reply))) = call.returned
+            && is_recorded
+            && reply.revision == 0
+        {
+            let subject = headline_with_call(evidence.run, call, ViolationKind::WrongResponse);
+            let sentence = format!("{subject} got a response without a header");
+            findings.violation(end.event, Property::P1, &sentence, vec![call.number]);
+        }
+    }
+}
