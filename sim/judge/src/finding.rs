@@ -37,7 +37,7 @@ pub struct Subjects {
     pub indexes: Vec<u64>,
     /// The key-value revision of an event that is wrong or missing.
     pub revision: Option<i64>,
-    /// Virtual time of a failure that no call shows, in microseconds.
+    /// Virtual time of the failure, in microseconds, if it is known.
     pub at_us: Option<u64>,
 }
 
@@ -124,12 +124,15 @@ impl RunFinding {
     /// Returns the finding that takes precedence: a violation over a lack of progress, that over `undecided`, and that
     /// over `ok`.
     ///
-    /// Of two failures of one kind, `self` is kept, because `later` may be its consequence. Of two undecided checks,
-    /// `later` is kept, because the end of a run says why its history is insufficient.
+    /// Of two failures of one kind, the earlier is kept, because the other may be its consequence. That is `self`, unless
+    /// the times of two violations say otherwise. Of two undecided checks, `later` is kept, because the end of a run says
+    /// why its history is insufficient.
     #[must_use]
     pub fn or(self, later: RunFinding) -> RunFinding {
         use VerdictKind::{Nondeterminism, Ok, Stuck, Undecided, Violation};
+        let time = |finding: &RunFinding| finding.subjects.as_ref()?.at_us;
         match (self.verdict.kind, later.verdict.kind) {
+            (Violation, Violation) if time(&later).is_some() && time(&later) < time(&self) => later,
             (Violation, _) | (_, Ok) => self,
             (Ok | Undecided, _) | (_, Violation) => later,
             (Stuck | Nondeterminism, _) => self,

@@ -68,12 +68,12 @@ fn diagnose_with(history: &History, examine: fn(&History) -> Diagnosis) -> Diagn
         let verdict = live::check(history, rules).verdict;
         return (verdict.into(), RevokedAccessStats::default());
     }
-    followed_by(with_recovery(history, examine), || {
-        workloads::check(history).or(history.recorded_finding())
-    })
+    let of_calls = with_recovery(history, examine);
+    let (finding, staleness) = followed_by(of_calls, || workloads::check(history));
+    (finding.or(history.recorded_finding()), staleness)
 }
 
-/// Adds the result of a further check. The check is skipped after a violation, over which nothing takes precedence.
+/// Adds the result of a further check. The check is skipped after a violation.
 fn followed_by((first, staleness): Diagnosis, check: impl FnOnce() -> RunFinding) -> Diagnosis {
     match first.verdict.kind {
         VerdictKind::Violation => (first, staleness),

@@ -3,6 +3,7 @@
 
 use crate::finding::{RunFinding, Subjects};
 use crate::property::Property;
+use crate::record::Event;
 
 /// A violation that one of the checks has found. It names the violated correctness property, such as `P4`, and the
 /// calls that are involved.
@@ -55,7 +56,10 @@ impl CheckFindings {
         keep_first(&mut self.first_undecided, event, finding);
     }
 
-    pub(crate) fn into_finding(self) -> RunFinding {
+    pub(crate) fn into_finding(mut self, events: &[Event]) -> RunFinding {
+        if let Some((event, finding)) = &mut self.first_violation {
+            finding.subjects.get_or_insert_default().at_us = events.get(*event).map(|it| it.at_us);
+        }
         let kept = self.first_violation.into_iter().chain(self.first_undecided);
         kept.map(|(_, finding)| finding)
             .fold(RunFinding::default(), RunFinding::or)

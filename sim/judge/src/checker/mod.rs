@@ -152,7 +152,7 @@ impl<'h> ParsedHistory<'h> {
         );
         let staleness = staleness::measure(&evidence, &view_reads.stale, &mut findings);
         serializable_reads::recheck(&evidence, view_reads.mismatches, &mut findings);
-        let mut finding = findings.into_finding();
+        let mut finding = findings.into_finding(&self.history.events);
         if let (VerdictKind::Violation, Some(subjects)) =
             (finding.verdict.kind, &mut finding.subjects)
         {

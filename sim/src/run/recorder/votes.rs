@@ -1,7 +1,7 @@
 //! Checks that raft votes survive a power cut (property P11). A member that loses its vote can vote twice in one term,
 //! but this produces two leaders too rarely for random testing to find, so the vote is checked directly.
 
-use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::finding::{RunFinding, Subjects};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::words::seconds;
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ impl VoteTracker {
                 "n{member} forgot its raft vote: it voted in term {voted_in}, but restarted at {} in term {term} \
                  without that vote", seconds(at_us)
             );
-            RunFinding::violation(Property::P11, sentence).about_member(member)
+            let mut subjects = Subjects::at(&[member], None);subjects.at_us = Some(at_us);RunFinding::violation(Property::P11, sentence).about(subjects)
         })
     }
 }
