@@ -69,7 +69,7 @@ impl SimWriteBatch {
                 SimFileOperation::Write { offset, start, len } => {
                     write(disk, offset, &self.bytes[start..start + len]);
                 }
-                SimFileOperation::SetLen(len) => disk.resize(len, 0),
+                SimFileOperation::SetLen(len) => set_len(disk, len),
             }
         }
     }
@@ -117,12 +117,22 @@ fn sectors(mut offset: usize, mut data: &[u8]) -> Vec<(usize, &[u8])> {
     sectors
 }
 
+/// Truncates the file contents `disk`, or extends them with zeros. In a debug build, `resize` would write single bytes.
+pub(super) fn set_len(disk: &mut Vec<u8>, len: usize) {
+    static ZEROS: [u8; 16 * SECTOR] = [0; _];
+    disk.truncate(len);
+    disk.reserve(len - disk.len());
+    while disk.len() < len {
+        disk.extend_from_slice(&ZEROS[..ZEROS.len().min(len - disk.len())]);
+    }
+}
+
 /// Writes `data` at `offset` into the file contents `disk`. If the contents are too short, they are first extended with
 /// zeros, like a real file.
 pub(super) fn write(disk: &mut Vec<u8>, offset: usize, data: &[u8]) {
     let end = offset + data.len();
     if disk.len() < end {
-        disk.resize(end, 0);
+        set_len(disk, end);
     }
     disk[offset..end].copy_from_slice(data);
 }

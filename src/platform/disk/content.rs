@@ -1,6 +1,6 @@
 //! The bytes of one file on a simulated disk.
 
-use super::batch::{SimWriteBatch, write};
+use super::batch::{SimWriteBatch, set_len, write};
 use super::space::{AllocatedDiskBlocks, BLOCK};
 use crate::platform::seeded_rng::SeededRng;
 
@@ -23,7 +23,7 @@ impl SimFileContent {
 
     pub(super) fn set_len(&mut self, len: usize) {
         self.space.truncate(len);
-        self.visible.resize(len, 0);
+        set_len(&mut self.visible, len);
         self.unsynced.set_len(len);
     }
 
