@@ -15,6 +15,9 @@ use gatehouse_judge::record::{Op, PutOptions, WatchOptions};
 /// Length of a watch of old events, in milliseconds. etcd sends those every 100 ms.
 const CATCH_UP_MS: u64 = 150;
 
+/// Label of the first compaction.
+const COMPACTED: &str = "compacted";
+
 /// With these, a stream of three watches with previous values exceeds the client's flow-control window of 2 MiB.
 const LARGE_VALUE_BYTES: usize = 32 << 10;
 const LARGE_PUTS: u64 = 14;
@@ -54,6 +57,26 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
         for read in reads.into_iter().flatten() {
             let revision = WeightedChoices::all_of(&READ_REVISIONS).choose(rng);
             steps.push(at(revision, after(0, 30, read)));
+        }
+    }
+    let mut compactions = steps
+        .iter_mut()
+        .filter(|step| matches!(step.op, Op::Compact { .. }));
+    if let Some(first) = compactions.next() {
+        first.when.label = Some(COMPACTED.to_owned());
+        // By now, the member has finished the work that a compaction leaves to the background.
+        steps.push(at(
+            Compacted(0),
+            after(300, 500, wide_watch(&requests, CATCH_UP_MS, rng)),
+        ));
+        for _ in 0..rng.one_of(&[0, 3, 6]) {
+            // These watchers have missed the compaction, as after a lost connection.
+            let mut watch = at(Latest(-100), after(0, 50, wide_watch(&requests, 600, rng)));
+            watch.when.wait_for = Some(COMPACTED.to_owned());
+            builder
+                .add_client("root", builder.random_member(rng), Vec::new())
+                .steps
+                .push(watch);
         }
     }
     let member = match builder.lagging_member {
