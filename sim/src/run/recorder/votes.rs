@@ -32,7 +32,9 @@ impl VoteTracker {
                 "n{member} forgot its raft vote: it voted in term {voted_in}, but restarted at {} in term {term} \
                  without that vote", seconds(at_us)
             );
-            let mut subjects = Subjects::at(&[member], None);subjects.at_us = Some(at_us);RunFinding::violation(Property::P11, sentence).about(subjects)
+            let mut subjects = Subjects::at(&[member], None);
+            subjects.at_us = Some(at_us);
+            RunFinding::violation(Property::P11, sentence).about(subjects)
         })
     }
 }

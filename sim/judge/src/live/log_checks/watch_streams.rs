@@ -76,9 +76,11 @@ fn check_event(log: &ReplayedLog<'_>, event: &WatchEventMetadata) -> Option<Wron
     let pair = keys.pair(key).filter(|_| received != [0; 3])?;
     let expected = [pair.create_revision, pair.version, keys.lease_of(key)];
     (received != expected).then(|| {
+        let [received, expected] = [received, expected].map(|[created, version, lease]| {
+            format!("creation revision {created}, version {version} and lease {lease}")
+        });
         let objection = format!(
-            "received the put of {} at revision {revision} with the creation revision, version and lease \
-             {received:?} instead of {expected:?}",
+            "received the put of {} at revision {revision} with {received}, instead of {expected}",
             key.escape_debug()
         );
         ("metadata", objection)
