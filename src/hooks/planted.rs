@@ -424,6 +424,10 @@ bugs! {
     MirrorNeverReadyC = "mirror-never-ready/c" [P36],
     /// The mirror copies every value of a key, even if the key changes faster than that.
     MirrorNeverReadyD = "mirror-never-ready/d" [P36],
+    /// The mirror attaches a key to a lease that is about to expire in the destination, without renewing it first.
+    MirrorNeverReadyE = "mirror-never-ready/e" [P36],
+    /// The mirror forgets the renewals in the source that it sees during a long step, so expired keys do not return.
+    MirrorNeverReadyF = "mirror-never-ready/f" [P36],
     /// A write without credentials becomes a log entry, and is denied only there.
     AnonymousWritesProposed = "anonymous-writes-proposed" [P32],
     /// A keep-alive stream queues all its renewals at once, before its client is identified.

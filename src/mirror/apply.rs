@@ -74,7 +74,8 @@ impl MirrorSession<'_, '_> {
 
     /// Renews the leases that are due, and copies missing keys again whose owner still uses the source.
     pub(super) async fn maintain_leases(&mut self) -> Result<(), MirrorError> {
-        let missing = self.state.leases.renew([self.from, self.to]).await?;
+        self.state.leases.renew([self.from, self.to]).await?;
+        let missing = self.state.leases.take_restorable();
         // Once a lease exists again, only the stored list tells the next process that no client deleted its keys.
         self.store_restoring_leases().await?;
         let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);

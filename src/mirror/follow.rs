@@ -22,6 +22,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of consecutive reports with a lag after which the mirror skips values even if the lag is falling.
 const LAGGING_REPORTS_MAX: u64 = 10;
 
+/// Number of unanswered progress requests after which the mirror does not rely on them.
+/// etcd's gRPC proxy reports the version of its cluster, but ignores progress requests.
+const UNANSWERED_REQUESTS_MAX: u64 = 3;
+
 /// A measurement of the lag.
 #[derive(Clone, Copy)]
 struct Measurement {
@@ -53,6 +57,8 @@ struct Follower<'a> {
     /// Whether a progress notification proves that all earlier events have arrived. Older releases of etcd send it ahead
     /// of them.
     trusts_progress: bool,
+    /// Number of progress requests since the last notification.
+    unanswered_requests: u64,
     /// A source revision at which the mirrored keys are the same as at the last copied one, or 0.
     unchanged_until: i64,
     /// A destination revision, and a source revision that was current afterwards but has not been copied yet.
@@ -86,6 +92,7 @@ impl<'a> MirrorSession<'a, '_> {
             last_lag: 0,
             lagging_reports: 0,
             is_idle: true,
+            unanswered_requests: 0,
             unchanged_until: 0,
             unsettled: None,
             unreported: None,
@@ -139,6 +146,7 @@ impl<'a> MirrorSession<'a, '_> {
             if response.canceled {
                 return Err(MirrorError::Compacted);
             } else if response.events.is_empty() && !response.created {
+                follower.unanswered_requests = 0;
                 let mut notified = response.header.unwrap_or_default().revision;
                 if !follower.trusts_progress {
                     notified = notified.min(follower.unchanged_until);
@@ -243,6 +251,7 @@ impl<'a> MirrorSession<'a, '_> {
             || follower.trusts_progress && newest > self.copied
         {
             follower.watch.request_progress();
+            follower.unanswered_requests += 1;
         }
         for (destination, source) in [
             follower.unsettled.take(),
@@ -306,7 +315,8 @@ impl<'a> MirrorSession<'a, '_> {
         let start = Instant::now();
         if let Some(Measurement { newest, .. }) = follower.unreported
             && self.lag(follower, newest) > 0
-            && !follower.trusts_progress
+            && (!follower.trusts_progress
+                || follower.unanswered_requests >= UNANSWERED_REQUESTS_MAX)
             && follower.is_idle
             && start >= follower.source_scans.next
         {

@@ -51,6 +51,8 @@ pub(super) struct MirroredLeases {
     ended: BTreeMap<i64, EndedLease>,
     /// For each missing key, a revision that the source had when the key was already missing.
     missing_since: BTreeMap<Bytes, i64>,
+    /// The missing keys whose lease a client has since renewed in the source.
+    restorable: BTreeSet<Bytes>,
     /// Whether `keys` matches the source at the stored position. It does not before the first comparison of a process,
     /// and after a write or a grant with an unknown outcome.
     pub(super) complete: bool,
@@ -102,6 +104,7 @@ impl MirroredLeases {
     /// Records that `key` is attached to lease `id` in the source, or to no lease if `id` is 0.
     pub(super) fn attach(&mut self, key: &Bytes, id: i64) {
         self.missing_since.remove(key);
+        self.restorable.remove(key);
         let before = self.keys.remove(key);
         if let Some(lease) = before.and_then(|before| self.by_id.get_mut(&before)) {
             lease.keys.remove(key);
@@ -118,8 +121,10 @@ impl MirroredLeases {
     /// Like [`MirroredLeases::attach`], for a key that the destination lacks.
     pub(super) fn attach_missing(&mut self, key: &Bytes, id: i64) {
         let since = self.missing_since.remove_entry(key);
+        let restorable = self.restorable.take(key);
         self.attach(key, id);
         self.missing_since.extend(since);
+        self.restorable.extend(restorable);
         let lease = self.by_id.entry(id).or_default();
         if lease.missing.is_empty() {
             (lease.reference, lease.due) = (None, None);
@@ -193,6 +198,7 @@ impl MirroredLeases {
     /// starts again when it restarts.
     pub(super) fn forget_observations(&mut self) {
         self.missing_since.clear();
+        self.restorable.clear();
         for lease in self.by_id.values_mut() {
             (lease.reference, lease.due) = (None, None);
         }
@@ -207,14 +213,40 @@ impl MirroredLeases {
         lease.map_or(!self.complete, |lease| !lease.is_valid_in_destination())
     }
 
-    /// Grants the leases `ids` in the destination with the TTLs that they have in the source. Returns the id of each
-    /// lease that did not exist there, with the destination's revision at its grant.
+    /// Grants the leases `ids` in the destination with the TTLs that they have in the source, or renews them. Returns the
+    /// id of each lease that did not exist there, with the destination's revision at its grant.
     pub(super) async fn grant(
         &mut self,
         [from, to]: [&ClusterClient; 2],
         mut ids: Vec<i64>,
     ) -> Result<Vec<(i64, i64)>, MirrorError> {
         ids.iter().for_each(|id| self.note_own_renewal(*id));
+        let mut granted = self.grant_unless_valid([from, to], ids.clone()).await?;
+        ids.retain(|id| {
+            !self
+                .by_id
+                .get(id)
+                .is_some_and(MirroredLease::is_valid_in_destination)
+        });
+        if ids.is_empty() || planted(Bug::MirrorNeverReadyE) {
+            return Ok(granted);
+        }
+        // These leases exist, but were not renewed while they had no keys. They may expire at any moment.
+        let now = Instant::now();
+        for (id, ttl) in to.renew(ids.clone()).await? {
+            if let Some(lease) = self.by_id.get_mut(&id).filter(|_| ttl > 0) {
+                lease.record_renewal(now, ttl);
+            }
+        }
+        granted.extend(self.grant_unless_valid([from, to], ids).await?);
+        Ok(granted)
+    }
+
+    async fn grant_unless_valid(
+        &mut self,
+        [from, to]: [&ClusterClient; 2],
+        mut ids: Vec<i64>,
+    ) -> Result<Vec<(i64, i64)>, MirrorError> {
         ids.retain(|id| !self.by_id.entry(*id).or_default().is_valid_in_destination());
         let mut granted = Vec::new();
         let at_once = match planted(Bug::MirrorNeverReadyC) {
@@ -230,7 +262,6 @@ impl MirroredLeases {
             };
             for (id, seen, ttl, revision) in try_join_all(ids.iter().copied().map(grant)).await? {
                 let lease = self.by_id.entry(id).or_default();
-                // The remaining TTL of an existing lease is unknown, so it is renewed at the next opportunity.
                 lease.due = None;
                 let Some(revision) = revision else { continue };
                 lease.missing = lease.keys.clone();
@@ -277,11 +308,14 @@ impl MirroredLeases {
         self.attach(key, 0);
     }
 
-    /// Renews the leases that are due in the destination. Returns the missing keys that should be copied again.
+    /// Renews the leases that are due in the destination, and looks for renewals in the source.
     pub(super) async fn renew(
         &mut self,
         [from, to]: [&ClusterClient; 2],
-    ) -> Result<Vec<Bytes>, MirrorError> {
+    ) -> Result<(), MirrorError> {
+        if planted(Bug::MirrorNeverReadyF) {
+            self.restorable.clear();
+        }
         self.by_id.retain(|_, lease| !lease.keys.is_empty());
         let now = Instant::now();
         let due = self.by_id.iter().filter(|(_, lease)| is_due(lease.due));
@@ -289,7 +323,7 @@ impl MirroredLeases {
         due.sort_by_key(|(_, lease)| (lease.missing.is_empty(), lease.observed));
         let due = Vec::from_iter(due.into_iter().map(|(id, _)| *id));
         if due.is_empty() {
-            return Ok(Vec::new());
+            return Ok(());
         }
         for id in &due {
             self.note_own_renewal(*id);
@@ -318,7 +352,6 @@ impl MirroredLeases {
                 }
             }
         }
-        let mut restored = Vec::new();
         for (id, seen) in seen {
             let (Some(lease), Some(seen)) = (self.by_id.get_mut(&id), seen) else {
                 continue;
@@ -330,14 +363,19 @@ impl MirroredLeases {
             lease.valid_until = lease.valid_until.max(exact).max(witnessed);
             lease.is_placeholder = false;
             if renewed.is_some() {
-                restored.extend(lease.missing.iter().cloned());
+                self.restorable.extend(lease.missing.iter().cloned());
             }
             lease.due = Some(match lease.missing.is_empty() {
                 true => now + seconds(seen.granted) / RENEWALS_PER_TTL,
                 false => next_poll(seen),
             });
         }
-        Ok(restored)
+        Ok(())
+    }
+
+    /// Returns the missing keys that should be copied again.
+    pub(super) fn take_restorable(&mut self) -> BTreeSet<Bytes> {
+        std::mem::take(&mut self.restorable)
     }
 
     /// Returns the keys that were left to expire with a lease which has turned out to be valid in the source. A client

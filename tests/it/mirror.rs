@@ -7,7 +7,7 @@ use crate::backup::restore_command;
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
-use crate::harness::{GatehouseCluster, eventually, gatehouse, memory_bytes, run_to_exit};
+use crate::harness::{GatehouseCluster, etcd, eventually, gatehouse, memory_bytes, run_to_exit};
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -705,6 +705,34 @@ fn writes_outside_the_prefix_cause_no_lag_and_no_scan_of_a_recent_source() {
         std::thread::sleep(std::time::Duration::from_secs(2));
         mirror.wait_for_zero_lag();
     }
+}
+
+#[test]
+fn mirror_catches_up_through_a_proxy_that_ignores_progress_requests() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let [old, new] = [(); 2].map(|()| GatehouseCluster::start(1, &[]));
+    let (mut proxy, mut command) = (GatehouseCluster::prepare(1, &[]), etcd());
+    let address = proxy.addresses();
+    command.args(["grpc-proxy", "start", "--endpoints", &old.addresses()]);
+    command.args([
+        "--listen-addr",
+        &address,
+        "--advertise-client-url",
+        &address,
+    ]);
+    proxy.members[0].start_with(command);
+    eventually("the proxy to listen", || {
+        std::net::TcpStream::connect(&address).ok()
+    });
+    let mirror = MirrorProcess::start(&address, &new.addresses(), &["--prefix=app/"]);
+    mirror.wait_for_zero_lag();
+    run_commands(&old.addresses(), &["put outside v"]);
+    eventually("the mirror to lag", || {
+        mirror.log().contains("following: 1 ").then_some(())
+    });
+    mirror.wait_for_zero_lag();
 }
 
 #[test]

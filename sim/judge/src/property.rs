@@ -165,8 +165,8 @@ properties! {
         "a user without a competitor was not served",
         "a user without a competitor, whose load fits into the request timeout and the memory limit, is served completely";
     P36 = "P36", "progress of the mirror",
-        "the mirror gave no signal to switch while clients kept working",
-        "while clients work and no fault is active, the mirror keeps reporting `0 revisions behind`";
+        "the mirror gave no signal to switch, or let a live key expire, while clients kept working",
+        "while clients work and no fault is active, the mirror keeps reporting `0 revisions behind` and keeps all live keys";
     Scenario = "scenario", "the scenario's own expectation",
         "a step of the scenario had an unexpected outcome",
         "each step of a scenario has the outcome that its `expect` field states";

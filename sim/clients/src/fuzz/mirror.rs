@@ -52,6 +52,36 @@ pub(super) fn plan(seed: u64) -> Plan {
         let client = &mut mirror.clients[0];
         (client.pause_ms.high, client.move_ms) = (20, None);
         (mirror.faults, mirror.max_txn_ops, mirror.duration_ms) = (Vec::new(), 128, 16_000);
+    } else if rng.chance(0.03) {
+        // The lease of such a slow client often has no key for a while.
+        let client = |_| MovingClient {
+            lease_per_put: false,
+            ..lease_per_put_client(3_000, rng)
+        };
+        mirror.clients = (0..32).map(client).collect();
+        (mirror.faults, mirror.max_txn_ops, mirror.duration_ms) = (Vec::new(), 128, 25_000);
+    } else if high > 10 && rng.chance(0.04) {
+        // Leases expire during an interruption, after which the mirror stays busy.
+        network.latency_ms = RandomRange { low: 20, high: 30 };
+        let writer = MovingClient {
+            lease_s: None,
+            lease_per_put: false,
+            ..lease_per_put_client(200, rng)
+        };
+        let holder = MovingClient {
+            lease_s: Some(10),
+            held_leases: Some(20),
+            ..writer.clone()
+        };
+        mirror.clients = vec![holder, writer];
+        let (kind, cluster) = (MirrorFaultKind::KillMirror, MirrorSide::Source);
+        mirror.faults = vec![MirrorFault {
+            kind,
+            cluster,
+            at_ms: 6_000,
+            for_ms: 11_000,
+        }];
+        mirror.duration_ms = 54_000;
     }
     Plan {
         mirror: Some(mirror),

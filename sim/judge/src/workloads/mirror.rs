@@ -53,6 +53,15 @@ pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
         let violation = |sentence| checker.violation(Property::P30, key, None, sentence);
         checker.check_conflict(key).map_err(violation)?;
     }
+    let is_undisturbed = evidence.calls.iter().all(|call| !call.in_destination)
+        && evidence
+            .zeros
+            .first()
+            .is_some_and(|zero| evidence.calm.contains(&zero.measured));
+    for key in checker.keys.iter().filter(|_| is_undisturbed) {
+        let violation = |sentence| checker.violation(Property::P36, key, None, sentence);
+        checker.check_no_gap(key).map_err(violation)?;
+    }
     check_progress(evidence)
 }
 
@@ -115,6 +124,32 @@ impl Checker<'_> {
             finding.verdict.explanation.insert(0, line);
         }
         finding
+    }
+
+    /// Checks that `key` does not expire in the destination while the source has it. The mirror would then copy the same
+    /// put a second time.
+    fn check_no_gap(&self, key: &str) -> Result<(), String> {
+        let evidence = self.evidence;
+        let start = evidence
+            .zeros
+            .first()
+            .and_then(|zero| zero.latest)
+            .unwrap_or(i64::MAX);
+        let events = Vec::from_iter(events_of(&evidence.destination, key));
+        for [before, gap, after] in events.array_windows() {
+            let puts = events_of(&evidence.source, key).filter(|it| it.state == before.state);
+            if gap.state.is_none()
+                && gap.revision > start
+                && before.state == after.state
+                && puts.count() == 1
+            {
+                return Err(format!(
+                    "no fault was active and the source had {key}, but the destination lacked it from revision {} to {}",
+                    gap.revision, after.revision
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that no write of the mirror to `key` undoes what a client has done in the destination. Clients never

@@ -37,6 +37,8 @@ pub(super) struct MirrorContext {
     pub(super) recorder: HistoryRecorder,
     pub(super) evidence: Mutex<MirrorEvidence>,
     pub(super) last_report: Mutex<QuietMoment>,
+    /// Time of the last report before the mirror first followed the source.
+    pub(super) first_compared: OnceLock<Duration>,
     /// The error with which the mirror exited.
     pub(super) exit: OnceLock<String>,
 }

@@ -56,6 +56,7 @@ impl Workload for MirrorWorkload {
             recorder: run.recorder,
             evidence: Mutex::default(),
             last_report: Mutex::default(),
+            first_compared: OnceLock::new(),
             exit: OnceLock::new(),
         });
         let clients = boot_clients();
@@ -97,7 +98,10 @@ impl Workload for MirrorWorkload {
         let mut evidence = std::mem::take(&mut *context.evidence());
         if context.exit.get().is_none() {
             let calm = progress::calm_period(&context.spec);
-            evidence.calm = self.start + calm.start..self.start + calm.end;
+            // `docs/moving.md`: the mirror "first compares all keys". That may take as long as after a restart.
+            let compared = context.first_compared.get().unwrap_or(&Duration::MAX);
+            let compared = (self.start + progress::RECOVERY_TIME).min(*compared);
+            evidence.calm = compared.max(self.start + calm.start)..self.start + calm.end;
         }
         context.recorder.add_records(evidence.into_records());
     }

@@ -95,6 +95,9 @@ fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
         return;
     };
     let previous = note_quiet_moment(context);
+    if let MirrorPhase::Following { .. } = progress.phase {
+        context.first_compared.get_or_init(|| previous.time);
+    }
     let mut zero_at = None;
     if let MirrorPhase::Following {
         behind: 0,

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 /// Time that the mirror gets to recover from a fault. It covers a call's timeout and the longest backoff.
-const RECOVERY_TIME: Duration = Duration::from_secs(25);
+pub(super) const RECOVERY_TIME: Duration = Duration::from_secs(25);
 
 /// Whether the clients of `spec` work long enough after its faults for the check to apply.
 pub(crate) fn has_calm_period(spec: &MirrorSpec) -> bool {
