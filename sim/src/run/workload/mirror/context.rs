@@ -29,6 +29,7 @@ pub(super) struct QuietMoment {
     pub(super) time: Duration,
     /// A revision that the destination had reached. The watch that tells it can lag.
     pub(super) reached: i64,
+    pub(super) is_comparing: bool,
 }
 
 pub(super) struct MirrorContext {
@@ -37,7 +38,7 @@ pub(super) struct MirrorContext {
     pub(super) recorder: HistoryRecorder,
     pub(super) evidence: Mutex<MirrorEvidence>,
     pub(super) last_report: Mutex<QuietMoment>,
-    /// Time of the last report before the mirror first followed the source.
+    /// Time of the last report of the first comparison that was not killed.
     pub(super) first_compared: OnceLock<Duration>,
     /// The error with which the mirror exited.
     pub(super) exit: OnceLock<String>,

@@ -22,7 +22,7 @@ pub(super) fn boot(context: &Arc<MirrorContext>, clients: &NodeHandle) -> NodeId
         async move {
             let Some(context) = context else { return };
             let mirror = Mirror::new(settings(&context)).expect("there are no TLS files to load");
-            note_quiet_moment(&context);
+            note_quiet_moment(&context, false);
             let reason = mirror
                 .run(&|report| record(&context, clients, report))
                 .await;
@@ -58,11 +58,12 @@ fn settings(context: &MirrorContext) -> MirrorSettings {
 }
 
 /// Records the current moment, and returns the one that it replaces.
-fn note_quiet_moment(context: &MirrorContext) -> QuietMoment {
+fn note_quiet_moment(context: &MirrorContext, is_comparing: bool) -> QuietMoment {
     let evidence = context.evidence();
     let moment = QuietMoment {
         time: now(),
         reached: evidence.destination.revision(),
+        is_comparing,
     };
     std::mem::replace(&mut context.last_report(), moment)
 }
@@ -94,8 +95,9 @@ fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
     let MirrorReport::Progress(progress) = report else {
         return;
     };
-    let previous = note_quiet_moment(context);
-    if let MirrorPhase::Following { .. } = progress.phase {
+    let is_comparing = matches!(progress.phase, MirrorPhase::Copying(_));
+    let previous = note_quiet_moment(context, is_comparing);
+    if previous.is_comparing && !is_comparing {
         context.first_compared.get_or_init(|| previous.time);
     }
     let mut zero_at = None;
