@@ -46,7 +46,7 @@ pub(super) fn plan(seed: u64) -> Plan {
     } else if high > 10 && rng.chance(0.1) {
         network.latency_ms = RandomRange { low: 20, high: 30 };
         mirror.clients = (0..6).map(|_| lease_per_put_client(20, rng)).collect();
-        (mirror.faults, mirror.max_txn_ops, mirror.duration_ms) = (Vec::new(), 128, 14_000);
+        (mirror.faults, mirror.max_txn_ops, mirror.duration_ms) = (Vec::new(), 128, 20_000);
     } else if high > 10 && rng.chance(0.1) {
         // The keys of this client change faster than the mirror can copy their values one by one.
         let client = &mut mirror.clients[0];
