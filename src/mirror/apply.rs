@@ -18,15 +18,15 @@
 use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
 use super::copied_ranges::CopiedRanges;
 use super::error::{MirrorError, unless_compacted};
-use super::leases::{RENEWAL_CHECK_INTERVAL, observe};
+use super::leases::observe;
 use super::position::{MirrorPosition, PositionRecord, RestoringLeases};
 use super::session::{MirrorSession, range_request};
 use super::writers::Writer;
 use crate::pb::mvccpb::KeyValue;
 use crate::planted::{Bug, planted};
+use bytes::Bytes;
 use futures_util::future::try_join_all;
 use std::collections::BTreeSet;
-use tokio::time::Instant;
 
 /// Number of missing keys whose values the mirror reads at once.
 const CONCURRENT_READS: usize = 64;
@@ -46,14 +46,14 @@ enum Decision {
 }
 
 impl MirrorSession<'_, '_> {
-    /// Applies the last `changes` that lead from the source revision `self.copied` to `position`, and stores `position`.
+    /// Applies the last `changes` that lead from the source revision `self.copied` to `position`, and stores that
+    /// position as finished.
     pub(super) async fn apply_changes(
         &mut self,
         changes: Vec<KeyChange>,
         position: MirrorPosition,
     ) -> Result<(), MirrorError> {
-        self.apply(changes, position, CopiedRanges::default(), false)
-            .await?;
+        self.apply(&changes, position, None, false).await?;
         self.copied = position.revision;
         Ok(())
     }
@@ -63,13 +63,9 @@ impl MirrorSession<'_, '_> {
         &mut self,
         changes: Vec<KeyChange>,
         position: MirrorPosition,
-        next_key: &[u8],
+        next_key: &Bytes,
     ) -> Result<(), MirrorError> {
-        let mut ranges = self.target.record.copied_ranges.clone();
-        if position.unfinished {
-            ranges.add(next_key, position.revision);
-        }
-        self.apply(changes, position, ranges, false).await
+        self.apply(&changes, position, Some(next_key), false).await
     }
 
     /// Renews the leases that are due, and copies missing keys again whose owner still uses the source.
@@ -78,10 +74,9 @@ impl MirrorSession<'_, '_> {
         let missing = self.state.leases.take_restorable();
         // Once a lease exists again, only the stored list tells the next process that no client deleted its keys.
         self.store_restoring_leases().await?;
-        let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
+        let mut batch = KeyChangeBatch::divisible(self.target.keys_per_txn);
         let deleted = self.state.leases.take_deleted_by_clients();
         let keys = Vec::from_iter(BTreeSet::from_iter(missing.into_iter().chain(deleted)));
-        let mut renewed = Instant::now();
         for keys in keys.chunks(CONCURRENT_READS) {
             let found =
                 try_join_all(keys.iter().map(|key| self.from.get(key, self.copied))).await?;
@@ -89,10 +84,7 @@ impl MirrorSession<'_, '_> {
                 let change = vec![found.map_or(KeyChange::Delete(key.clone()), KeyChange::Put)];
                 if !batch.has_room(&change) {
                     self.restore(batch.take()).await?;
-                    if renewed.elapsed() >= RENEWAL_CHECK_INTERVAL {
-                        self.state.leases.renew([self.from, self.to]).await?;
-                        renewed = Instant::now();
-                    }
+                    self.renew_if_overdue().await?;
                 }
                 batch.add(change);
             }
@@ -103,10 +95,17 @@ impl MirrorSession<'_, '_> {
         self.store_restoring_leases().await
     }
 
+    /// Keeps the leases alive during a long step.
+    pub(super) async fn renew_if_overdue(&mut self) -> Result<(), MirrorError> {
+        if self.state.leases.is_round_due() {
+            self.state.leases.renew([self.from, self.to]).await?;
+        }
+        Ok(())
+    }
+
     async fn restore(&mut self, changes: Vec<KeyChange>) -> Result<(), MirrorError> {
         let position = self.target.record.position;
-        self.apply(changes, position, CopiedRanges::default(), true)
-            .await
+        self.apply(&changes, position, None, true).await
     }
 
     /// Returns the leases that the position has to list. A lease stays in the list until a comparison has found all its
@@ -127,39 +126,30 @@ impl MirrorSession<'_, '_> {
         self.restore(Vec::new()).await
     }
 
-    /// `is_restore` says that the changes concern keys whose lease a client has renewed in the source.
+    /// Applies `changes`, which must be in key order if they need several transactions. `next_key` is the first key that
+    /// remains afterwards. `is_restore` says that the changes concern keys whose lease a client has renewed in the source.
     async fn apply(
         &mut self,
-        changes: Vec<KeyChange>,
+        mut changes: &[KeyChange],
         position: MirrorPosition,
-        copied_ranges: CopiedRanges,
+        next_key: Option<&Bytes>,
         is_restore: bool,
     ) -> Result<(), MirrorError> {
         // Each repetition follows a write of another client, whose key is then left out of the transaction, or the
         // listing of further leases.
         loop {
-            let found = self.target.read(&changes).await?;
-            self.read_deletions(&changes, &found).await?;
+            let found = self.target.read(changes).await?;
+            self.read_deletions(changes, &found).await?;
             let decisions = changes.iter().zip(&found);
             let decisions =
                 decisions.map(|(change, found)| self.decide(change, found.as_ref(), is_restore));
             let decisions = try_join_all(decisions).await?;
-            let mut record = PositionRecord {
-                position,
-                copied_ranges: copied_ranges.clone(),
-                restoring: self.restoring_leases(),
-                ..self.target.record.clone()
-            };
-            let (mut writes, mut leases, mut awaited) = (Vec::new(), BTreeSet::new(), Vec::new());
-            for ((change, found), decision) in changes.iter().zip(&found).zip(&decisions) {
+            let (mut leases, mut awaited) = (BTreeSet::new(), Vec::new());
+            for (change, decision) in changes.iter().zip(&decisions) {
                 if let Decision::AwaitRenewal(id) = decision {
                     awaited.push(*id);
-                } else if *decision == Decision::Conflict {
-                    record.conflicts = record.conflicts.saturating_add(1);
                 } else if *decision == Decision::Copy {
                     leases.extend(change.written().map(|kv| kv.lease).filter(|id| *id != 0));
-                    let revision = found.as_ref().map_or(0, |kv| kv.mod_revision);
-                    writes.push((change.clone(), revision));
                 }
             }
             if self.list_ended_leases(&leases).await? {
@@ -167,6 +157,7 @@ impl MirrorSession<'_, '_> {
             }
             // The others existed a moment ago. If one has ended since, the transaction fails.
             leases.retain(|id| !self.needs_listing(*id));
+            let restoring = self.restoring_leases();
             let was_complete = std::mem::take(&mut self.state.leases.complete);
             let leases = Vec::from_iter(leases);
             for (id, revision) in self
@@ -178,16 +169,74 @@ impl MirrorSession<'_, '_> {
                 self.deletions.record_grant(id, revision);
             }
             awaited.extend(self.state.leases.with_missing_keys());
-            record.restoring = record.restoring.with(awaited);
-            let is_written = self.target.write(writes, record).await?;
-            self.state.leases.complete = was_complete;
-            if is_written {
-                for (change, decision) in changes.iter().zip(decisions) {
-                    self.record_decision(change, decision);
+            let restoring = restoring.with(awaited);
+            let mut decided = decisions.into_iter().zip(found);
+            let is_done = loop {
+                let (part, rest) = changes.split_at(changes.len().min(self.target.keys_per_txn));
+                let next_key = rest.first().map(KeyChange::key).or(next_key);
+                let record = self.record_at(position, next_key, restoring.clone());
+                let decided = decided.by_ref().take(part.len()).collect();
+                if !self.write_decided(part, decided, record).await? {
+                    break false;
                 }
+                changes = rest;
+                if changes.is_empty() {
+                    break true;
+                }
+            };
+            self.state.leases.complete = was_complete;
+            if is_done {
                 return Ok(());
             }
         }
+    }
+
+    /// Returns the record which says that the keys before `next_key`, or all keys, have reached `position`.
+    fn record_at(
+        &self,
+        position: MirrorPosition,
+        next_key: Option<&Bytes>,
+        restoring: RestoringLeases,
+    ) -> PositionRecord {
+        let mut record = PositionRecord {
+            position,
+            restoring,
+            ..self.target.record.clone()
+        };
+        match next_key.filter(|_| position.unfinished) {
+            Some(key) => record.copied_ranges.add(key, position.revision),
+            None => {
+                record.position.unfinished = false;
+                record.copied_ranges = CopiedRanges::default();
+            }
+        }
+        record
+    }
+
+    /// Sends one transaction. `decided` has the decision for each change, and the destination's key on which it rests.
+    /// Returns `false` if one of the keys to be written has changed since.
+    async fn write_decided(
+        &mut self,
+        changes: &[KeyChange],
+        decided: Vec<(Decision, Option<KeyValue>)>,
+        mut record: PositionRecord,
+    ) -> Result<bool, MirrorError> {
+        let mut writes = Vec::new();
+        for (change, (decision, found)) in changes.iter().zip(&decided) {
+            if *decision == Decision::Conflict {
+                record.conflicts = record.conflicts.saturating_add(1);
+            } else if *decision == Decision::Copy {
+                let revision = found.as_ref().map_or(0, |kv| kv.mod_revision);
+                writes.push((change.clone(), revision));
+            }
+        }
+        let is_written = self.target.write(writes, record).await?;
+        if is_written {
+            for (change, (decision, _)) in changes.iter().zip(decided) {
+                self.record_decision(change, decision);
+            }
+        }
+        Ok(is_written)
     }
 
     /// Whether lease `id` has to be stored in the position before it may be granted.

@@ -9,9 +9,11 @@ use std::collections::BTreeMap;
 /// MiB, the default limit on the size of a request.
 const BYTES_MAX: usize = 1 << 20;
 
-/// Number of keys that a batch collects while their changes replace each other, even if `--max-txn-ops` is lower than
-/// its default. In a smaller batch, few changes would meet.
-const REPLACING_KEYS_MIN: usize = 127;
+/// Number of keys in a transaction with the default of `--max-txn-ops`.
+const DEFAULT_KEYS_PER_TXN: usize = 127;
+
+/// No lease is renewed while a batch is written, so that must not take long.
+const TXNS_PER_BATCH_MAX: usize = 4;
 
 /// A put or delete of one key, to be applied to the destination.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,7 +66,7 @@ impl KeyChange {
     }
 }
 
-/// The key changes that the mirror collects for its next transaction on the destination cluster. A batch holds at most
+/// The key changes that the mirror collects for its next write to the destination cluster. A batch holds at most
 /// one change per key, because a transaction may change each key only once.
 pub(super) struct KeyChangeBatch {
     changes: Vec<KeyChange>,
@@ -75,15 +77,21 @@ pub(super) struct KeyChangeBatch {
 }
 
 impl KeyChangeBatch {
-    /// Creates an empty batch for a transaction of at most `max_txn_ops` operations. One operation is reserved for
-    /// saving the mirror's progress, so the batch holds at most `max_txn_ops - 1` changes.
-    pub(super) fn new(max_txn_ops: usize) -> KeyChangeBatch {
+    /// Creates an empty batch for one transaction.
+    pub(super) fn new(keys_per_txn: usize) -> KeyChangeBatch {
         KeyChangeBatch {
             changes: Vec::new(),
             keys: BTreeMap::new(),
             bytes: 0,
-            changes_max: max_txn_ops - 1,
+            changes_max: keys_per_txn,
         }
+    }
+
+    /// Creates an empty batch whose changes need not arrive together. Small transactions then share their preparation,
+    /// which takes several round trips.
+    pub(super) fn divisible(keys_per_txn: usize) -> KeyChangeBatch {
+        let txns = (DEFAULT_KEYS_PER_TXN / keys_per_txn).clamp(1, TXNS_PER_BATCH_MAX);
+        KeyChangeBatch::new(txns * keys_per_txn)
     }
 
     /// Whether all of `changes` can be added to the batch. They must stay within the batch's limits on count and size,
@@ -111,7 +119,8 @@ impl KeyChangeBatch {
                 None => count += 1,
             }
         }
-        count == 1 || (count <= self.changes_max.max(REPLACING_KEYS_MIN) && bytes <= BYTES_MAX)
+        // In a small batch, few changes would meet.
+        count == 1 || (count <= self.changes_max.max(DEFAULT_KEYS_PER_TXN) && bytes <= BYTES_MAX)
     }
 
     /// Adds `changes`. Returns whether one of them has replaced a change from an earlier call.
@@ -168,7 +177,7 @@ mod tests {
 
     #[test]
     fn mirror_batch_accepts_only_changes_that_fit_in_one_txn() {
-        let mut batch = KeyChangeBatch::new(3);
+        let mut batch = KeyChangeBatch::new(2);
         assert!(
             batch.has_room(&[put(2 * BYTES_MAX)]),
             "an oversized change fits into an empty batch"

@@ -2,7 +2,7 @@
 
 use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
 use super::error::MirrorError;
-use super::leases::{CONCURRENT_CALLS, RENEWAL_CHECK_INTERVAL, observe};
+use super::leases::{CONCURRENT_CALLS, observe};
 use super::pages::RangePager;
 use super::position::{MirrorPosition, revision_fingerprint};
 use super::report::MirrorPhase;
@@ -74,8 +74,8 @@ impl MirrorSession<'_, '_> {
         };
         let (mut source, mut destination) =
             (pager(self.from, position.revision), pager(self.to, 0));
-        let mut batch = KeyChangeBatch::new(settings.max_txn_ops);
-        let (mut compared, mut reported) = (0, Instant::now());
+        let mut batch = KeyChangeBatch::divisible(self.target.keys_per_txn);
+        let mut compared = 0;
         loop {
             let order = match (source.peek().await?, destination.peek().await?) {
                 (None, None) => break,
@@ -97,18 +97,13 @@ impl MirrorSession<'_, '_> {
                 batch.add(change);
             }
             compared += 1;
-            if compared % KEYS_PER_REPORT == 0 || reported.elapsed() >= RENEWAL_CHECK_INTERVAL {
+            if compared % KEYS_PER_REPORT == 0 || self.state.leases.is_round_due() {
                 self.report_phase(MirrorPhase::Copying(compared));
                 self.state.leases.renew([self.from, self.to]).await?;
-                reported = Instant::now();
             }
         }
         if position.unfinished || !batch.is_empty() {
-            let finished = MirrorPosition {
-                unfinished: false,
-                ..position
-            };
-            self.apply_changes(batch.take(), finished).await?;
+            self.apply_changes(batch.take(), position).await?;
             self.report_phase(MirrorPhase::Copying(compared));
         }
         self.state.leases.retain_keys(&leases.keys);

@@ -11,6 +11,7 @@ use super::settings::MirrorSettings;
 use super::writers::{RevisionWriters, Writer};
 use crate::pb::{etcdserverpb as pb, mvccpb};
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 use pb::request_op::Request;
 use pb::response_op::Response;
 
@@ -20,6 +21,8 @@ pub(super) struct MirrorDestination<'a> {
     position_key: Bytes,
     prefix: &'a str,
     report: &'a dyn Fn(MirrorReport),
+    /// Number of keys that one transaction can have beside the position.
+    pub(super) keys_per_txn: usize,
     /// Mod revision of the position key, or 0 if that key does not exist.
     position_revision: i64,
     /// The record that was last read or written, with the changes that the next transaction will store.
@@ -59,6 +62,7 @@ impl<'a> MirrorDestination<'a> {
             position_key,
             prefix: &settings.prefix,
             report,
+            keys_per_txn: settings.max_txn_ops.max(2) - 1,
             position_revision: stored.map_or(0, |kv| kv.mod_revision),
             record,
             newest,
@@ -108,11 +112,25 @@ impl<'a> MirrorDestination<'a> {
         Err(error)
     }
 
-    /// Reads the keys of `changes` at one revision, and checks that the position key is unchanged.
+    /// Reads the keys of `changes`, and checks that the position key is unchanged.
     pub(super) async fn read(
         &mut self,
         changes: &[KeyChange],
     ) -> Result<Vec<Option<mvccpb::KeyValue>>, MirrorError> {
+        let parts = changes.chunks(self.keys_per_txn);
+        let parts = parts.chain(changes.is_empty().then_some(changes));
+        let mut all = Vec::new();
+        for (revision, found) in try_join_all(parts.map(|part| self.read_part(part))).await? {
+            self.newest = self.newest.max(revision);
+            all.extend(found);
+        }
+        Ok(all)
+    }
+
+    async fn read_part(
+        &self,
+        changes: &[KeyChange],
+    ) -> Result<(i64, Vec<Option<mvccpb::KeyValue>>), MirrorError> {
         let keys = changes.iter().map(KeyChange::key);
         let reads = keys.chain([&self.position_key]).map(|key| pb::RequestOp {
             request: Some(Request::RequestRange(single_key_request(key))),
@@ -122,7 +140,7 @@ impl<'a> MirrorDestination<'a> {
             ..Default::default()
         };
         let response = self.remote.txn(txn).await?;
-        self.newest = response.header.unwrap_or_default().revision;
+        let revision = response.header.unwrap_or_default().revision;
         let found = response.responses.into_iter().map(|op| match op.response {
             Some(Response::ResponseRange(mut range)) => range.kvs.pop(),
             _ => None,
@@ -132,7 +150,7 @@ impl<'a> MirrorDestination<'a> {
         if position != Some(self.position_revision) || found.len() != changes.len() {
             return Err(self.changed_concurrently());
         }
-        Ok(found)
+        Ok((revision, found))
     }
 
     /// Applies `changes` and stores `record` in one transaction. Each change comes with the mod revision that its key

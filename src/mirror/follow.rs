@@ -19,8 +19,8 @@ use tokio::time::{Instant, sleep_until};
 /// zero if the mirror copies the measured revision before the next poll.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of consecutive reports with a lag after which the mirror skips values even if the lag is falling.
-const LAGGING_REPORTS_MAX: u64 = 10;
+/// Time with a lag after which the mirror skips values even if the lag is falling.
+const LAG_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// Number of unanswered progress requests after which the mirror does not rely on them.
 /// etcd's gRPC proxy reports the version of its cluster, but ignores progress requests.
@@ -51,7 +51,8 @@ struct Follower<'a> {
     has_skipped: bool,
     /// Number of uncopied revisions in the last report.
     last_lag: i64,
-    lagging_reports: u64,
+    /// Time of the last report without uncopied revisions, or of the watch's start.
+    caught_up: Instant,
     /// Whether the mirror has applied all events that have arrived.
     is_idle: bool,
     /// Whether a progress notification proves that all earlier events have arrived. Older releases of etcd send it ahead
@@ -84,13 +85,13 @@ impl<'a> MirrorSession<'a, '_> {
             trusts_progress: self.from.has_ordered_progress().await,
             watch: self.from.watch(create).await?,
             received: BTreeMap::new(),
-            batch: KeyChangeBatch::new(self.settings.max_txn_ops),
+            batch: KeyChangeBatch::new(self.target.keys_per_txn),
             position: self.target.record.position,
             passed: 0,
             skips_values: false,
             has_skipped: false,
             last_lag: 0,
-            lagging_reports: 0,
+            caught_up: Instant::now(),
             is_idle: true,
             unanswered_requests: 0,
             unchanged_until: 0,
@@ -157,7 +158,8 @@ impl<'a> MirrorSession<'a, '_> {
         }
     }
 
-    /// Adds the changes of one source revision to the batch, which is applied first if it has no room for them.
+    /// Adds the changes of one source revision to the batch. If that has no room, it is applied instead, and the changes
+    /// wait: a poll that has become due would give them a transaction of their own.
     async fn add_revision(
         &mut self,
         follower: &mut Follower<'_>,
@@ -176,8 +178,9 @@ impl<'a> MirrorSession<'a, '_> {
             true => follower.batch.has_room_to_replace(&changes),
             false => follower.batch.has_room(&changes),
         };
-        if !has_room {
-            self.flush(follower).await?;
+        if !has_room && !follower.batch.is_empty() {
+            follower.received.insert(revision, changes);
+            return self.flush(follower).await;
         }
         let written = changes.iter().filter_map(KeyChange::written);
         follower.position.revision = revision;
@@ -206,7 +209,7 @@ impl<'a> MirrorSession<'a, '_> {
         mut changes: Vec<KeyChange>,
         after: MirrorPosition,
     ) -> Result<(), MirrorError> {
-        let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
+        let mut batch = KeyChangeBatch::divisible(self.target.keys_per_txn);
         let between = MirrorPosition {
             unfinished: true,
             base: self.copied,
@@ -218,11 +221,11 @@ impl<'a> MirrorSession<'a, '_> {
             if !batch.has_room(&change) {
                 self.apply_part(batch.take(), between, change[0].key())
                     .await?;
-                self.state.leases.renew([self.from, self.to]).await?;
+                self.renew_if_overdue().await?;
             }
             batch.add(change);
         }
-        self.apply_changes(batch.take(), after).await
+        self.apply_changes(batch.take(), between).await
     }
 
     /// Renews leases, and measures the lag. The batch must be empty.
@@ -293,13 +296,11 @@ impl<'a> MirrorSession<'a, '_> {
             return;
         };
         let lag = self.lag(follower, newest);
-        follower.lagging_reports = if lag == 0 {
-            0
-        } else {
-            follower.lagging_reports + 1
-        };
-        let is_too_slow = (1..=lag).contains(&follower.last_lag)
-            || follower.lagging_reports >= LAGGING_REPORTS_MAX;
+        if lag == 0 {
+            follower.caught_up = Instant::now();
+        }
+        let is_too_slow =
+            (1..=lag).contains(&follower.last_lag) || follower.caught_up.elapsed() >= LAG_TIME_MAX;
         follower.skips_values = std::mem::take(&mut follower.has_skipped)
             || is_too_slow && !planted(Bug::MirrorNeverReadyD);
         follower.last_lag = lag;

@@ -31,7 +31,7 @@ const FALLBACK_TTL: i64 = 10;
 const RENEWALS_PER_TTL: u32 = 3;
 
 /// Time after which a long step of the mirror pauses to renew the leases that are due.
-pub(super) const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time after which a round of renewals looks up no further leases in the source, so that it does not delay the next.
 const OBSERVATION_TIME_MAX: Duration = Duration::from_millis(500);
@@ -53,6 +53,8 @@ pub(super) struct MirroredLeases {
     missing_since: BTreeMap<Bytes, i64>,
     /// The missing keys whose lease a client has since renewed in the source.
     restorable: BTreeSet<Bytes>,
+    /// Time at which a long step has to pause for the next round of renewals.
+    next_round: Option<Instant>,
     /// Whether `keys` matches the source at the stored position. It does not before the first comparison of a process,
     /// and after a write or a grant with an unknown outcome.
     pub(super) complete: bool,
@@ -222,12 +224,7 @@ impl MirroredLeases {
     ) -> Result<Vec<(i64, i64)>, MirrorError> {
         ids.iter().for_each(|id| self.note_own_renewal(*id));
         let mut granted = self.grant_unless_valid([from, to], ids.clone()).await?;
-        ids.retain(|id| {
-            !self
-                .by_id
-                .get(id)
-                .is_some_and(MirroredLease::is_valid_in_destination)
-        });
+        ids.retain(|id| !self.is_valid_in_destination(*id));
         if ids.is_empty() || planted(Bug::MirrorNeverReadyE) {
             return Ok(granted);
         }
@@ -242,12 +239,17 @@ impl MirroredLeases {
         Ok(granted)
     }
 
+    fn is_valid_in_destination(&self, id: i64) -> bool {
+        let lease = self.by_id.get(&id);
+        lease.is_some_and(MirroredLease::is_valid_in_destination)
+    }
+
     async fn grant_unless_valid(
         &mut self,
         [from, to]: [&ClusterClient; 2],
         mut ids: Vec<i64>,
     ) -> Result<Vec<(i64, i64)>, MirrorError> {
-        ids.retain(|id| !self.by_id.entry(*id).or_default().is_valid_in_destination());
+        ids.retain(|id| !self.is_valid_in_destination(*id));
         let mut granted = Vec::new();
         let at_once = match planted(Bug::MirrorNeverReadyC) {
             true => 1,
@@ -323,6 +325,7 @@ impl MirroredLeases {
         due.sort_by_key(|(_, lease)| (lease.missing.is_empty(), lease.observed));
         let due = Vec::from_iter(due.into_iter().map(|(id, _)| *id));
         if due.is_empty() {
+            self.next_round = Some(now + RENEWAL_CHECK_INTERVAL);
             return Ok(());
         }
         for id in &due {
@@ -370,7 +373,12 @@ impl MirroredLeases {
                 false => next_poll(seen),
             });
         }
+        self.next_round = Some(Instant::now() + RENEWAL_CHECK_INTERVAL);
         Ok(())
+    }
+
+    pub(super) fn is_round_due(&self) -> bool {
+        is_due(self.next_round)
     }
 
     /// Returns the missing keys that should be copied again.
