@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::{Code, Response, Status, Streaming};
 
 /// Watch IDs of two optional duplicates of the watch under test, which share its stream. The first duplicate is created
-/// before that watch, and the second after it. The client ignores the duplicates' events.
+/// before that watch, and the second after it. Their events are not part of the call's reply.
 const DUPLICATE_WATCH_IDS: [i64; 2] = [7, 8];
 
 /// Watch ID of responses that apply to all watches on a stream, such as the response to a progress request.

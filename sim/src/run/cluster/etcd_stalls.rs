@@ -34,6 +34,8 @@ pub(crate) struct StallInjector {
     pub(super) dying: BTreeSet<u64>,
     /// The time at which all stalls so far are over.
     pub(super) end: Instant,
+    /// No stall begins after this time, so that the clients can finish within the plan's limit.
+    last_start: Instant,
 }
 
 impl StallInjector {
@@ -52,6 +54,7 @@ impl StallInjector {
             passes: BTreeMap::new(),
             dying: BTreeSet::new(),
             end: Instant::now(),
+            last_start: Instant::now() + Duration::from_millis(plan.limit_ms / 2),
         }
     }
 
@@ -66,7 +69,7 @@ impl StallInjector {
             });
             selected.map(|section| (section, 0)).collect()
         });
-        if passes.is_empty() {
+        if passes.is_empty() || Instant::now() > self.last_start {
             return StallDecision::Never;
         }
         let is_dying = self.dying.contains(&member);

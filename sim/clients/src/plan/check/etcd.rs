@@ -1,7 +1,7 @@
 //! Validates the sections `[[stall]]` and `[etcd]` of a plan.
 
 use super::value::{CheckResult, invalid, rate, span};
-use crate::plan::Plan;
+use crate::plan::{EtcdLimit, Plan};
 
 /// Longest stall, in milliseconds. A run waits for the end of its stalls, within the plan's time limit.
 const STALL_MS_MAX: u64 = 10_000;
@@ -11,10 +11,20 @@ const LIMIT_MAX: u64 = 100_000;
 impl Plan {
     pub(super) fn check_etcd(&self) -> CheckResult {
         for (limit, value) in &self.etcd {
-            if !(1..=LIMIT_MAX).contains(value) {
+            let least = match limit {
+                // A member retries its own first request without a pause if that is too large.
+                EtcdLimit::RequestBytes => 1_024,
+                // etcd would silently use its minimum.
+                EtcdLimit::ProgressNotifyMs => 100,
+                _ => 1,
+            };
+            if !(least..=LIMIT_MAX).contains(value) {
                 let name = serde_json::json!(limit);
                 let field = format!("etcd.{}", name.as_str().unwrap_or_default());
-                return invalid(field, format!("must be 1 to {LIMIT_MAX}, not {value}"));
+                return invalid(
+                    field,
+                    format!("must be {least} to {LIMIT_MAX}, not {value}"),
+                );
             }
         }
         for (number, stall) in (1..).zip(&self.stalls) {
@@ -60,6 +70,7 @@ mod tests {
             ("stall = [{ ms = 1, times = 0 }]", "stall 1, times"),
             ("stall = [{ ms = 1, until = 'x' }]", "stall 1, until"),
             ("etcd = { watch_buffer = 0 }", "etcd.watch_buffer"),
+            ("etcd = { request_bytes = 40 }", "etcd.request_bytes"),
         ] {
             let plan: Plan = toml::from_str(&format!("version = 1\nname = 'a'\n{part}")).unwrap();
             assert_eq!(plan.check().unwrap_err().field, field);

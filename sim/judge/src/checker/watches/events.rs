@@ -2,7 +2,7 @@
 
 use super::options;
 use crate::model::Keyspace;
-use crate::record::{NormalisedWatch, ReceivedWatchEvent, Reply};
+use crate::record::{NormalisedWatch, ReceivedWatchEvent};
 use crate::words;
 use std::fmt;
 
@@ -38,10 +38,10 @@ impl fmt::Display for WrongEvent<'_> {
     }
 }
 
-/// Returns the first revision that a watch should receive. `reply` is the response that created it.
-pub(crate) fn first_revision(watch: &NormalisedWatch<'_>, reply: &Reply) -> i64 {
+/// Returns the first revision that a watch should receive. `created` is the revision in the response that created it.
+pub(crate) fn first_revision(watch: &NormalisedWatch<'_>, created: i64) -> i64 {
     match watch.start_revision {
-        0 => reply.revision.saturating_add(1),
+        0 => created.saturating_add(1),
         start => start,
     }
 }

@@ -430,7 +430,10 @@ fn expected_changes(
 
 /// Returns the first revision that a watch should receive.
 fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
-    Some(events::first_revision(&call.op.as_watch()?, reply(call)?))
+    Some(events::first_revision(
+        &call.op.as_watch()?,
+        reply(call)?.revision,
+    ))
 }
 
 fn reply<'c>(call: &ClientCall<'c>) -> Option<&'c Reply> {

@@ -2,7 +2,9 @@
 //! revisions and leases in the events.
 
 use crate::live::log::ReplayedLog;
-use crate::record::{History, HistoryEventKind, WatchEventMetadata, WatchResponse};
+use crate::record::{
+    History, HistoryEventKind, ReceivedWatchEvent, WatchEventMetadata, WatchResponse,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The detail of the signature, and the objection to the watch.
@@ -15,6 +17,56 @@ pub(super) fn by_call(history: &History) -> BTreeMap<u64, &[WatchResponse]> {
         _ => None,
     });
     streams.collect()
+}
+
+/// Returns the number of responses with old events that the call's own watch has received.
+pub(super) fn batches(responses: &[WatchResponse]) -> u64 {
+    let is_batch = |response: &&WatchResponse| {
+        let last = response.events.last();
+        response.watch_id == 0 && last.is_some_and(|it| it.mod_revision < response.revision)
+    };
+    responses.iter().filter(is_batch).count() as u64
+}
+
+/// A periodic notification is no answer, and has the ID of its watch.
+pub(super) fn answers_progress_request(responses: &[WatchResponse]) -> bool {
+    responses.iter().any(|it| it.watch_id < 0 && !it.created)
+}
+
+/// Returns the response that created each twin, with the twin's events. Their values are not recorded, and are taken
+/// from `committed`.
+pub(super) fn twins<'r>(
+    responses: &'r [WatchResponse],
+    committed: &[ReceivedWatchEvent],
+) -> impl Iterator<Item = (&'r WatchResponse, Vec<ReceivedWatchEvent>)> {
+    let numbered = responses.iter().enumerate();
+    let creations = numbered.filter(|(_, it)| it.watch_id > 0 && it.created && !it.canceled);
+    creations.map(move |(at, created)| {
+        let own = responses[at + 1..]
+            .iter()
+            .filter(|it| it.watch_id == created.watch_id);
+        let events = own
+            .take_while(|it| it.created || !it.canceled)
+            .flat_map(|it| &it.events);
+        let mut unused = committed.to_vec();
+        let with_value = |event: &WatchEventMetadata| {
+            let (revision, key, is_put) =
+                (event.mod_revision, event.key.clone(), event.version > 0);
+            let is_same = |it: &ReceivedWatchEvent| {
+                (it.revision, &it.key, it.value.is_some()) == (revision, &key, is_put)
+            };
+            let value = match unused.iter().position(is_same) {
+                Some(at) => unused.remove(at).value,
+                None => is_put.then(|| "?".into()),
+            };
+            ReceivedWatchEvent {
+                revision,
+                key,
+                value,
+            }
+        };
+        (created, events.map(with_value).collect())
+    })
 }
 
 /// Checks `responses`. If `are_twins_cancelled`, the member must have confirmed the cancellation of each twin.

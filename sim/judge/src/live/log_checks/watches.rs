@@ -10,9 +10,12 @@ use crate::live::causes::{self, DetailedCause};
 use crate::live::findings::FindingCollector;
 use crate::live::indexed_history::IndexedHistory;
 use crate::live::log::ReplayedLog;
-use crate::model::{KeyRange, Refusal};
+use crate::model::{KeyRange, Keyspace, Refusal};
 use crate::record::{NormalisedWatch, ReceivedWatchEvent, Reply, WatchCallResult, WatchResponse};
 use crate::words;
+
+/// Time between two responses to a watch that is catching up.
+const BATCH_PAUSE_US: u64 = 100_000;
 
 /// The cause of a violation, the objection to the watch, and the revision that it concerns.
 type WrongWatch = (DetailedCause, String, Option<i64>);
@@ -24,14 +27,15 @@ pub(super) fn check(
 ) {
     let streams = watch_streams::by_call(indexed.history);
     for call in indexed.calls.values() {
-        let Some(watch) = Watch::of(log, call) else {
+        let Some(watch) = Watch::of(log, call, streams.get(&call.number).copied()) else {
             continue;
         };
-        let wrong = (watch.check_events())
+        let wrong = (watch.check_events(&watch.watched.changes, watch.first_revision))
             .or_else(|| watch.check_options())
             .or_else(|| watch.check_end())
             .or_else(|| watch.check_delivery())
-            .or_else(|| watch.check_stream(streams.get(&call.number)?));
+            .or_else(|| watch.check_stream())
+            .or_else(|| watch.check_twins());
         if let Some((cause, objection, revision)) = wrong {
             let mut snapshots = log.members.snapshots(call.member, call.interval());
             let cause = cause.with_if(snapshots.next().is_some(), "after-snapshot");
@@ -48,18 +52,23 @@ struct Watch<'l, 'h> {
     request: NormalisedWatch<'h>,
     reply: &'h Reply,
     watched: &'h WatchCallResult,
+    /// All responses on its stream. Older histories lack them.
+    stream: Option<&'l [WatchResponse]>,
     first_revision: i64,
+    /// The keys when the watch ended.
+    keys: &'l Keyspace,
     /// The events that were committed before the watch ended.
     expected: Vec<ReceivedWatchEvent>,
-    /// The key-value revision and the compacted revision when the watch ended.
-    last_revision: i64,
-    compacted: i64,
 }
 
 impl<'l, 'h> Watch<'l, 'h> {
-    fn of(log: &'l ReplayedLog<'h>, call: &'l Call<'h>) -> Option<Self> {
+    fn of(
+        log: &'l ReplayedLog<'h>,
+        call: &'l Call<'h>,
+        stream: Option<&'l [WatchResponse]>,
+    ) -> Option<Self> {
         let (request, reply) = (call.op.as_watch()?, call.reply()?);
-        let first_revision = events::first_revision(&request, reply);
+        let first_revision = events::first_revision(&request, reply.revision);
         let keys = log.states_during(call.interval()).last()?.model.keys();
         Some(Watch {
             log,
@@ -67,23 +76,23 @@ impl<'l, 'h> Watch<'l, 'h> {
             request,
             reply,
             watched: reply.watched.as_ref()?,
+            stream,
             first_revision,
+            keys,
             expected: events::expected(keys, &request, first_revision),
-            last_revision: keys.revision(),
-            compacted: keys.compacted(),
         })
     }
 
-    fn check_events(&self) -> Option<WrongWatch> {
-        let received = &self.watched.changes;
+    fn check_events(&self, received: &[ReceivedWatchEvent], first: i64) -> Option<WrongWatch> {
+        let all = events::expected(self.keys, &self.request, first);
         let range = KeyRange::new(self.request.key, self.request.range_end);
         if let Some(outside) = received.iter().find(|event| !range.contains(&event.key)) {
             let objection = format!("received {}, outside its range", words::change(outside));
             return Some((causes::WATCH_EVENT_OUTSIDE.into(), objection, None));
         }
-        let Some(wrong) = events::first_wrong(received.iter().collect(), &self.expected) else {
+        let Some(wrong) = events::first_wrong(received.iter().collect(), &all) else {
             // A member sends all events of one revision together.
-            let next = self.expected.get(received.len())?;
+            let next = all.get(received.len())?;
             let objection = format!("received a revision without {}", words::change(next));
             return (received.last()?.revision == next.revision)
                 .then(|| (self.missing(next), objection, Some(next.revision)));
@@ -91,18 +100,31 @@ impl<'l, 'h> Watch<'l, 'h> {
         let cause = causes::WATCH_EVENTS;
         let (cause, revision) = match &wrong {
             WrongEvent::GoesBack { after, .. } => (cause.with("out-of-order"), after.revision),
-            WrongEvent::Differs { received, .. } if received.revision < self.first_revision => {
+            WrongEvent::Differs { received, .. } if received.revision < first => {
                 (cause.with("before-start"), received.revision)
             }
             WrongEvent::Differs {
                 received,
                 expected: Some(expected),
-            } if expected < *received && self.expected.contains(received) => {
+            } if expected < *received && all.contains(received) => {
                 (self.missing(expected), expected.revision)
             }
             WrongEvent::Differs { received, .. } => (cause.with("unexpected"), received.revision),
         };
         Some((cause, wrong.to_string(), Some(revision)))
+    }
+
+    fn check_twins(&self) -> Option<WrongWatch> {
+        let all = events::expected(self.keys, &self.request, 1);
+        watch_streams::twins(self.stream?, &all).find_map(|(created, received)| {
+            let first = events::first_revision(&self.request, created.revision);
+            let (cause, objection, revision) = self.check_events(&received, first)?;
+            let objection = format!(
+                "had a twin with the ID {} that {objection}",
+                created.watch_id
+            );
+            Some((cause, objection, revision))
+        })
     }
 
     fn missing(&self, event: &ReceivedWatchEvent) -> DetailedCause {
@@ -111,17 +133,17 @@ impl<'l, 'h> Watch<'l, 'h> {
             None => "missing-deletion",
         };
         let cause = causes::WATCH_EVENTS.with(kind);
-        cause.with_if(event.revision <= self.compacted, "compacted")
+        cause.with_if(event.revision <= self.keys.compacted(), "compacted")
     }
 
     fn check_options(&self) -> Option<WrongWatch> {
-        let keys = (self.log.states_during(self.call.interval()).last()?.model).keys();
         let mut notified = self.reply.responses.iter().map(|it| it.revision);
-        if let Some(future) = notified.find(|revision| *revision > self.last_revision) {
+        if let Some(future) = notified.find(|revision| *revision > self.keys.revision()) {
             let objection = format!("was notified of revision {future}, which did not exist");
             return Some((causes::WATCH_PROGRESS.with("unexpected"), objection, None));
         }
-        let (wrong, objection) = options::check(keys, &self.request, self.reply, &self.expected)?;
+        let (wrong, objection) =
+            options::check(self.keys, &self.request, self.reply, &self.expected)?;
         let cause = match wrong {
             WrongOption::PreviousValue => causes::WATCH_EVENTS.with("previous-value"),
             WrongOption::ProgressAhead => causes::WATCH_PROGRESS.with("before-events"),
@@ -134,7 +156,8 @@ impl<'l, 'h> Watch<'l, 'h> {
         let objection = match &self.watched.ended {
             Some(ended) => {
                 let next = events::next_revision(self.first_revision, &self.watched.changes);
-                if Refusal::from_message(ended) == Some(Refusal::Compacted) && next < self.compacted
+                if Refusal::from_message(ended) == Some(Refusal::Compacted)
+                    && next < self.keys.compacted()
                 {
                     return None;
                 }
@@ -152,9 +175,10 @@ impl<'l, 'h> Watch<'l, 'h> {
         Some((causes::WATCH_END.into(), objection, None))
     }
 
-    fn check_stream(&self, responses: &[WatchResponse]) -> Option<WrongWatch> {
+    fn check_stream(&self) -> Option<WrongWatch> {
         let are_twins_cancelled = self.is_due(self.middle_us());
-        let (detail, objection) = watch_streams::check(self.log, responses, are_twins_cancelled)?;
+        let (detail, objection) =
+            watch_streams::check(self.log, self.stream?, are_twins_cancelled)?;
         Some((causes::WATCH_RESPONSE.with(detail), objection, None))
     }
 
@@ -168,7 +192,9 @@ impl<'l, 'h> Watch<'l, 'h> {
         // The client does not notice that its connection is dead while the member is unreachable.
         let mut starts = log.members.starts(call.member).iter();
         let has_restarted = starts.any(|(event, _)| (call.sent..call.ended).contains(event));
-        let due_us = log.stability.delivered_by(since_us.max(call.sent_us));
+        let pauses_us = BATCH_PAUSE_US * self.stream.map_or(0, watch_streams::batches);
+        let since_us = since_us.max(call.sent_us).saturating_add(pauses_us);
+        let due_us = log.stability.delivered_by(since_us);
         self.watched.left && !has_restarted && due_us.is_some_and(|due_us| due_us <= call.ended_us)
     }
 
@@ -211,7 +237,10 @@ impl<'l, 'h> Watch<'l, 'h> {
         let first = log.index_of_revision(self.first_revision).max(1);
         let mut reached = log.members.times_reaching(call.member, first);
         let is_unanswered = self.request.options.progress
-            && self.reply.responses.is_empty()
+            && !self.stream.map_or(
+                !self.reply.responses.is_empty(),
+                watch_streams::answers_progress_request,
+            )
             && reached.any(|at_us| at_us <= middle_us)
             && self.is_due(middle_us);
         let objection = format!("had no response to its progress requests by {left}");

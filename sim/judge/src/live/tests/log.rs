@@ -435,6 +435,53 @@ fn each_response_on_a_watch_stream_is_checked() {
     }
 }
 
+/// Returns a cluster in which a watch with `options` has got the puts of revisions 3 and 4, and the `further` responses.
+fn with_watch_stream(options: &Value, further: &[Value]) -> Cluster {
+    let mut cluster = Cluster::new();
+    let watch = json!({"do": "watch-with", "key": "a", "for_ms": 4_000, "options": options});
+    let call = cluster.send(&watch);
+    cluster.ok(&put("a", "2")).ok(&put("a", "2")).wait(4);
+    let responses = [&[json!({"created": true})], further].concat();
+    let responses = serde_json::from_value(responses.into()).unwrap();
+    cluster.push(HistoryEventKind::WatchStream { call, responses });
+    let changes = [3, 4].map(|revision| json!({"revision": revision, "key": "a", "value": "2"}));
+    let watched = json!({"changes": changes, "left": true});
+    cluster.answer(
+        call,
+        &json!({"revision": 2, "watched": watched, "responses": [{"revision": 4, "count": 2}]}),
+    );
+    cluster
+}
+
+#[test]
+fn twin_of_a_watch_gets_its_events_in_order() {
+    for (created, revisions, signature) in [
+        (2, vec![3, 4], ""),
+        (3, vec![4], ""),
+        (2, vec![4], "watch/wrong-events/missing-put"),
+        (2, vec![4, 3], "watch/wrong-events/out-of-order"),
+        (2, vec![3, 3], "watch/wrong-events/unexpected"),
+        (3, vec![3, 4], "watch/wrong-events/before-start"),
+    ] {
+        let event = |at: i64| json!({"key": "a", "mod_revision": at, "create_revision": 2, "version": at - 1});
+        let events = Vec::from_iter(revisions.into_iter().map(event));
+        let responses = [
+            json!({"watch_id": 7, "revision": created, "created": true}),
+            json!({"watch_id": 7, "revision": 4, "events": events}),
+            json!({"watch_id": 7, "canceled": true}),
+        ];
+        with_watch_stream(&json!({"twin": true}), &responses).finds(signature);
+    }
+}
+
+#[test]
+fn periodic_notification_does_not_answer_a_progress_request() {
+    for (id, signature) in [(-1, ""), (0, "watch/wrong-progress/overdue")] {
+        let notification = json!({"watch_id": id, "revision": 4});
+        with_watch_stream(&json!({"progress": true}), &[notification]).finds(signature);
+    }
+}
+
 #[test]
 fn progress_notification_follows_the_events_before_it() {
     let watch =
