@@ -37,10 +37,10 @@ const TOPICS: [(u64, FeatureUnderTest); 8] = [
 
 /// Each limit with the probability that a plan sets it, and its values.
 const LIMITS: [(EtcdLimit, f64, [u64; 3]); 6] = [
-    (EtcdLimit::CompactionBatch, 0.7, [1, 1, 3]),
+    (EtcdLimit::CompactionBatch, 0.85, [1, 1, 2]),
     (EtcdLimit::BackendBatch, 0.15, [1, 2, 5]),
     (EtcdLimit::BackendBatchMs, 0.4, [20, 500, 1_000]),
-    (EtcdLimit::WatchBuffer, 0.4, [1, 1, 4]),
+    (EtcdLimit::WatchBuffer, 0.6, [1, 1, 4]),
     (EtcdLimit::WatchBatch, 0.25, [1, 2, 3]),
     (EtcdLimit::ProgressNotifyMs, 0.3, [100, 100, 300]),
 ];
@@ -53,6 +53,10 @@ pub(super) fn plan(plan: Plan, rng: &mut Rng) -> Plan {
         _ => WeightedChoices::all_of(&TOPICS).choose(rng),
     };
     let mut builder = combine(topic, nemesis, plan, rng);
+    let is_catching_up = matches!(nemesis, Nemesis::SnapshotAfterRestarts | Nemesis::Lag);
+    if rng.chance(if is_catching_up { 0.6 } else { 0.05 }) {
+        add_operator(&mut builder, rng);
+    }
     let is_about_auth = matches!(topic, Auth | WritesAfterRevocations);
     match rng.between(1, 10) {
         _ if is_about_auth => {}
@@ -70,15 +74,17 @@ pub(super) fn plan(plan: Plan, rng: &mut Rng) -> Plan {
         }
         _ if is_about_auth => (0, 3),
         Nemesis::None | Nemesis::Healthy => {
-            rng.one_of(&[(0, 0), (1, 0), (3, 0), (3, 0), (0, 2), (0, 3), (2, 2)])
+            rng.one_of(&[(0, 0), (2, 0), (3, 0), (4, 0), (0, 2), (0, 3), (2, 2)])
         }
-        Nemesis::SnapshotAfterRestarts | Nemesis::Lag => {
-            rng.one_of(&[(0, 0), (0, 0), (0, 2), (0, 3), (1, 1)])
-        }
+        _ if is_catching_up => rng.one_of(&[(0, 0), (0, 0), (0, 2), (0, 3), (1, 1)]),
         _ => (0, u64::from(rng.chance(0.15))),
     };
     for _ in 0..kills {
         at_steps::add_kill(&mut builder.plan, rng);
+    }
+    // The less often a member commits its database, the more a kill leaves to its recovery.
+    if kills > stalls && rng.chance(0.7) {
+        builder.plan.etcd.insert(EtcdLimit::BackendBatchMs, 2_000);
     }
     for _ in 0..stalls {
         let member = builder.lagging_member.filter(|_| rng.chance(0.8));
@@ -105,6 +111,22 @@ pub(super) fn plan(plan: Plan, rng: &mut Rng) -> Plan {
         }
     }
     builder.plan
+}
+
+/// Adds a client that repeats a maintenance call. These need no quorum, so they overlap whatever their member is doing.
+fn add_operator(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
+    let op = match rng.between(1, 5) {
+        1 => Op::HashKv {},
+        2 => Op::Snapshot {},
+        _ => Op::Defragment {},
+    };
+    let member = MemberSelector::One(builder.lagging_member.unwrap_or(1));
+    let duration_ms = builder.duration_ms;
+    let operator = builder.add_client("root", member, Vec::new());
+    operator.steps.extend([
+        after(duration_ms / 3, duration_ms / 2, Op::Status {}),
+        repeated(op, 16, duration_ms / 16),
+    ]);
 }
 
 fn is_about_auth(step: &PlanStep) -> bool {

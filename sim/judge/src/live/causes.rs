@@ -68,7 +68,7 @@ pub(super) const DETAILS: &[(&str, &[&str])] = &[
     ("token/valid-rejected", &["? jwt login-not-applied far-behind login-in-snapshot login-applied"]),
     ("call", &[CALLS]),
     ("kv/read-without-access", &["revoked auth-enabled before-grant"]),
-    ("order/none/wrong-response", &[CALLS]),
+    ("order/none/wrong-response", &[CALLS, "? low-revision"]),
     ("order/none/rejected-write-applied", &["unreadable-revision"]),
     ("watch/wrong-events", &["missing-put missing-deletion before-start out-of-order unexpected previous-value", "? compacted", "? overdue"]),
     ("watch/wrong-progress", &["before-events out-of-order unexpected overdue"]),

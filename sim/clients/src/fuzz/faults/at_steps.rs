@@ -33,10 +33,11 @@ pub(in crate::fuzz) fn add_kill(plan: &mut Plan, rng: &mut Rng) {
     };
     let (trigger, latest_ms) = match rng.chance(0.25) {
         true => (&mut when.wait_for_start, 15),
-        false => (&mut when.wait_for, rng.one_of(&[0, 30, 200, 200])),
+        false => (&mut when.wait_for, rng.one_of(&[0, 30, 300, 300, 300])),
     };
     *trigger = Some(label);
-    when.at_ms = exactly(rng.between(0, latest_ms));
+    let at_ms = rng.between(latest_ms / 4, latest_ms);
+    when.at_ms = exactly(at_ms);
     let client = &mut plan.clients[client];
     let member = match client.steps[step]
         .when
@@ -49,10 +50,9 @@ pub(in crate::fuzz) fn add_kill(plan: &mut Plan, rng: &mut Rng) {
     };
     // A later write often repairs what a crash would have exposed.
     if let Some(next) = client.steps.get_mut(step + 1).filter(|it| it.times() == 1) {
-        next.when.after_ms = Some(exactly(
-            rng.one_of(&[0, 250, 250])
-                .max(next.when.after_ms.map_or(0, |it| it.low)),
-        ));
+        let pause_ms = if rng.chance(0.8) { at_ms + 100 } else { 0 };
+        let planned_ms = next.when.after_ms.map_or(0, |it| it.low);
+        next.when.after_ms = Some(exactly(pause_ms.max(planned_ms)));
     }
     let kind = FaultKind::Kill {
         member: MemberSelector::One(member),
@@ -103,11 +103,19 @@ pub(in crate::fuzz) fn add_overtaken_stalls(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Chooses a step, preferably one that changes much. Returns the positions of its client and of the step, and its label.
+/// Chooses a step that triggers no fault yet, preferably one that changes much. Returns the positions of its client and
+/// of the step, and its label.
 fn label_step(plan: &mut Plan, rng: &mut Rng) -> Option<(usize, usize, String)> {
     let mut candidates = Vec::new();
+    let times = plan.faults.iter().map(|fault| &fault.when);
+    let triggers = Vec::from_iter(
+        times
+            .flat_map(|it| [&it.wait_for, &it.wait_for_start])
+            .filter(|label| label.is_some()),
+    );
     for (client, spec) in plan.clients.iter().enumerate() {
         let steps = spec.steps.iter().enumerate();
+        let steps = steps.filter(|(_, step)| !triggers.contains(&&step.when.label));
         let single = steps.filter(|(_, step)| spec.copies.is_none() && step.times() == 1);
         candidates.extend(single.map(|(at, step)| (weight(&step.op), (client, at))));
     }

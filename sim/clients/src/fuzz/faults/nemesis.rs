@@ -302,22 +302,6 @@ fn snapshot_after_restarts(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng
     for member in [leader, follower].map(MemberSelector::One) {
         builder.add_fault(FaultKind::Kill { member }, restart_ms, 20);
     }
-    // Maintenance calls need no quorum, so they can overlap the installation of the snapshot.
-    if rng.chance(0.5) {
-        let op = rng
-            .pick(&[
-                Op::Defragment {},
-                Op::Defragment {},
-                Op::HashKv {},
-                Op::Snapshot {},
-            ])
-            .cloned();
-        let operator = builder.add_client("root", MemberSelector::One(lagging), Vec::new());
-        operator
-            .steps
-            .push(after(restart_ms, restart_ms, Op::Status {}));
-        operator.steps.extend(op.map(|op| repeated(op, 16, 150)));
-    }
 }
 
 fn paused_leader(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {

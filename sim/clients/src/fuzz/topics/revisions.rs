@@ -69,7 +69,7 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
             Compacted(0),
             after(300, 500, wide_watch(&requests, CATCH_UP_MS, rng)),
         ));
-        for _ in 0..rng.one_of(&[0, 3, 6]) {
+        for _ in 0..rng.one_of(&[0, 4, 4, 8]) {
             // These watchers have missed the compaction, as after a lost connection.
             let mut watch = at(Latest(-100), after(0, 50, wide_watch(&requests, 600, rng)));
             watch.when.wait_for = Some(COMPACTED.to_owned());

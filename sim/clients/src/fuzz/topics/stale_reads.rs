@@ -5,12 +5,13 @@ use crate::fuzz::calls::mix::WorkloadCallKind::{
 };
 use crate::fuzz::calls::mix::WorkloadGenerator;
 use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
-use crate::fuzz::initial_state::ALICES_ROLE;
+use crate::fuzz::initial_state::{ALICES_ROLE, KEYS};
 use crate::fuzz::ops::{
-    add_user, grant_role, login_as, plain_get, plain_put, revoke_role, serializable_get,
+    add_user, grant_role, login_as, plain_delete, plain_get, plain_put, plain_txn, range_get,
+    revoke_role, serializable_get,
 };
 use crate::fuzz::steps::{LEADER, after, repeated};
-use crate::plan::{MemberRole, MemberSelector, PlanStep};
+use crate::plan::{MemberRole, MemberSelector, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -81,7 +82,7 @@ fn generate_round(round: u64, rng: &mut Rng) -> (Vec<Op>, Op) {
     }
 }
 
-/// Adds clients that each write at one member and then read at the lagging one, however long that takes. Some members
+/// Adds clients that each make a change at one member and then look for it at the lagging one, however long that takes. Some members
 /// also serve reads without a pause.
 pub(in crate::fuzz) fn add_reads_after_writes(
     builder: &mut SingleFeaturePlanBuilder,
@@ -90,23 +91,47 @@ pub(in crate::fuzz) fn add_reads_after_writes(
     let (members, duration_ms) = (builder.plan.cluster.members, builder.duration_ms);
     let lagging = builder.lagging_member.unwrap_or(1);
     for member in 1..=members {
-        if rng.chance(if member == lagging { 0.2 } else { 0.8 }) {
+        if rng.chance(if member == lagging { 0.1 } else { 0.9 }) {
             let reader = builder.add_client("root", MemberSelector::One(member), Vec::new());
-            reader.steps.push(repeated(plain_get("a"), 15, 0));
+            reader.copies = Some(rng.between(2, 3));
+            reader.steps.push(repeated(plain_get("a"), 10, 0));
         }
     }
-    for number in 0..rng.between(2, 4) {
-        let mut write = after(
-            duration_ms / 2,
-            duration_ms,
-            plain_put("a", &format!("v{number}")),
-        );
-        write.when.member = Some(builder.up_to_date_members());
-        let mut read = PlanStep::plain(plain_get("a"));
-        read.when.timeout_ms = Some(2 * duration_ms);
+    for round in 0..rng.between(3, 5) {
+        let (changes, dependent_call) = match rng.chance(0.3) {
+            true => generate_round(round, rng),
+            false => key_round(round, rng),
+        };
+        let mut steps = Vec::from_iter(changes.into_iter().map(PlanStep::plain));
+        for step in &mut steps {
+            step.when.member = Some(builder.up_to_date_members());
+        }
+        let (low, high) = (duration_ms * 2 / 3, duration_ms);
+        steps[0].when.after_ms = Some(RandomRange { low, high });
+        let mut last = PlanStep::plain(dependent_call);
+        last.when.timeout_ms = Some(2 * duration_ms);
         let client = builder.add_client("root", MemberSelector::One(lagging), Vec::new());
-        client.steps.extend([read.clone(), write, read]);
+        // The first call opens the connection before the faults begin.
+        client.steps.push(PlanStep::plain(Op::Status {}));
+        client.steps.extend(steps.into_iter().chain([last]));
     }
+}
+
+/// Like [`generate_round`], for the key-value calls.
+fn key_round(round: u64, rng: &mut Rng) -> (Vec<Op>, Op) {
+    let key = rng.one_of(&KEYS);
+    let put = plain_put(key, &format!("v{round}"));
+    let changes = match rng.between(1, 3) {
+        1 => vec![put],
+        2 => vec![plain_txn(vec![put])],
+        _ => vec![put, plain_delete(key)],
+    };
+    let read = match rng.between(1, 3) {
+        1 => plain_get(key),
+        2 => plain_txn(vec![plain_get(key)]),
+        _ => range_get("a", "z", 0),
+    };
+    (changes, read)
 }
 
 /// Adds clients that use a key all the time, and an administrator who changes it whenever they have lost their role.

@@ -43,7 +43,12 @@ pub(super) fn report(
         (Some(index), _) => (cause_of_applied(log, index), index, "has wrongly applied"),
         (None, Some(index)) => (causes::STALE_READ.into(), index + 1, "answered without"),
         (None, None) => {
-            return findings.add_call(causes::WRONG_RESPONSE.of_call(call), call, &objection, &[]);
+            let reached = log.states[first].model.keys().revision();
+            let is_low = call.op.is_data() && call.reply().is_some_and(|it| it.revision < reached);
+            let cause = causes::WRONG_RESPONSE
+                .of_call(call)
+                .with_if(is_low, "low-revision");
+            return findings.add_call(cause, call, &objection, &[]);
         }
     };
     let entry = log.entry(index);

@@ -297,6 +297,8 @@ fn only_a_serializable_read_may_return_the_old_state_of_its_member() {
     let (stale, invented) = ("order/none/lost-write", "order/none/wrong-response/kv");
     cluster.clone().call(&get("a"), &value("1", 2)).finds(stale);
     cluster.clone().call(&local, &value("9", 2)).finds(invented);
+    let low = format!("{invented}/low-revision");
+    cluster.clone().call(&get("a"), &value("9", 2)).finds(&low);
     cluster.reach(2, false).call(&local, &value("1", 2));
     cluster.finds(stale);
     // The member's next response shows that it does have the write.
