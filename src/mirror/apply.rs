@@ -135,8 +135,8 @@ impl MirrorSession<'_, '_> {
         next_key: Option<&Bytes>,
         is_restore: bool,
     ) -> Result<(), MirrorError> {
-        // Each repetition follows a write of another client, whose key is then left out of the transaction, or the
-        // listing of further leases.
+        // Each repetition follows a write of another client, whose key is then left out of the transaction, the
+        // listing of further leases, or an urgent renewal.
         loop {
             let found = self.target.read(changes).await?;
             self.read_deletions(changes, &found).await?;
@@ -180,14 +180,15 @@ impl MirrorSession<'_, '_> {
                     break false;
                 }
                 changes = rest;
-                if changes.is_empty() {
-                    break true;
+                if changes.is_empty() || self.state.leases.is_urgent() {
+                    break changes.is_empty();
                 }
             };
             self.state.leases.complete = was_complete;
             if is_done {
                 return Ok(());
             }
+            self.renew_if_overdue().await?;
         }
     }
 

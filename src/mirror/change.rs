@@ -12,7 +12,11 @@ const BYTES_MAX: usize = 1 << 20;
 /// Number of keys in a transaction with the default of `--max-txn-ops`.
 const DEFAULT_KEYS_PER_TXN: usize = 127;
 
-/// No lease is renewed while a batch is written, so that must not take long.
+/// Number of keys that a batch collects once changes have replaced each other. The mirror cannot catch up with many more
+/// keys that change all the time.
+const REPLACING_KEYS_MAX: usize = 1_000;
+
+/// The later transactions of a batch rest on older reads, and are more likely to be repeated.
 const TXNS_PER_BATCH_MAX: usize = 4;
 
 /// A put or delete of one key, to be applied to the destination.
@@ -74,6 +78,8 @@ pub(super) struct KeyChangeBatch {
     keys: BTreeMap<Bytes, usize>,
     bytes: usize,
     changes_max: usize,
+    /// Whether a change has replaced one that was added earlier.
+    pub(super) has_replaced: bool,
 }
 
 impl KeyChangeBatch {
@@ -84,6 +90,7 @@ impl KeyChangeBatch {
             keys: BTreeMap::new(),
             bytes: 0,
             changes_max: keys_per_txn,
+            has_replaced: false,
         }
     }
 
@@ -120,12 +127,15 @@ impl KeyChangeBatch {
             }
         }
         // In a small batch, few changes would meet.
-        count == 1 || (count <= self.changes_max.max(DEFAULT_KEYS_PER_TXN) && bytes <= BYTES_MAX)
+        let keys_max = match self.has_replaced {
+            true => REPLACING_KEYS_MAX,
+            false => DEFAULT_KEYS_PER_TXN,
+        };
+        count == 1 || (count <= self.changes_max.max(keys_max) && bytes <= BYTES_MAX)
     }
 
-    /// Adds `changes`. Returns whether one of them has replaced a change from an earlier call.
-    pub(super) fn add(&mut self, changes: Vec<KeyChange>) -> bool {
-        let (earlier, mut has_replaced) = (self.changes.len(), false);
+    pub(super) fn add(&mut self, changes: Vec<KeyChange>) {
+        let earlier = self.changes.len();
         for change in changes {
             self.bytes += change.bytes();
             let at = *self
@@ -134,12 +144,11 @@ impl KeyChangeBatch {
                 .or_insert(self.changes.len());
             if at < earlier {
                 self.bytes -= std::mem::replace(&mut self.changes[at], change).bytes();
-                has_replaced = true;
+                self.has_replaced = true;
             } else {
                 self.changes.push(change);
             }
         }
-        has_replaced
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -149,7 +158,7 @@ impl KeyChangeBatch {
     /// Removes and returns all changes of the batch.
     pub(super) fn take(&mut self) -> Vec<KeyChange> {
         self.keys.clear();
-        self.bytes = 0;
+        (self.bytes, self.has_replaced) = (0, false);
         std::mem::take(&mut self.changes)
     }
 }

@@ -118,6 +118,9 @@ impl<'a> MirrorSession<'a, '_> {
         let mut follower = self.start_follower().await?;
         let mut next_poll = Instant::now();
         loop {
+            if self.state.leases.is_urgent() {
+                self.state.leases.renew([self.from, self.to]).await?;
+            }
             if Instant::now() >= next_poll {
                 self.flush(&mut follower).await?;
                 self.rule_out_changes(&mut follower).await?;
@@ -137,10 +140,11 @@ impl<'a> MirrorSession<'a, '_> {
                     self.flush(&mut follower).await?;
                     follower.is_idle = true;
                     self.report_if_caught_up(&mut follower);
+                    let urgent = self.state.leases.urgent.unwrap_or(next_poll);
                     tokio::select! {
                         biased;
                         response = follower.watch.next() => response?,
-                        () = sleep_until(next_poll) => continue,
+                        () = sleep_until(next_poll.min(urgent)) => continue,
                     }
                 }
             };
@@ -185,7 +189,8 @@ impl<'a> MirrorSession<'a, '_> {
         let written = changes.iter().filter_map(KeyChange::written);
         follower.position.revision = revision;
         follower.position.fingerprint = revision_fingerprint(written);
-        follower.has_skipped |= follower.batch.add(changes);
+        follower.batch.add(changes);
+        follower.has_skipped |= follower.batch.has_replaced;
         Ok(())
     }
 

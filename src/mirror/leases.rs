@@ -33,6 +33,13 @@ const RENEWALS_PER_TTL: u32 = 3;
 /// Time after which a long step of the mirror pauses to renew the leases that are due.
 const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Remaining time of a lease below which its renewal comes before the next transaction. One that takes longer can let the
+/// lease expire. This is almost two thirds of etcd's shortest default TTL.
+const URGENT_MARGIN: Duration = Duration::from_millis(1_300);
+
+/// Shortest pause between a round of renewals and an urgent one.
+const URGENT_PAUSE_MIN: Duration = Duration::from_millis(100);
+
 /// Time after which a round of renewals looks up no further leases in the source, so that it does not delay the next.
 const OBSERVATION_TIME_MAX: Duration = Duration::from_millis(500);
 
@@ -55,6 +62,8 @@ pub(super) struct MirroredLeases {
     restorable: BTreeSet<Bytes>,
     /// Time at which a long step has to pause for the next round of renewals.
     next_round: Option<Instant>,
+    /// Time from which a lease is close to its expiry in the destination.
+    pub(super) urgent: Option<Instant>,
     /// Whether `keys` matches the source at the stored position. It does not before the first comparison of a process,
     /// and after a write or a grant with an unknown outcome.
     pub(super) complete: bool,
@@ -233,6 +242,7 @@ impl MirroredLeases {
         for (id, ttl) in to.renew(ids.clone()).await? {
             if let Some(lease) = self.by_id.get_mut(&id).filter(|_| ttl > 0) {
                 lease.record_renewal(now, ttl);
+                self.urgent = self.urgent.into_iter().chain(lease.urgent()).min();
             }
         }
         granted.extend(self.grant_unless_valid([from, to], ids).await?);
@@ -272,6 +282,7 @@ impl MirroredLeases {
                 // No client can have moved with this lease yet, so its owner has renewed it recently. The margin allows
                 // for a follower that overestimates the remaining TTL.
                 lease.valid_until = seen.map(|seen| seen.sent + seen.remaining / 2);
+                self.urgent = self.urgent.into_iter().chain(lease.urgent()).min();
                 granted.push((id, revision));
             }
         }
@@ -325,7 +336,7 @@ impl MirroredLeases {
         due.sort_by_key(|(_, lease)| (lease.missing.is_empty(), lease.observed));
         let due = Vec::from_iter(due.into_iter().map(|(id, _)| *id));
         if due.is_empty() {
-            self.next_round = Some(now + RENEWAL_CHECK_INTERVAL);
+            self.schedule_round();
             return Ok(());
         }
         for id in &due {
@@ -373,12 +384,23 @@ impl MirroredLeases {
                 false => next_poll(seen),
             });
         }
-        self.next_round = Some(Instant::now() + RENEWAL_CHECK_INTERVAL);
+        self.schedule_round();
         Ok(())
     }
 
+    fn schedule_round(&mut self) {
+        let now = Instant::now();
+        self.next_round = Some(now + RENEWAL_CHECK_INTERVAL);
+        let urgent = self.by_id.values().filter_map(MirroredLease::urgent).min();
+        self.urgent = urgent.map(|time| time.max(now + URGENT_PAUSE_MIN));
+    }
+
+    pub(super) fn is_urgent(&self) -> bool {
+        self.urgent.is_some_and(|time| time <= Instant::now())
+    }
+
     pub(super) fn is_round_due(&self) -> bool {
-        is_due(self.next_round)
+        is_due(self.next_round) || self.is_urgent()
     }
 
     /// Returns the missing keys that should be copied again.
@@ -425,6 +447,13 @@ impl MirroredLeases {
 }
 
 impl MirroredLease {
+    fn urgent(&self) -> Option<Instant> {
+        match self.in_destination {
+            DestinationLease::ValidUntil(time) => time.checked_sub(URGENT_MARGIN).max(self.due),
+            _ => None,
+        }
+    }
+
     fn is_valid_in_source(&self) -> bool {
         self.valid_until.is_some_and(|time| Instant::now() < time)
     }
