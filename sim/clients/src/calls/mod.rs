@@ -27,6 +27,7 @@ mod watch;
 use election_revisions::ElectionLeaderKeyCreateRevisions;
 pub use metrics::fetch_metrics;
 pub use outcome::code_name;
+pub use password::is_logged_as;
 
 use crate::environment::ClientEnvironment;
 use crate::plan::ExternalJwt;

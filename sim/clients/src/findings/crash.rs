@@ -20,7 +20,9 @@ pub(super) fn place(lines: &[String]) -> Option<String> {
     if fatal.any(|line| line.contains("out of memory") || line.contains("cannot allocate")) {
         return Some("out-of-memory".to_owned());
     }
-    let functions = lines.iter().filter_map(|line| {
+    // etcd's scheduler recovers from the panic of a job and panics again. The first panic is deepest in the stack.
+    let first_panic = lines.iter().rposition(|line| line.starts_with("panic("));
+    let functions = lines[first_panic.unwrap_or(0)..].iter().filter_map(|line| {
         let (function, _arguments) = line.strip_prefix("go.etcd.io/")?.rsplit_once('(')?;
         Some(function)
     });
@@ -53,6 +55,10 @@ mod tests {
             (
                 "panic: bad\ngo.etcd.io/etcd/server/v3/storage/mvcc.restore.func1(...)",
                 Some("mvcc.restore.func1"),
+            ),
+            (
+                "panic: bad [recovered]\ngo.etcd.io/schedule.job.func1()\npanic({0x1})\ngo.etcd.io/mvcc.put()",
+                Some("mvcc.put"),
             ),
             ("SIGQUIT: quit\ngo.etcd.io/bbolt.Open()", Some("hang")),
             ("fatal error: runtime: out of memory", Some("out-of-memory")),

@@ -3,11 +3,11 @@
 use super::peer_url;
 use crate::etcd::wal::RaftEntry;
 use crate::run::credentials::password::password;
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::calls::decode::{self, text};
+use gatehouse_clients::calls::is_logged_as;
 use gatehouse_clients::plan::MEMBERS_MAX;
-use gatehouse_judge::record::{CommittedEntry, Op, PasswordForm};
+use gatehouse_judge::record::{CommittedEntry, Op};
 use gatehouse_judge::text::Text;
 use prost::{DecodeError, Message, Oneof};
 use serde::Deserialize;
@@ -228,20 +228,15 @@ impl EntryTranslator {
         }
     }
 
-    /// Returns the id of the plain password of `user` that has this hash. Returns an empty id if there is none, or if all
-    /// calls have used one id, so that the hash is not needed to tell them apart.
-    fn password_id(&self, user: &str, encoded_hash: &str) -> Text {
-        let hash = BASE64_STANDARD.decode(encoded_hash).unwrap_or_default();
-        let hash = String::from_utf8_lossy(&hash);
+    /// Returns the id of the password of `user` that has this hash. Returns an empty id if there is not exactly one, or if
+    /// all calls have used one id, so that the hash is not needed to tell them apart.
+    fn password_id(&self, user: &str, hash: &str) -> Text {
         let ids = self.passwords.get(user).filter(|ids| ids.len() > 1);
-        let has_hash = |id: &&Text| {
-            // `@hash:ID` has the hash of `ID`, so the two cannot be told apart.
-            let is_unique = ids.is_some_and(|ids| !ids.contains(&*format!("@hash:{id}")));
-            matches!(PasswordForm::of(id), PasswordForm::Plain(_))
-                && is_unique
-                && bcrypt::verify(password(id), &hash).unwrap_or(false)
-        };
-        let id = ids.into_iter().flatten().find(has_hash);
+        let mut matching = ids
+            .into_iter()
+            .flatten()
+            .filter(|id| is_logged_as(id, hash, &password));
+        let id = matching.next().filter(|_| matching.next().is_none());
         id.cloned().unwrap_or_default()
     }
 }
