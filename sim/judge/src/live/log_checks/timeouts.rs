@@ -27,7 +27,8 @@ pub(super) fn check(
         let waited_us = call.ended_us - call.sent_us;
         let is_deadline = code == "DeadlineExceeded" || code == "Cancelled";
         // The errors of locks and elections, and of malformed requests, are answers.
-        let is_answer = code == "Unknown" && is_inconclusive(call.op, code, message);
+        let is_answer = code == "Unknown"
+            && (is_inconclusive(call.op, code, message) || follows_failed_renewal(indexed, call));
         if !is_answer
             && (!is_deadline || waited_us >= stability.response_us)
             && stability.had_to_serve(since_us, call)
@@ -40,6 +41,16 @@ pub(super) fn check(
             findings.add_call(causes::UNANSWERED.of_call(call), call, &objection, &[]);
         }
     }
+}
+
+/// An error ends a stream, and so answers all renewals that wait on it. It is checked with the first of them.
+fn follows_failed_renewal(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> bool {
+    let stream = |call: &Call<'_>| {
+        let is_failed = matches!(call.op, Op::LeaseKeepAlive { .. }) && call.reply().is_none();
+        is_failed.then_some((call.member, call.token, call.ended_us))
+    };
+    let before = indexed.calls.range(..call.number).next_back();
+    stream(call).is_some() && before.is_some_and(|(_, before)| stream(before) == stream(call))
 }
 
 fn may_stay_unanswered(
