@@ -158,6 +158,9 @@ impl EtcdProcess {
         socket.set_write_timeout(Some(STEP_LIMIT))?;
         let mut command = etcd.command();
         command.arg0("etcd").current_dir(directory);
+        // Go takes this as the name of the directory. The length of the real name would shift later allocations, and
+        // addresses decide the order of some maps.
+        command.env("PWD", "/proc/self/cwd");
         command.env("GATEHOUSE_SEED", format!("{seed:016x}"));
         command.env("GATEHOUSE_MEMORY", (MEMORY_MIB_MAX << 20).to_string());
         command.stdin(OwnedFd::from(other_end));
