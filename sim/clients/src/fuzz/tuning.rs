@@ -7,6 +7,8 @@ use gatehouse::tuning::{ALL, Tunable};
 /// Probabilities that a plan changes one particular value. With few changes, one tiny value is seldom hidden by another.
 const SHARES: [f64; 3] = [0.05, 0.2, 0.6];
 
+const SLOW_LINK_MS: u64 = 20;
+
 /// Sets a random selection of tuning values in `plan`.
 pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
     // The time limits of a healthy cluster (P22, P23) are calculated for the default values.
@@ -28,6 +30,10 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
         if rng.chance(share) && value != default {
             plan.tuning.insert(name.to_owned(), value);
         }
+    }
+    // With a few small appends in flight on slow links, a cluster cannot commit the renewals that P36 needs.
+    if plan.mirror.is_some() && plan.network.latency_ms.low >= SLOW_LINK_MS {
+        plan.tuning.remove("inflight_appends");
     }
 }
 
