@@ -180,7 +180,9 @@ impl MirrorSession<'_, '_> {
                     break false;
                 }
                 changes = rest;
-                if changes.is_empty() || self.state.leases.is_urgent() {
+                // A pause repeats the preparation, which takes longer than a last, partial transaction.
+                let may_pause = changes.len() >= self.target.keys_per_txn;
+                if changes.is_empty() || (may_pause && self.state.leases.is_urgent()) {
                     break changes.is_empty();
                 }
             };

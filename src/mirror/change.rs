@@ -16,6 +16,9 @@ const DEFAULT_KEYS_PER_TXN: usize = 127;
 /// keys that change all the time.
 const REPLACING_KEYS_MAX: usize = 1_000;
 
+/// The mirror holds the destination's values of a batch's keys, whatever their size.
+const DIVISIBLE_KEYS_MAX: usize = 2 * DEFAULT_KEYS_PER_TXN;
+
 /// The later transactions of a batch rest on older reads, and are more likely to be repeated.
 const TXNS_PER_BATCH_MAX: usize = 4;
 
@@ -94,10 +97,10 @@ impl KeyChangeBatch {
         }
     }
 
-    /// Creates an empty batch whose changes need not arrive together. Small transactions then share their preparation,
+    /// Creates an empty batch whose changes need not arrive together. Its transactions then share their preparation,
     /// which takes several round trips.
     pub(super) fn divisible(keys_per_txn: usize) -> KeyChangeBatch {
-        let txns = (DEFAULT_KEYS_PER_TXN / keys_per_txn).clamp(1, TXNS_PER_BATCH_MAX);
+        let txns = (DIVISIBLE_KEYS_MAX / keys_per_txn).clamp(1, TXNS_PER_BATCH_MAX);
         KeyChangeBatch::new(txns * keys_per_txn)
     }
 
