@@ -4,7 +4,7 @@ use super::causes::{self, DetailedCause, ViolationCause, covers};
 use super::report::{Finding, Report, ViolationImpact};
 use super::rules::ToleratedServerBehaviour;
 use crate::calls::Call;
-use crate::record::{Failure, History, RuleSet};
+use crate::record::{Failure, History, HistoryEventKind, RuleSet};
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -129,15 +129,31 @@ impl FindingCollector {
             self.add(causes::UNMET_EXPECTATION, unmet.into());
         }
         // An inconsistent store also causes wrong watch events, lease keys and lock holders. Only the root cause is
-        // reported.
+        // reported, and what went wrong before it showed.
         let mut root_causes = [causes::MEMBERS_DISAGREE, causes::NO_ORDER].into_iter();
         let is_found = |root: &ViolationCause| {
             let mut signatures = self.by_signature.keys();
             signatures.any(|signature| covers(root.signature, signature))
         };
         if let Some(root) = root_causes.find(is_found) {
+            let roots = self
+                .by_signature
+                .values()
+                .filter(|it| covers(root.signature, &it.signature));
+            let first = roots
+                .map(|it| it.verdict.calls.iter().max())
+                .min()
+                .flatten();
+            // Without the committed log, the calls of a finding do not tell when the store went wrong.
+            let first = first.filter(|_| history.header.etcd.is_some());
+            let earlier = first
+                .map(|call| returned_before(history, *call))
+                .unwrap_or_default();
             self.by_signature.retain(|signature, finding| {
-                covers(root.signature, signature) || finding.impact != ViolationImpact::StaleRead
+                let calls = &finding.verdict.calls;
+                covers(root.signature, signature)
+                    || finding.impact != ViolationImpact::StaleRead
+                    || !calls.is_empty() && calls.iter().all(|call| earlier.contains(call))
             });
         }
         let mut findings: Vec<Finding> = self.by_signature.into_values().collect();
@@ -153,6 +169,19 @@ impl FindingCollector {
             undecided: self.undecided,
         }
     }
+}
+
+/// Returns the calls that had returned when the call `number` was sent.
+fn returned_before(history: &History, number: u64) -> BTreeSet<u64> {
+    let mut returned = BTreeSet::new();
+    for event in &history.events {
+        match event.what {
+            HistoryEventKind::Invoke { call, .. } if call == number => break,
+            HistoryEventKind::Return { call, .. } => returned.insert(call),
+            _ => continue,
+        };
+    }
+    returned
 }
 
 /// Returns the failure recorded at the end of `history`, but only if it says that the members ended the run with

@@ -56,7 +56,11 @@ impl<'h> IndexedHistory<'h> {
             let is_checked = match CallAuthorisationCategory::of(other.op) {
                 CallAuthorisationCategory::KeyValue => !requirements::of(other.op, &[]).is_empty(),
                 CallAuthorisationCategory::Watch | CallAuthorisationCategory::Auth => true,
-                _ => false,
+                // Whether the other calls look at the token depends on the release.
+                _ => self.log.as_ref().is_some_and(|log| {
+                    log.index_of(other)
+                        .is_some_and(|index| !log.entry(index).committed.user.is_empty())
+                }),
             };
             (other.token, other.member) == (call.token, call.member)
                 && other.ended < call.sent

@@ -49,7 +49,12 @@ fn is_possible(indexed: &IndexedHistory<'_>, log: &ReplayedLog<'_>, call: &Call<
         None => true,
         Some(error) if is_denial(error) || is_about_members => true,
         Some(Refusal::UserNotFound) => {
-            Category::of(call.op) == Category::Auth || indexed.may_have_invalid_token(call)
+            let may_lack_user = indexed.token(call).is_some_and(|token| {
+                let mut states = log.states_during(local).iter();
+                states.any(|state| state.model.accounts().user(token.user).is_none())
+            });
+            Category::of(call.op) == Category::Auth
+                || may_lack_user && indexed.may_have_invalid_token(call)
         }
         Some(error) if error.is_about_leadership() => {
             !log.stability.had_to_serve(call.sent_us, call)

@@ -159,7 +159,11 @@ impl<'l, 'h> Watch<'l, 'h> {
                 if Refusal::from_message(ended) == Some(Refusal::Compacted)
                     && next < self.keys.compacted()
                 {
-                    return None;
+                    let objection =
+                        "was cancelled as compacted, although it had no event to catch up on";
+                    return self
+                        .was_idle_before_compaction()
+                        .then(|| (causes::WATCH_END.into(), objection.to_owned(), None));
                 }
                 let ended = ended.escape_debug();
                 format!(
@@ -173,6 +177,23 @@ impl<'l, 'h> Watch<'l, 'h> {
             }
         };
         Some((causes::WATCH_END.into(), objection, None))
+    }
+
+    /// Whether the watch had time to catch up before its start was compacted, and nothing can have made it fall behind.
+    fn was_idle_before_compaction(&self) -> bool {
+        let (log, call) = (self.log, self.call);
+        let compaction = log
+            .entries()
+            .find(|(index, _)| log.states[*index].model.keys().compacted() > self.first_revision);
+        let times = log.stability.delivered_by(call.sent_us).zip(compaction);
+        self.expected.is_empty()
+            && log.stability.had_to_serve(call.sent_us, call)
+            && log
+                .members
+                .snapshots(call.member, call.interval())
+                .next()
+                .is_none()
+            && times.is_some_and(|(due_us, (_, entry))| due_us <= entry.at_us)
     }
 
     fn check_stream(&self) -> Option<WrongWatch> {

@@ -202,7 +202,14 @@ fn simple_token_lives_for_one_lifetime_after_its_last_use() {
     used.clone().refused(&read, INVALID_TOKEN).finds("");
     let accepted = "token/invalid-accepted/kv/simple/expired";
     used.clone().ok(&read).finds(accepted);
-    used.refused(&read, DENIED).finds("call/wrong-error/kv");
+    for error in [DENIED, ("FailedPrecondition", "user name not found")] {
+        used.clone()
+            .refused(&read, error)
+            .finds("call/wrong-error/kv");
+    }
+    let mut used = Cluster::new();
+    used.wait(8).ok(&json!({"do": "compact", "revision": 2}));
+    used.wait(8).refused(&read, INVALID_TOKEN).finds(rejected);
 }
 
 #[test]
@@ -439,7 +446,7 @@ fn missing_lease_in_a_read_does_not_hide_a_later_wrong_response() {
         .call(&read, &reply("lease 0"))
         .finds("kv/missing-lease");
     cluster.call(&read, &reply("lease 2"));
-    cluster.finds("order/none/wrong-response/kv");
+    cluster.finds("kv/missing-lease order/none/wrong-response/kv");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests of the checks of watches against the log.
 
-use super::{Cluster, put};
+use super::{Cluster, get, put, value};
 use crate::record::HistoryEventKind;
 use serde_json::{Value, json};
 
@@ -47,6 +47,36 @@ fn watch_delivers_exactly_the_events_from_its_start() {
             _ => cluster.finds(&format!("watch/wrong-{wrong}")),
         }
     }
+}
+
+#[test]
+fn compaction_does_not_end_an_idle_watch_that_has_caught_up() {
+    for (seconds, finding) in [(0, ""), (2, "watch/wrong-end")] {
+        let mut cluster = Cluster::new();
+        let call =
+            cluster.send(&json!({"do": "watch", "key": "b", "start_revision": 1, "for_ms": 3_000}));
+        cluster
+            .wait(seconds)
+            .ok(&json!({"do": "compact", "revision": 2}));
+        let ended = "etcdserver: mvcc: required revision has been compacted";
+        cluster
+            .answer(call, &json!({"watched": {"ended": ended}}))
+            .finds(finding);
+    }
+}
+
+#[test]
+fn wrong_read_hides_only_the_watches_that_end_after_it() {
+    let watch = json!({"do": "watch", "key": "a", "for_ms": 1});
+    let (lost, wrong) = (json!({"watched": {}}), "order/none/wrong-response/kv");
+    let mut cluster = Cluster::new();
+    cluster
+        .call(&get("a"), &value("9", 2))
+        .call(&watch, &lost)
+        .finds(wrong);
+    let mut cluster = Cluster::new();
+    cluster.call(&watch, &lost).call(&get("a"), &value("9", 2));
+    cluster.finds(&format!("{wrong} watch/wrong-end"));
 }
 
 #[test]
