@@ -37,6 +37,12 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// mismatch.
     fn unmet(&self, call: u64, sentence: String);
 
+    /// Receives each unmet expectation without its call and its outcome, so that runs can be compared.
+    fn note_unmet(&self, _expectation: String) {}
+
+    /// Receives each step that made no call, with the reason.
+    fn note_skipped(&self, _step: String) {}
+
     /// Returns a channel to `member`. If the cluster uses TLS, `certificate` is the CN of the client certificate to
     /// present.
     fn connect(&self, member: u64, certificate: Option<&str>) -> Channel;

@@ -7,7 +7,8 @@ use crate::cli::quoting::quoted;
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_sim::etcd::{Etcd, EtcdBuildError, EtcdSettings};
 use gatehouse_sim::fuzz::{
-    adapt_scenario_to_etcd, gatehouse_only_parts, range_stream_step, unsupported_on_etcd,
+    adapt_scenario_to_etcd, gatehouse_only_parts, range_stream_step, step_that_needs,
+    unsupported_on_etcd,
 };
 use gatehouse_sim::plan::{Plan, scenarios};
 use gatehouse_sim::run::{RunOptions, run};
@@ -74,7 +75,11 @@ pub(crate) fn adapted<'e>(
 ) -> Result<Plan, String> {
     let (name, mut plan) = (&plan.name, plan.clone());
     let unsupported = |reason: String| Err(format!("{name} cannot run on etcd: {reason}"));
-    let features = unsupported_on_etcd(&plan);
+    let located = |feature| match step_that_needs(&plan, feature) {
+        Some(step) => format!("{feature} for {step}"),
+        None => feature.to_owned(),
+    };
+    let features = Vec::from_iter(unsupported_on_etcd(&plan).into_iter().map(located));
     if !features.is_empty() {
         return unsupported(format!("it needs {}", features.join("; ")));
     }

@@ -40,6 +40,9 @@ const ERROR_LINES_MAX: usize = 20;
 pub(super) struct EtcdBinary {
     /// The open executable. Another command may rebuild a checkout, which replaces the file at its path.
     pub(super) file: File,
+    pub(super) hash: u64,
+    /// The directory of this build in the cache.
+    pub(super) directory: PathBuf,
     /// The release, or the commit of the checkout.
     pub(super) version: String,
     /// The release of Go, such as `go1.26.8`.
@@ -106,11 +109,14 @@ pub(super) fn build(
         File::create(&finished).map_err(EtcdBuildError::at(&finished))?;
     }
     let binary = fs::read(&program).map_err(EtcdBuildError::at(&program))?;
+    let hash = xxh3_64(&binary);
     if version.ends_with(MODIFIED) {
-        version = format!("{version}-{:08x}", xxh3_64(&binary) >> 32);
+        version = format!("{version}-{:08x}", hash >> 32);
     }
     Ok(EtcdBinary {
         file: File::open(&program).map_err(EtcdBuildError::at(&program))?,
+        hash,
+        directory,
         version,
         go,
         is_checkout: checkout.is_some(),

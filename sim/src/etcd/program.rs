@@ -111,6 +111,16 @@ impl Etcd {
         self.binary.is_checkout
     }
 
+    /// Returns a hash of the executable.
+    pub fn binary_hash(&self) -> u64 {
+        self.binary.hash
+    }
+
+    /// Returns the directory of this build in the cache.
+    pub fn build_directory(&self) -> &Path {
+        &self.binary.directory
+    }
+
     /// Whether this etcd has the call RangeStream.
     pub fn has_range_stream(&self) -> bool {
         self.binary.has_range_stream

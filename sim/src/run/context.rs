@@ -127,6 +127,14 @@ impl ClientEnvironment for RunContext {
         self.recorder.unmet_expectation(call, sentence);
     }
 
+    fn note_unmet(&self, expectation: String) {
+        self.recorder.note_unmet(expectation);
+    }
+
+    fn note_skipped(&self, step: String) {
+        self.recorder.note_omitted(step);
+    }
+
     fn connect(&self, member: u64, certificate: Option<&str>) -> Channel {
         let uses_tls = self.plan.cluster.tls;
         connect(

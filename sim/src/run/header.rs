@@ -38,7 +38,10 @@ pub(super) fn header(
     header.etcd = etcd.map(Etcd::description);
     header.rules = etcd.map(|_| RuleSet::Etcd);
     header.timing = etcd.map(|etcd| etcd_verdict::timing(plan, etcd));
-    header.omitted = etcd.map_or_else(Vec::new, |_| etcd_verdict::omitted_parts(plan));
+    if etcd.is_some() {
+        header.omitted = etcd_verdict::omitted_parts(plan);
+        header.omitted.extend(notes.omitted.iter().cloned());
+    }
     (header.omitted).extend(faults::never_happened(plan, notes));
     header
 }

@@ -9,7 +9,7 @@ from typing import Any
 
 HERE = pathlib.Path(__file__).resolve().parent
 SIM = pathlib.Path(os.environ.get("SIM", HERE.parents[2] / "target/debug/gatehouse-sim")).resolve()
-NEWEST = "3.7.4"
+NEWEST = "3.7.5"
 # The exit codes of a verdict: ok, violation, stuck, undecided, and undecided on a checkout.
 EXIT_CODES = 0, 1, 3, 5, 125
 Json = dict[str, Any]
@@ -23,10 +23,10 @@ def sim(directory: pathlib.Path, *arguments: Any) -> tuple[int, list[Json]]:
     return done.returncode, [json.loads(line) for line in done.stdout.splitlines()]
 
 
-def download_etcd(root: pathlib.Path) -> None:
-    """Fills the empty directory `root` with the modules of the newest etcd, in the layout of its repository."""
+def download_etcd(root: pathlib.Path, release: str = NEWEST) -> None:
+    """Fills the empty directory `root` with the modules of a release, in the layout of its repository."""
     for module in "api", "client/pkg", "client/v3", "pkg", "server":
-        name = f"go.etcd.io/etcd/{module.removesuffix('/v3')}/v3@v{NEWEST}"
+        name = f"go.etcd.io/etcd/{module.removesuffix('/v3')}/v3@v{release}"
         download = subprocess.run(["go", "mod", "download", "-json", name], cwd=root, capture_output=True, check=True)
         shutil.copytree(json.loads(download.stdout)["Dir"], root / module, copy_function=shutil.copyfile)
     subprocess.run(["chmod", "-R", "u+w", root], check=True)

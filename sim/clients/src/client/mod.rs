@@ -86,15 +86,15 @@ pub async fn run(
         revisions: SeenRevisions::default(),
         environment,
     };
-    for step in &planned.steps {
+    for (position, step) in (1..).zip(&planned.steps) {
         for _ in 0..step.times() {
-            client.step(step).await;
+            client.step(position, step).await;
         }
     }
 }
 
 impl ClientRunner {
-    async fn step(&mut self, step: &PlanStep) {
+    async fn step(&mut self, position: usize, step: &PlanStep) {
         let environment = Arc::clone(&self.environment);
         let (labels, when) = (environment.labels(), &step.when);
         if let Some(label) = &when.wait_for_start {
@@ -106,7 +106,7 @@ impl ClientRunner {
         let borrowed = match &when.use_token_of {
             Some(label) => match labels.wait_returned(label).await {
                 Some(token) => Some(token),
-                None => return labels.returned(when.label.as_ref(), None),
+                None => return self.skip(step, "its login returned no token"),
             },
             None => None,
         };
@@ -123,25 +123,33 @@ impl ClientRunner {
         | Op::MoveLeader { to: member } = &step.op
             && environment.id_of(*member).is_none()
         {
-            // The member has not been added, so it has no ID to put in the request. Skip the step.
-            return labels.returned(when.label.as_ref(), None);
+            return self.skip(step, "that member has not been added, and has no ID");
         }
         labels.sent(when.label.as_ref());
         let completed = self.perform(step, borrowed).await;
         if let Some(expected) = when.expect
             && !expected.met_by(&completed.outcome)
         {
+            let (client, op) = (self.caller.name(), words::describe_op(&step.op));
+            let expects = format!("expects the outcome \"{}\" for {op}", expected.name());
             let message = format!(
-                "client \"{}\", call {}: the scenario expects the outcome \"{}\" for {}, but the call was {}",
-                self.caller.name(),
+                "client \"{client}\", call {}: the scenario {expects}, but the call was {}",
                 completed.number,
-                expected.name(),
-                words::describe_op(&step.op),
                 words::outcome(&completed.outcome)
             );
+            environment.note_unmet(format!("step {position} of client \"{client}\" {expects}"));
             environment.unmet(completed.number, message);
         }
         labels.returned(when.label.as_ref(), completed.token);
+    }
+
+    fn skip(&self, step: &PlanStep, reason: &str) {
+        let (client, op) = (self.caller.name(), words::describe_op(&step.op));
+        self.environment
+            .note_skipped(format!("{op} of client \"{client}\", because {reason}"));
+        self.environment
+            .labels()
+            .returned(step.when.label.as_ref(), None);
     }
 
     /// Makes the call that `step` describes, and retries the call if the client has `retry` set. `borrowed` is a token

@@ -31,12 +31,18 @@ pub(super) fn place(lines: &[String]) -> Option<String> {
         // The package of `raft/v3.(*raftLog).commitTo` is `raft`.
         let name = function.replace("/v3.", ".");
         let name = name.rsplit('/').next()?;
+        let name = Vec::from_iter(name.split('.').take_while(|part| !is_closure(part))).join(".");
         return Some(name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', ""));
     }
     let message = lines.last()?.strip_prefix("fatal ")?.split(' ');
     let words = message.take_while(|word| word.chars().all(|c| c.is_ascii_alphabetic()));
     let name = Vec::from_iter(words.take(MESSAGE_WORDS_MAX)).join("-");
     (!name.is_empty()).then_some(name)
+}
+
+/// Go numbers the closures of a function, so a patch can change their names.
+fn is_closure(name: &str) -> bool {
+    ["func", "gowrap", "deferwrap"].contains(&name.trim_end_matches(|c: char| c.is_ascii_digit()))
 }
 
 #[cfg(test)]
@@ -54,7 +60,7 @@ mod tests {
             ),
             (
                 "panic: bad\ngo.etcd.io/etcd/server/v3/storage/mvcc.restore.func1(...)",
-                Some("mvcc.restore.func1"),
+                Some("mvcc.restore"),
             ),
             (
                 "panic: bad [recovered]\ngo.etcd.io/schedule.job.func1()\npanic({0x1})\ngo.etcd.io/mvcc.put()",

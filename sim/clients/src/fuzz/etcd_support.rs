@@ -152,6 +152,13 @@ fn unsupported_step(step: &PlanStep) -> Option<&'static str> {
     }
 }
 
+/// Names the first step of `plan` that needs `feature`, which is one of [`unsupported_on_etcd`].
+pub fn step_that_needs(plan: &Plan, feature: &str) -> Option<String> {
+    let mut steps = plan.located_steps();
+    let (location, _) = steps.find(|(_, step)| unsupported_step(step) == Some(feature))?;
+    Some(location.to_string())
+}
+
 /// Returns the features of `plan` that etcd or its simulation lacks. Without them, the plan would test something else.
 pub fn unsupported_on_etcd(plan: &Plan) -> Vec<&'static str> {
     let (cluster, jwt) = (&plan.cluster, plan.cluster.signed_tokens.as_ref());

@@ -42,7 +42,7 @@ mod tests;
 pub use etcd::{ETCD_PROFILES, etcd_plan, etcd_plan_with_range_stream};
 pub use etcd_support::{
     RemovedPlanParts, adapt_scenario_to_etcd, adapt_to_etcd, etcd_only_parts, gatehouse_only_parts,
-    range_stream_step, remove_range_stream, unsupported_on_etcd,
+    range_stream_step, remove_range_stream, step_that_needs, unsupported_on_etcd,
 };
 pub use live::{
     LIVE_LEASE_IDS, SharedOrDisposableCluster, adapt_to_cluster, for_real_members,

@@ -2,6 +2,7 @@
 
 use super::RandomRange;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Separates a function from its caller in the name of a site.
 const CALLED_BY: &str = " < ";
@@ -96,12 +97,39 @@ impl Stall {
 
     /// Removes the lines from the site, so that it also matches in other releases.
     pub(crate) fn remove_lines(&mut self) {
-        let functions = self
-            .site
-            .split(CALLED_BY)
-            .filter_map(|it| it.split(':').next());
-        self.site = functions.collect::<Vec<_>>().join(CALLED_BY);
+        self.site = without_lines(&self.site);
     }
+
+    /// Changes the lines in the site from those of one build of etcd to those of another. `own` and `other` are the
+    /// sites that the builds pass in the same plan.
+    ///
+    /// A patch moves lines, but rarely changes the order of a function's sites. If their number differs and the lines
+    /// match none, all of them stall.
+    pub fn translate_lines(&mut self, own: &[String], other: &[String]) {
+        let functions = without_lines(&self.site);
+        let [own_sites, other_sites] = [own, other].map(|sites| {
+            let sites = sites.iter().filter(|site| without_lines(site) == functions);
+            BTreeMap::from_iter(sites.map(|site| (lines(site), site)))
+        });
+        let mut pairs = own_sites.values().zip(other_sites.values());
+        let member = self.member.unwrap_or_default();
+        match pairs.find(|(own, _)| ***own == self.site) {
+            Some((_, site)) if own_sites.len() == other_sites.len() => self.site.clone_from(site),
+            _ if other.iter().any(|site| self.covers(member, site)) => {}
+            _ => self.site = functions,
+        }
+    }
+}
+
+fn without_lines(site: &str) -> String {
+    let frames = site.split(CALLED_BY.trim());
+    let functions = frames.filter_map(|frame| frame.trim().split(':').next());
+    functions.collect::<Vec<_>>().join(CALLED_BY)
+}
+
+fn lines(site: &str) -> Vec<u64> {
+    let line = |frame: &str| frame.split_once(':')?.1.parse().ok();
+    site.split(CALLED_BY).filter_map(line).collect()
 }
 
 /// A stall that happened in a run.
@@ -133,6 +161,26 @@ impl InjectedStall {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lines_are_translated_by_the_order_of_their_sites() {
+        let own = ["f:98 < g:5", "f:99 < g:5", "h:1", "i:1", "i:2"].map(String::from);
+        let other = ["f:100 < g:5", "f:99 < g:5", "h:2", "h:3", "i:2"].map(String::from);
+        for (site, expected) in [
+            ("f:98 < g:5", "f:99 < g:5"),
+            ("f:99 < g:5", "f:100 < g:5"),
+            ("h:1", "h"),
+            ("i:2", "i:2"),
+            ("g:5", "g:5"),
+            ("f:98<g", "f < g"),
+            ("", ""),
+        ] {
+            let mut stall = Stall::new(RandomRange::default());
+            stall.site = site.to_owned();
+            stall.translate_lines(&own, &other);
+            assert_eq!(stall.site, expected, "{site}");
+        }
+    }
 
     #[test]
     fn site_matches_whole_names_of_consecutive_frames() {

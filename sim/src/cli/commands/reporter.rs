@@ -139,7 +139,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
         let omitted = &run.history.header.omitted;
         // Each seed has its own generated plan, so the numbers of their faults mean nothing together.
         let parts = match self.expects_full_coverage && run.scenario.starts_with("fuzz-") {
-            true => &["a fault that never happened".to_owned()][..omitted.len().min(1)],
+            true => &["a step or a fault that never happened".to_owned()][..omitted.len().min(1)],
             false => omitted,
         };
         for part in parts {

@@ -100,6 +100,9 @@ pub(crate) fn execute(
         let (file, spec) = files
             .next()
             .expect("`run_all` yields one result per requested run, in order");
+        if may_be_edited && let Some(comparison) = &mut comparison {
+            comparison.require_whole_plan(&spec.plan, &run);
+        }
         let replay_args = format!("{} --seed {}", quoted(file), run.name());
         let stored = report
             .add_run(&run, &replay_args)

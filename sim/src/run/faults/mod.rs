@@ -103,7 +103,13 @@ pub(super) fn never_happened(plan: &Plan, notes: &RunDiagnostics) -> Vec<String>
     });
     // A section that selects sites at random may select none.
     let stalls = (0..plan.stalls.len()).filter(|section| {
-        plan.stalls[*section].share >= 1.0 && notes.stalls.iter().all(|it| it.section != *section)
+        let stall = &plan.stalls[*section];
+        // Sections can be equal once the lines are removed from their sites. Only the first of them stalls.
+        stall.share >= 1.0
+            && notes
+                .stalls
+                .iter()
+                .all(|it| plan.stalls[it.section] != *stall)
     });
     let stalls = stalls.map(|section| format!("stall {}, which never happened", section + 1));
     names.chain(stalls).collect()

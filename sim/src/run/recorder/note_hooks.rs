@@ -109,6 +109,18 @@ impl HistoryRecorder {
         self.record().collector.notes.injected_faults.insert(number);
     }
 
+    pub(crate) fn note_omitted(&self, part: String) {
+        self.record().collector.notes.omitted.insert(part);
+    }
+
+    pub(crate) fn note_unmet(&self, expectation: String) {
+        self.record()
+            .collector
+            .notes
+            .unmet_expectations
+            .insert(expectation);
+    }
+
     pub(crate) fn note_stall(&self, stall: InjectedStall) {
         self.record().collector.notes.stalls.push(stall);
     }

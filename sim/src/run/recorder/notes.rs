@@ -37,6 +37,10 @@ pub struct RunDiagnostics {
     pub(crate) subjects: Option<Box<Subjects>>,
     /// The faults of the plan that have happened, by their position in it.
     pub(crate) injected_faults: BTreeSet<usize>,
+    /// The steps that were skipped, and the faults that were cut off.
+    pub(crate) omitted: BTreeSet<String>,
+    /// The expectations of steps that were not met, in words that do not depend on the timing.
+    pub unmet_expectations: BTreeSet<String>,
     /// The stalls of etcd, in the order in which they began.
     pub stalls: Vec<InjectedStall>,
     /// Ids of the properties whose [situation](crate::run::PROPERTY_SITUATIONS) occurred. Empty for a run on etcd.

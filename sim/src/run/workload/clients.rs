@@ -152,7 +152,11 @@ async fn run_clients_and_faults(context: &Arc<RunContext>) {
     if context.cluster.etcd().is_some() {
         // The other half of the limit is left for the liveness check.
         let left = Duration::from_millis(context.plan.limit_ms / 2).saturating_sub(start.elapsed());
-        let _ = tokio::time::timeout(left, all_over.recv()).await;
+        if tokio::time::timeout(left, all_over.recv()).await.is_err() {
+            context
+                .recorder
+                .note_omitted("the faults after the last step and half of `limit_ms`".to_owned());
+        }
     }
     for fault in faults {
         fault.abort();

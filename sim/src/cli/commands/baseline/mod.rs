@@ -3,26 +3,35 @@
 //! Both builds run the same plans and seeds. A change of timing makes a seed another run, so a rare finding can be
 //! missing from the baseline by chance. Its plan is therefore tried there with further seeds before it counts as new.
 
+mod cache;
+
 use super::reporter::RunReporter;
 use super::shrink::{MinimisationOutcome, not_reproduced_message, shrink_and_save};
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
-use gatehouse_clients::findings::{PLAN, PlanFailure, STUCK};
+use cache::FindingCache;
+use gatehouse_clients::findings::{CRASH, PLAN, STUCK};
+use gatehouse_clients::plan::{RandomRange, Stall};
 use gatehouse_clients::plural::counted;
+use gatehouse_clients::reduce::simplification::with_named_stalls;
 use gatehouse_judge::live::covers;
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_sim::etcd::Etcd;
 use gatehouse_sim::fuzz::remove_range_stream;
 use gatehouse_sim::plan::{self, Plan};
-use gatehouse_sim::run::{FinishedRun, RunSpec, run, run_each};
+use gatehouse_sim::run::{FinishedRun, RunSpec, omitted_parts, run, run_each};
 use gatehouse_sim::shrink::{LONGEST, after};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+
+/// Number of seeds with which the plan of a finding is tried on the baseline before it is shrunk. Most findings are old,
+/// and show there at once.
+const SEEDS_BEFORE_SHRINKING: usize = 10;
 
 /// Least and most seeds with which the plan of a finding is tried on the baseline.
 const SEEDS_MIN: usize = 30;
@@ -31,6 +40,9 @@ const SEEDS_MAX: usize = 400;
 /// Number of failures of the tested build after which no further seeds are tried. If the baseline had the same rate, it
 /// would pass all those seeds with a probability of about 2^-10.
 const FAILURES_WANTED: usize = 10;
+
+/// With fewer failures of the tested build, the baseline may well have passed by chance.
+const FAILURES_MIN: usize = 5;
 
 /// Collects the findings of the tested build, and then compares them with the baseline's.
 pub(super) struct BaselineComparison<'a> {
@@ -51,8 +63,10 @@ pub(super) struct ComparisonOutcome {
     shared: Vec<String>,
     /// The findings that only the baseline had in these plans, each with its number of runs.
     disappeared: BTreeMap<String, u64>,
-    /// The findings that an interrupted comparison has not tried on the baseline.
+    /// The findings that may be new or old, because the comparison was interrupted or had too little evidence.
     untried: Vec<String>,
+    /// The parts of each plan that every run of the tested build left out.
+    unreached: BTreeMap<String, Vec<String>>,
     /// Number of runs of the tested build in which a check could not decide.
     undecided: u64,
     #[serde(skip)]
@@ -84,17 +98,26 @@ impl<'a> BaselineComparison<'a> {
                 shared: Vec::new(),
                 disappeared: BTreeMap::new(),
                 untried: Vec::new(),
+                unreached: BTreeMap::new(),
                 undecided: 0,
                 exit: ExitStatus::Success,
             },
         })
     }
 
+    /// Makes the comparison undecided if `run` and all other runs of `plan` leave out the same step, fault or stall.
+    /// Otherwise a bisection would call a commit good only because a site has moved.
+    pub(super) fn require_whole_plan(&mut self, plan: &Plan, run: &FinishedRun) {
+        let (omitted, unsupported) = (&run.history.header.omitted, omitted_parts(plan));
+        let parts = self.outcome.unreached.entry(plan.name.clone());
+        let parts = parts.or_insert_with(|| omitted.clone());
+        parts.retain(|part| omitted.contains(part) && !unsupported.contains(part));
+    }
+
     /// Adds the next run of the tested build.
     pub(super) fn add(&mut self, run: &FinishedRun) {
-        for failure in &run.notes.failures {
-            let first = self.first_runs.entry(identity(run, failure));
-            first.or_insert(self.runs);
+        for finding in identities(run) {
+            self.first_runs.entry(finding).or_insert(self.runs);
         }
         // A failure of the simulator has no signature, and says nothing about the baseline.
         if let Some(other) = &run.notes.other_failure {
@@ -113,33 +136,71 @@ impl<'a> BaselineComparison<'a> {
         shrinks: bool,
         is_interrupted: &dyn Fn() -> bool,
     ) -> Result<ComparisonOutcome, CommandError> {
-        let note = format!(
-            "running {} on the baseline",
-            counted(self.runs as u64, "plan")
-        );
-        report.warn(&note, ExitStatus::Success);
-        let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-        let on_baseline = |number| self.on_baseline(work(number));
-        run_each(self.runs, on_baseline, self.args.jobs, |run| {
-            for failure in &run.notes.failures {
-                *counts.entry(identity(&run, failure)).or_default() += 1;
-            }
-            continue_unless(is_interrupted())
-        });
+        let mut counts = self.run_baseline(work, report, is_interrupted);
         for (signature, number) in std::mem::take(&mut self.first_runs) {
             if counts.remove(&signature).is_some() {
                 self.outcome.shared.push(signature);
             } else if is_interrupted() {
                 self.outcome.untried.push(signature);
             } else {
-                self.classify(signature, work(number), report, shrinks, is_interrupted)?;
+                self.classify(signature, &work(number), report, shrinks, is_interrupted)?;
             }
         }
         self.outcome.disappeared = counts;
-        if !self.outcome.untried.is_empty() {
+        // This signature names no cause, so the builds may be stuck for different reasons.
+        let stuck = self
+            .outcome
+            .shared
+            .extract_if(.., |signature| signature == STUCK);
+        self.outcome.untried.extend(stuck);
+        self.outcome.unreached.retain(|_, parts| !parts.is_empty());
+        if !self.outcome.untried.is_empty() || !self.outcome.unreached.is_empty() {
             self.outcome.exit = self.outcome.exit.worse(ExitStatus::Undecided);
         }
         Ok(self.outcome)
+    }
+
+    /// Returns each finding that the baseline has in the same runs, with its number of runs.
+    fn run_baseline<W: Write>(
+        &self,
+        work: &(dyn Fn(usize) -> RunSpec + Sync),
+        report: &mut RunReporter<'_, W>,
+        is_interrupted: &dyn Fn() -> bool,
+    ) -> BTreeMap<String, u64> {
+        let mut counts = BTreeMap::new();
+        let mut count = |findings: &[String]| {
+            for finding in findings {
+                *counts.entry(finding.clone()).or_default() += 1;
+            }
+        };
+        let mut cache = FindingCache::open(self.baseline).unwrap_or_default();
+        let mut missing = Vec::new();
+        for number in 0..self.runs {
+            let key = FindingCache::key(&self.on_baseline(work(number)));
+            match cache.get(key) {
+                Some(findings) => count(findings),
+                None => missing.push((number, key)),
+            }
+        }
+        let (plans, cached) = (
+            counted(missing.len() as u64, "plan"),
+            self.runs - missing.len(),
+        );
+        let note = format!("running {plans} on the baseline ({cached} cached)");
+        report.warn(&note, ExitStatus::Success);
+        let on_baseline = |index: usize| self.on_baseline(work(missing[index].0));
+        let mut finished = missing.iter();
+        run_each(missing.len(), on_baseline, self.args.jobs, |run| {
+            let (_, key) = finished.next().expect("each run has one result, in order");
+            let findings = identities(&run);
+            count(&findings);
+            // A lack of memory or CPU time on this machine can end a run.
+            if is_complete(&run) {
+                cache.store(*key, &findings);
+            }
+            continue_unless(is_interrupted())
+        });
+        counts
     }
 
     fn on_baseline(&self, mut spec: RunSpec) -> RunSpec {
@@ -150,63 +211,72 @@ impl<'a> BaselineComparison<'a> {
         spec
     }
 
-    /// Classifies a finding that the baseline lacked in the same runs. `spec` is a run that has it.
+    /// Returns `spec` for the baseline, where its stalls may be on other lines.
+    fn on_baseline_with_same_stalls(&self, spec: &RunSpec) -> RunSpec {
+        let mut baseline = self.on_baseline(spec.clone());
+        if !spec.plan.stalls.is_empty() {
+            let (own, other) = (sites(spec), sites(&baseline));
+            for stall in &mut Arc::make_mut(&mut baseline.plan).stalls {
+                stall.translate_lines(&own, &other);
+            }
+        }
+        baseline
+    }
+
+    /// Classifies a finding that the baseline lacked in the same runs. `original` is a run that has it.
     fn classify<W: Write>(
         &mut self,
         signature: String,
-        mut spec: RunSpec,
+        original: &RunSpec,
         report: &mut RunReporter<'_, W>,
         shrinks: bool,
         is_interrupted: &dyn Fn() -> bool,
     ) -> Result<(), CommandError> {
-        let mut failed = run(&spec.plan, spec.seed, &spec.options);
+        let mut failed = run(&original.plan, original.seed, &original.options);
         let bare = signature.split(' ').next().unwrap_or_default();
         failed.focus_on(bare);
+        let jobs = self.args.jobs;
+        let try_seeds = |spec: &RunSpec, seeds, wanted| {
+            count_failures(spec, &signature, (seeds, wanted), jobs, is_interrupted)
+        };
+        let mut spec = original.clone();
+        // Otherwise each seed and each build would select other sites.
+        spec.plan = Arc::new(with_named_stalls(&original.plan, &failed.notes.stalls));
+        let mut baseline = self.on_baseline_with_same_stalls(&spec);
         // These findings do not name a cause, so a smaller plan can fail on every etcd, for a reason of its own.
         if shrinks && bare != STUCK && !covers(PLAN, bare) {
+            if try_seeds(&baseline, 0..SEEDS_BEFORE_SHRINKING, 1).1 > 0 {
+                self.outcome.shared.push(signature);
+                return Ok(());
+            }
             report.warn(&format!("shrinking {signature}"), ExitStatus::Success);
-            let is_timed_out = after(LONGEST);
-            let should_stop = || is_timed_out() || is_interrupted();
-            match shrink_and_save(&spec.plan, &failed, self.args, &should_stop)? {
-                MinimisationOutcome::Stored(stored) => {
-                    let example = stored.reproduction(&failed, self.args);
-                    if let Some((failure, example)) = failed.notes.failures.first().zip(example) {
-                        report.findings.set_reproduction(failure, example);
-                    }
-                    let shrunk: Plan = plan::read(&stored.plan).map_err(io::Error::other)?;
-                    spec.seed = shrunk.seeds.first().copied().unwrap_or(spec.seed);
-                    spec.plan = Arc::new(shrunk);
-                }
-                MinimisationOutcome::NotReproduced(file) => {
-                    report.warn(&not_reproduced_message(&failed, &file), ExitStatus::Success);
-                    self.outcome.exit = self.outcome.exit.worse(ExitStatus::Nondeterminism);
-                }
+            if let Some(shrunk) = self.shrink(&original.plan, &failed, report, is_interrupted)? {
+                spec.seed = shrunk.seeds.first().copied().unwrap_or(spec.seed);
+                spec.plan = Arc::new(shrunk);
+                baseline = self.on_baseline_with_same_stalls(&spec);
             }
         }
         let note =
             format!("trying {signature} with {SEEDS_MIN} to {SEEDS_MAX} seeds on each build");
         report.warn(&note, ExitStatus::Success);
-        let try_seeds = |spec: &RunSpec, seeds, wanted| {
-            count_failures(
-                spec,
-                &signature,
-                (seeds, wanted),
-                self.args.jobs,
-                is_interrupted,
-            )
+        let mut baseline_seeds = 0;
+        let mut baseline_fails = |spec: &RunSpec, seeds| {
+            let (decided, failures) = try_seeds(spec, seeds, 1);
+            baseline_seeds += decided;
+            failures > 0
         };
-        // Most findings are old, and show on the baseline after a few seeds.
-        let baseline = self.on_baseline(spec.clone());
-        let (mut baseline_seeds, mut baseline_failures) = try_seeds(&baseline, 0..SEEDS_MIN, 1);
+        // The baseline may lack the named sites, and have the same bug at others.
+        let mut is_shared = baseline_fails(&baseline, 0..SEEDS_MIN)
+            || !spec.plan.stalls.is_empty()
+                && try_seeds(&self.on_baseline(original.clone()), 0..SEEDS_MIN, 1).1 > 0;
         let (mut seeds, mut failures) = (0, 0);
-        if baseline_failures == 0 {
+        if !is_shared {
             (seeds, failures) = try_seeds(&spec, 0..SEEDS_MAX, FAILURES_WANTED);
-            let further = try_seeds(&baseline, SEEDS_MIN..seeds.max(SEEDS_MIN), 1);
-            (baseline_seeds, baseline_failures) = (baseline_seeds + further.0, further.1);
+            is_shared = baseline_fails(&baseline, SEEDS_MIN..seeds.max(SEEDS_MIN));
         }
-        if baseline_failures > 0 {
+        if is_shared {
             self.outcome.shared.push(signature);
-        } else if is_interrupted() {
+        } else if is_interrupted() || failures < FAILURES_MIN || baseline_seeds < seeds / 2 {
             self.outcome.untried.push(signature);
         } else {
             self.outcome.exit = self.outcome.exit.worse(ExitStatus::of(failed.verdict.kind));
@@ -220,23 +290,63 @@ impl<'a> BaselineComparison<'a> {
         }
         Ok(())
     }
+
+    /// Shrinks and stores the plan of the run `failed`. Returns `None` if the failure does not repeat.
+    fn shrink<W: Write>(
+        &mut self,
+        plan: &Plan,
+        failed: &FinishedRun,
+        report: &mut RunReporter<'_, W>,
+        is_interrupted: &dyn Fn() -> bool,
+    ) -> Result<Option<Plan>, CommandError> {
+        let is_timed_out = after(LONGEST);
+        let should_stop = || is_timed_out() || is_interrupted();
+        match shrink_and_save(plan, failed, self.args, &should_stop)? {
+            MinimisationOutcome::Stored(stored) => {
+                let example = stored.reproduction(failed, self.args);
+                if let Some((failure, example)) = failed.notes.failures.first().zip(example) {
+                    report.findings.set_reproduction(failure, example);
+                }
+                Ok(Some(plan::read(&stored.plan).map_err(io::Error::other)?))
+            }
+            MinimisationOutcome::NotReproduced(file) => {
+                report.warn(&not_reproduced_message(failed, &file), ExitStatus::Success);
+                self.outcome.exit = self.outcome.exit.worse(ExitStatus::Nondeterminism);
+                Ok(None)
+            }
+        }
+    }
 }
 
-/// Returns the name under which `failure` is compared. That of an unmet expectation includes its plan and its step.
-fn identity(run: &FinishedRun, failure: &PlanFailure) -> String {
-    let signature = &failure.signature;
-    if !covers(PLAN, signature) {
-        return signature.clone();
+/// Returns the sites that etcd passes in a run.
+fn sites(spec: &RunSpec) -> Vec<String> {
+    let mut plan = Plan::clone(&spec.plan);
+    plan.stalls.push(Stall::new(RandomRange::default()));
+    let stalls = run(&Arc::new(plan), spec.seed, &spec.options).notes.stalls;
+    stalls.into_iter().map(|stall| stall.site).collect()
+}
+
+/// Returns the names under which the findings of `run` are compared. Each unmet expectation has its own.
+fn identities(run: &FinishedRun) -> Vec<String> {
+    let mut names = Vec::new();
+    for signature in run.notes.failures.iter().map(|failure| &failure.signature) {
+        let unmet = &run.notes.unmet_expectations;
+        match covers(PLAN, signature) && !unmet.is_empty() {
+            true => names.extend(
+                unmet
+                    .iter()
+                    .map(|it| format!("{signature} in {}: {it}", run.scenario)),
+            ),
+            false => names.push(signature.clone()),
+        }
     }
-    // The call's number and its outcome depend on the timing.
-    let sentence = &failure.verdict.sentence;
-    let between = |start, end| Some(sentence.split_once(start)?.1.split_once(end)?.0);
-    let client = between(": ", ", call ").unwrap_or_default();
-    let expected = between(" expects ", ", but the call was ").unwrap_or_default();
-    format!(
-        "{signature} in {}: {client} expects {expected}",
-        run.scenario
-    )
+    names
+}
+
+/// Whether `run` reached its end and was checked, so that the absence of a finding means something.
+fn is_complete(run: &FinishedRun) -> bool {
+    let mut signatures = run.notes.failures.iter().map(|failure| &failure.signature);
+    run.notes.other_failure.is_none() && !signatures.any(|it| it == STUCK || covers(CRASH, it))
 }
 
 fn continue_unless(stops: bool) -> ControlFlow<()> {
@@ -247,7 +357,7 @@ fn continue_unless(stops: bool) -> ControlFlow<()> {
 }
 
 /// Runs the plan of `spec` with the seeds at these `offsets` from its own, until `wanted` runs have the finding. Returns
-/// the number of runs, and of those with the finding.
+/// the number of runs that were decided, and of those with the finding.
 fn count_failures(
     spec: &RunSpec,
     signature: &str,
@@ -261,9 +371,9 @@ fn count_failures(
     };
     let (mut runs, mut failures) = (0, 0);
     run_each(offsets.len(), work, jobs, |run| {
-        let mut found = run.notes.failures.iter();
-        runs += 1;
-        failures += usize::from(found.any(|failure| identity(&run, failure) == signature));
+        let has_finding = identities(&run).iter().any(|name| name == signature);
+        runs += usize::from(has_finding || is_complete(&run));
+        failures += usize::from(has_finding);
         continue_unless(failures >= wanted || is_interrupted())
     });
     (runs, failures)
@@ -306,7 +416,13 @@ impl ComparisonOutcome {
             )?;
         }
         for signature in &self.untried {
-            writeln!(out, "    interrupted:  {signature}")?;
+            writeln!(out, "    undecided:    {signature} may be new or old")?;
+        }
+        for plan in self.unreached.keys() {
+            writeln!(
+                out,
+                "    undecided:    a part of {plan} was left out of every run"
+            )?;
         }
         if self.undecided > 0 {
             writeln!(out, "    undecided:    {}", counted(self.undecided, "run"))?;
