@@ -152,10 +152,12 @@ func reportRaftStatus() {
 	}
 	status.IsLeader = number(basic.FieldByName("SoftState"), "Lead") == status.ID
 	progress := [2]uint64{number(basic.FieldByName("HardState"), "Commit"), number(basic, "Applied")}
-	if status.ID != 0 && stalled > 0 {
+	// A patched etcd may also wait where a release does not, which has the effect of a stall.
+	applied := lastAppliedBatch()
+	if status.ID != 0 && (stalled > 0 || applied != 0 && applied != progress[1]) {
 		// Raft counts an entry as applied once it has handed it over, and the log may be written in any later step.
 		reportedProgress = [2]uint64{}
-		send('p', progress[0], binary.LittleEndian.AppendUint64(nil, lastAppliedBatch()))
+		send('p', progress[0], binary.LittleEndian.AppendUint64(nil, applied))
 	} else if status.ID != 0 && progress != reportedProgress {
 		reportedProgress = progress
 		send('P', progress[0], binary.LittleEndian.AppendUint64(nil, progress[1]))
