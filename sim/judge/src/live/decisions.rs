@@ -307,7 +307,14 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
                 "the caller had the permission during the whole call",
             ),
         };
-        findings.add_call(self.in_context(cause), call, objection, &[]);
+        // A login that the member has yet to apply is the cause, with or without an earlier snapshot.
+        let is_lag = is_about_token && indexed.rejection_detail(call) == Some("login-not-applied");
+        let cause = if is_lag {
+            cause
+        } else {
+            self.in_context(cause)
+        };
+        findings.add_call(cause, call, objection, &[]);
         true
     }
 

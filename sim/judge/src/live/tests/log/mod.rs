@@ -231,6 +231,12 @@ fn rejected_token_is_told_apart_by_the_progress_of_its_member() {
     lagging.finds("token/valid-rejected/login-not-applied");
     cluster.reach(2, true).refused(&get("none"), INVALID_TOKEN);
     cluster.finds("token/valid-rejected/login-in-snapshot/after-snapshot");
+    let mut cluster = Cluster::new();
+    cluster.lag_behind(&put("a", "2")).reach(2, true).member = 1;
+    cluster
+        .lag_behind(&login("p"))
+        .refused(&get("none"), INVALID_TOKEN);
+    cluster.finds("token/valid-rejected/login-not-applied");
 }
 
 #[test]
