@@ -47,6 +47,11 @@ fn check_turn(
     reply: &Reply,
 ) -> Option<String> {
     let key = place_key(name, lease);
+    if matches!(op, Op::Campaign { .. })
+        && reply.kvs.first().is_none_or(|leader| leader.key != *key)
+    {
+        return Some("its response does not name its own key as the leader".to_owned());
+    }
     let created = |state: &ClusterState| Some(state.model.keys().pair(&key)?.create_revision);
     let elected = reply.kvs.first().map(|leader| leader.create_revision);
     let had_turn = (0..states.len()).any(|joined| {

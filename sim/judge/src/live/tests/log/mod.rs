@@ -483,6 +483,25 @@ fn lock_is_granted_only_to_the_oldest_key() {
 }
 
 #[test]
+fn campaign_returns_its_own_key() {
+    let leader = |key| json!([{"key": key, "value": "v", "create_revision": 4, "mod_revision": 4, "version": 1}]);
+    let wrong = "lock/wrong-holder";
+    for (kvs, signature) in [
+        (leader("e/1"), ""),
+        (leader("e/2"), wrong),
+        (json!([]), wrong),
+    ] {
+        let mut cluster = with_lease();
+        let call = cluster.send(&json!({"do": "campaign", "name": "e", "lease": 1, "value": "v"}));
+        cluster.commit(
+            ROOT,
+            &json!({"do": "put", "key": "e/1", "value": "v", "lease": 1}),
+        );
+        cluster.answer(call, &json!({"kvs": kvs})).finds(signature);
+    }
+}
+
+#[test]
 fn manual_lists_every_signature_and_detail() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/testing-etcd.md");
     let manual = std::fs::read_to_string(path).unwrap();
