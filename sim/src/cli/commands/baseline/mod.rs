@@ -418,10 +418,11 @@ impl ComparisonOutcome {
         for signature in &self.untried {
             writeln!(out, "    undecided:    {signature} may be new or old")?;
         }
-        for plan in self.unreached.keys() {
+        for (plan, parts) in &self.unreached {
             writeln!(
                 out,
-                "    undecided:    a part of {plan} was left out of every run"
+                "    undecided:    every run of {plan} left out {}",
+                parts.join("; ")
             )?;
         }
         if self.undecided > 0 {
