@@ -40,12 +40,12 @@ impl FindingCache {
         let run = (
             &spec.plan.name,
             plan_hash(&spec.plan),
-            &spec.plan.variation,
+            spec.plan.variation.to_string(),
             spec.seed,
             spec.options.general,
             etcd,
         );
-        xxh3_128(format!("{run:?}").as_bytes())
+        xxh3_128(&serde_json::to_vec(&run).expect("numbers and strings are valid JSON"))
     }
 
     pub(super) fn get(&self, key: u128) -> Option<&[String]> {
