@@ -17,14 +17,14 @@ use gatehouse_clients::plan::{RandomRange, Stall};
 use gatehouse_clients::plural::counted;
 use gatehouse_clients::reduce::simplification::with_named_stalls;
 use gatehouse_judge::live::covers;
-use gatehouse_judge::record::SimulatedEtcd;
+use gatehouse_judge::record::{HistoryEventKind, SimulatedEtcd};
 use gatehouse_sim::etcd::Etcd;
 use gatehouse_sim::fuzz::remove_range_stream;
 use gatehouse_sim::plan::{self, Plan};
 use gatehouse_sim::run::{FinishedRun, RunSpec, omitted_parts, run, run_each};
 use gatehouse_sim::shrink::{LONGEST, after};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -51,6 +51,8 @@ pub(super) struct BaselineComparison<'a> {
     runs: usize,
     /// The number of the first run with each finding.
     first_runs: BTreeMap<String, usize>,
+    /// The stuck runs, less those in which the baseline ran the whole plan and was then stuck too.
+    stuck_runs: BTreeSet<usize>,
     outcome: ComparisonOutcome,
 }
 
@@ -92,6 +94,7 @@ impl<'a> BaselineComparison<'a> {
             baseline,
             runs: 0,
             first_runs: BTreeMap::new(),
+            stuck_runs: BTreeSet::new(),
             outcome: ComparisonOutcome {
                 baseline: baseline.description(),
                 new: Vec::new(),
@@ -117,6 +120,8 @@ impl<'a> BaselineComparison<'a> {
     /// Adds the next run of the tested build.
     pub(super) fn add(&mut self, run: &FinishedRun) {
         for finding in identities(run) {
+            self.stuck_runs
+                .extend((finding == STUCK).then_some(self.runs));
             self.first_runs.entry(finding).or_insert(self.runs);
         }
         // A failure of the simulator has no signature, and says nothing about the baseline.
@@ -147,11 +152,10 @@ impl<'a> BaselineComparison<'a> {
             }
         }
         self.outcome.disappeared = counts;
-        // This signature names no cause, so the builds may be stuck for different reasons.
-        let stuck = self
-            .outcome
-            .shared
-            .extract_if(.., |signature| signature == STUCK);
+        // This signature names no cause, so one stuck run of the baseline does not explain another.
+        let stuck = self.outcome.shared.extract_if(.., |signature| {
+            signature == STUCK && !self.stuck_runs.is_empty()
+        });
         self.outcome.untried.extend(stuck);
         self.outcome.unreached.retain(|_, parts| !parts.is_empty());
         if !self.outcome.untried.is_empty() || !self.outcome.unreached.is_empty() {
@@ -162,7 +166,7 @@ impl<'a> BaselineComparison<'a> {
 
     /// Returns each finding that the baseline has in the same runs, with its number of runs.
     fn run_baseline<W: Write>(
-        &self,
+        &mut self,
         work: &(dyn Fn(usize) -> RunSpec + Sync),
         report: &mut RunReporter<'_, W>,
         is_interrupted: &dyn Fn() -> bool,
@@ -189,17 +193,24 @@ impl<'a> BaselineComparison<'a> {
         let note = format!("running {plans} on the baseline ({cached} cached)");
         report.warn(&note, ExitStatus::Success);
         let on_baseline = |index: usize| self.on_baseline(work(missing[index].0));
-        let mut finished = missing.iter();
+        let (mut finished, mut stuck) = (missing.iter(), Vec::new());
         run_each(missing.len(), on_baseline, self.args.jobs, |run| {
-            let (_, key) = finished.next().expect("each run has one result, in order");
+            let (number, key) = finished.next().expect("each run has one result, in order");
             let findings = identities(&run);
             count(&findings);
+            let mut events = run.history.events.iter();
+            if findings.iter().any(|it| it == STUCK)
+                && events.any(|it| it.what == HistoryEventKind::Healed)
+            {
+                stuck.push(*number);
+            }
             // A lack of memory or CPU time on this machine can end a run.
             if is_complete(&run) {
                 cache.store(*key, &findings);
             }
             continue_unless(is_interrupted())
         });
+        self.stuck_runs.retain(|number| !stuck.contains(number));
         counts
     }
 
