@@ -75,7 +75,8 @@ mod auth;
 
 // Histories: types, file format, validation and formatting.
 pub mod history_file;
-mod operations;
+#[doc(hidden)]
+pub mod operations;
 pub mod record;
 mod validation;
 #[doc(hidden)]

@@ -66,7 +66,7 @@ fn collect_accesses<'o>(op: &'o Op, depth: usize, accesses: &mut Vec<KeyAccess<'
 
 /// Returns the operations in both branches of a transaction, with nested transactions replaced by their operations in
 /// turn. If `op` is not a transaction, returns `op` itself.
-pub(crate) fn leaf_ops(op: &Op) -> impl Iterator<Item = &Op> {
+pub fn leaf_ops(op: &Op) -> impl Iterator<Item = &Op> {
     let (mut first, mut stack) = (Some(op), Vec::new());
     iter::from_fn(move || {
         loop {
@@ -100,7 +100,7 @@ pub(crate) fn touches_keys(op: &Op) -> bool {
 }
 
 /// Whether `op` modifies users or roles, or turns auth on or off.
-pub(crate) fn is_auth_change(op: &Op) -> bool {
+pub fn is_auth_change(op: &Op) -> bool {
     matches!(
         op,
         Op::AuthEnable {}
@@ -126,7 +126,7 @@ pub(crate) fn is_membership_change(op: &Op) -> bool {
 }
 
 /// Whether `op` can change the replicated state of etcd, which holds neither tokens nor the renewals of leases.
-pub(crate) fn may_write(op: &Op) -> bool {
+pub fn may_write(op: &Op) -> bool {
     match op {
         _ if op.is_data() => !leaf_ops(op).all(Op::is_get),
         Op::Login { .. } | Op::LeaseKeepAlive { .. } | Op::V2 { .. } | Op::V2Extended(_) => false,

@@ -31,8 +31,8 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
             plan.tuning.insert(name.to_owned(), value);
         }
     }
-    // With a few small appends in flight on slow links, a cluster cannot commit the renewals that P36 needs.
-    if plan.mirror.is_some() && plan.network.latency_ms.low >= SLOW_LINK_MS {
+    // `scenarios/README.md`: "a low `inflight_appends` on slow links can miss the deadlines".
+    if plan.network.latency_ms.low >= SLOW_LINK_MS {
         plan.tuning.remove("inflight_appends");
     }
 }
