@@ -22,7 +22,8 @@ pub struct Call<'h> {
     pub(crate) sent_us: u64,
     /// Index of the call's return event, or [`NEVER`].
     pub(crate) ended: usize,
-    pub(crate) ended_us: u64,
+    /// Time of the response, or `u64::MAX`.
+    pub ended_us: u64,
     /// The outcome, or `None` if the call never returned.
     pub outcome: Option<&'h Outcome>,
 }

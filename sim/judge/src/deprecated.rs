@@ -603,6 +603,7 @@ fn freeze_header(header: &record::Header) -> serde_json::Result<Header> {
         plan_hash: None,
         healthy_clients: Vec::new(),
         compares_at_start: false,
+        general: false,
         rules: header
             .rules
             .filter(|rules| *rules != record::RuleSet::Gatehouse),

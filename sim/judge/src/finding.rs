@@ -105,6 +105,13 @@ impl RunFinding {
         self
     }
 
+    /// Converts a verdict whose calls are in any order. `call` is the one that reveals the failure, if that is known.
+    pub fn revealed_by(verdict: Verdict, call: Option<u64>) -> RunFinding {
+        let others = verdict.calls.iter().copied().filter(|it| Some(*it) != call);
+        let subjects = call.map(|call| Box::new(Subjects::from(vec![call]).with_calls(others)));
+        RunFinding { verdict, subjects }
+    }
+
     /// Makes `member` the only subject.
     #[must_use]
     pub fn about_member(self, member: u64) -> RunFinding {

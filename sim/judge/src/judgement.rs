@@ -65,10 +65,16 @@ fn judgement((RunFinding { verdict, .. }, staleness): Diagnosis) -> Judgement {
 
 fn diagnose_with(history: &History, examine: fn(&History) -> Diagnosis) -> Diagnosis {
     if let Some(rules) = history.header.rules {
-        let verdict = live::check(history, rules).verdict;
-        return (verdict.into(), RevokedAccessStats::default());
+        let report = live::check(history, rules);
+        return (
+            report.with_subjects(&report.verdict, history),
+            RevokedAccessStats::default(),
+        );
     }
-    let of_calls = with_recovery(history, examine);
+    let of_calls = match workloads::has_all_calls(history) {
+        true => Diagnosis::default(),
+        false => with_recovery(history, examine),
+    };
     let (finding, staleness) = followed_by(of_calls, || workloads::check(history));
     (finding.or(history.recorded_finding()), staleness)
 }
@@ -108,7 +114,7 @@ fn with_v2(history: &History, examine: fn(&History) -> Diagnosis) -> Diagnosis {
         return examine(history);
     };
     let rest = split.rest.as_ref().map(examine).unwrap_or_default();
-    followed_by(rest, || split.check_v2().into())
+    followed_by(rest, || split.check_v2())
 }
 
 fn examine_v3(history: &History) -> Diagnosis {

@@ -96,6 +96,10 @@ pub fn describe_op(op: &Op) -> String {
             (all["limit"], all["revision"]) = (json!(limit), json!(revision));
             all
         }
+        Op::Get {
+            revision: revision @ 1..,
+            ..
+        } => json!({ "revision": revision }),
         _ => return describe_without_options(op),
     };
     let given = options

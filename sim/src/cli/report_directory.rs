@@ -4,7 +4,7 @@ use super::progress::print_stderr;
 use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{self, Plan, scenarios, text};
-use gatehouse_sim::run::FinishedRun;
+use gatehouse_sim::run::{FinishedRun, plan_hash};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
@@ -138,25 +138,17 @@ pub(crate) fn writable_or_temporary(directory: PathBuf) -> io::Result<PathBuf> {
     Ok(temporary)
 }
 
-/// Makes sure that `plan` is the one that belongs to `history`: the plan next to it, or else the scenario of its name.
+/// Writes `plan` next to `history`, unless the file there, or else a built-in scenario, has its hash.
 pub(crate) fn keep_plan(history: &Path, plan: &Plan) -> Result<(), HistoryError> {
     let file = history.with_extension("toml");
     let known = match file.exists() {
-        true => plan::read(&file).ok(),
-        false => scenarios::named(&plan.name)
-            .ok()
-            .map(|scenario| Plan::clone(&scenario.plan)),
+        true => plan::read(&file).ok().map(|it| plan_hash(&it)),
+        false => scenarios::built_in(&plan.name).map(|it| plan_hash(&it)),
     };
-    if !known.is_some_and(|known| is_same_plan(known, plan)) {
+    if known != Some(plan_hash(plan)) {
         write_plan(history, plan)?;
     }
     Ok(())
-}
-
-/// Compares two plans without their variations, which the name of a run gives.
-fn is_same_plan(one: Plan, other: &Plan) -> bool {
-    let variation = other.variation.clone();
-    Plan { variation, ..one } == *other
 }
 
 /// Writes `plan` to a file next to the history file `history`, and returns the path of the new file. With this file,

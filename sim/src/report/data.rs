@@ -3,7 +3,8 @@
 use gatehouse_clients::findings::{PlanFailure, Triage};
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{
-    AnnotationKind, EntryAppliedEvent, History, HistoryEventKind, Outcome, RaftMessageGroup,
+    AnnotationKind, EntryAppliedEvent, History, HistoryEventKind, Op, Outcome, RaftMessageGroup,
+    RuleSet,
 };
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -53,8 +54,10 @@ pub(super) struct HtmlReportCall {
     /// Time at which the call returned, or `None` if it never did.
     pub(super) to: Option<u64>,
     pub(super) op: String,
+    #[serde(skip)]
+    pub(super) request: Op,
     /// Kind of outcome: `ok`, `refused` or `unknown`.
-    end: &'static str,
+    pub(super) end: &'static str,
     pub(super) outcome: String,
     /// Raft log index at which the call took effect:
     ///
@@ -119,7 +122,8 @@ impl HtmlReportData {
             .as_ref()
             .filter(|_| verdict.kind != VerdictKind::Ok)
         {
-            for failure in PlanFailure::of_simulated_etcd(history).0 {
+            let report = gatehouse_judge::live::check(history, RuleSet::Etcd);
+            for failure in PlanFailure::of_simulated_etcd(history, &report).0 {
                 let advice = Triage::of(&failure.signature, &etcd.version).advice;
                 let text = format!("{}: {advice}", failure.signature);
                 summary.details.push(("triage".to_owned(), text));
@@ -178,6 +182,7 @@ impl HtmlReportCall {
             from: at,
             to: None,
             op: words::describe_op(op),
+            request: Op::clone(op),
             end: "unknown",
             outcome: "never answered".to_owned(),
             index: None,

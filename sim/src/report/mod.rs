@@ -16,17 +16,6 @@ use race::RaceStep;
 use serde::Serialize;
 use story::SummarisedCallOrFault;
 
-/// HTML template of the report. The run's data replaces [`DATA_PLACEHOLDER`]. The script that displays raft messages
-/// replaces `MESSAGES_PLACEHOLDER`.
-const PAGE_TEMPLATE: &str = include_str!("page.html");
-const DATA_PLACEHOLDER: &str = "{{data}}";
-const MESSAGES_SCRIPT: &str = include_str!("messages.js");
-const MESSAGES_PLACEHOLDER: &str = "{{messages}}";
-const PROBABILITY_SCRIPT: &str = include_str!("probability.js");
-const PROBABILITY_PLACEHOLDER: &str = "{{probability}}";
-const RACE_SCRIPT: &str = include_str!("race.js");
-const RACE_PLACEHOLDER: &str = "{{race}}";
-
 /// Maximum number of steps of a race in the page's diagram, and in the terminal.
 const DIAGRAM_STEPS_MAX: usize = 24;
 const TERMINAL_STEPS_MAX: usize = 9;
@@ -81,11 +70,12 @@ impl<'p> HtmlReportContent<'p> {
 
     fn to_html(&self) -> String {
         let data = serde_json::to_string(self).expect("the page content can be serialised as JSON");
-        let page = PAGE_TEMPLATE.replacen(MESSAGES_PLACEHOLDER, MESSAGES_SCRIPT, 1);
-        let page = page.replacen(PROBABILITY_PLACEHOLDER, PROBABILITY_SCRIPT, 1);
-        let page = page.replacen(RACE_PLACEHOLDER, RACE_SCRIPT, 1);
+        let page = include_str!("page.html")
+            .replacen("{{messages}}", include_str!("messages.js"), 1)
+            .replacen("{{probability}}", include_str!("probability.js"), 1)
+            .replacen("{{race}}", include_str!("race.js"), 1);
         // Escape `<`, so that a value containing `</script>` cannot end the data element.
-        page.replacen(DATA_PLACEHOLDER, &data.replace('<', "\\u003c"), 1)
+        page.replacen("{{data}}", &data.replace('<', "\\u003c"), 1)
     }
 }
 

@@ -1,6 +1,8 @@
 //! Selects the most important calls and faults of a run, at most twelve, for the summary ("story") in the report.
 
 use super::data::{HtmlReportCall, HtmlReportData};
+use gatehouse_judge::operations::{is_auth_change, may_write};
+use gatehouse_judge::record::Op;
 use gatehouse_judge::words;
 use serde::Serialize;
 
@@ -67,9 +69,11 @@ pub(super) fn summary_events(
         SUMMARY_EVENTS_PER_KIND_MAX
     }));
     others.reverse();
-    for is_relevant in [changes_auth, changes_keys] {
+    for is_relevant in [is_auth_change, |op: &Op| {
+        may_write(op) && !is_auth_change(op)
+    }] {
         let closest = others
-            .extract_if(.., |call| is_relevant(call))
+            .extract_if(.., |call| call.end == "ok" && is_relevant(&call.request))
             .take(SUMMARY_EVENTS_PER_KIND_MAX);
         steps.extend(closest.map(|call| call_event(call, false)));
     }
@@ -89,35 +93,6 @@ pub(super) fn summary_events(
 /// the internal requests that a member makes while it executes a client's lock call.
 fn is_from_plan_client(call: &HtmlReportCall) -> bool {
     call.client != "setup" && !call.client.starts_with("liveness") && !call.client.contains(" by n")
-}
-
-/// Whether the call is a successful write.
-fn changes_keys(call: &HtmlReportCall) -> bool {
-    let kinds = [
-        "put",
-        "delete",
-        "txn",
-        "unlock",
-        "resign",
-        "compact",
-        "lease-revoke",
-    ];
-    call.outcome.starts_with("done") && kinds.iter().any(|kind| call.op.starts_with(kind))
-}
-
-/// Whether the call is a successful auth change.
-fn changes_auth(call: &HtmlReportCall) -> bool {
-    let kinds = ["user-", "role-", "grant-", "revoke-", "change-", "auth-"];
-    let reads = [
-        "user-get",
-        "user-list",
-        "role-get",
-        "role-list",
-        "auth-status",
-    ];
-    call.outcome.starts_with("done")
-        && kinds.iter().any(|kind| call.op.starts_with(kind))
-        && !reads.iter().any(|kind| call.op.starts_with(kind))
 }
 
 fn call_event(call: &HtmlReportCall, named: bool) -> (u64, SummarisedCallOrFault) {

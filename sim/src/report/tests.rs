@@ -23,7 +23,7 @@ fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, crate::run::FinishedRun) {
 fn html_report_is_self_contained_and_embeds_the_run_data() {
     let scenario = scenarios::named("login-vs-change-password").unwrap();
     let (page, run) = page_of(Bug::AuthnChangepwToctouA, &scenario.plan);
-    assert!(!page.contains(DATA_PLACEHOLDER));
+    assert!(!page.contains("{{data}}"));
     for external_reference in ["http://", "https://", "src=", "@import"] {
         assert!(!page.contains(external_reference), "{external_reference}");
     }

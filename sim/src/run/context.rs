@@ -1,7 +1,7 @@
 //! State shared by the clients and faults of one run: the plan, the cluster, the history recorder and the progress of
 //! labelled steps.
 
-use crate::run::cluster::{SimulatedCluster, connect};
+use crate::run::cluster::SimulatedCluster;
 use crate::run::credentials::{password, tls};
 use crate::run::recorder::{self, HistoryRecorder};
 use gatehouse::platform::Channel;
@@ -137,12 +137,8 @@ impl ClientEnvironment for RunContext {
 
     fn connect(&self, member: u64, certificate: Option<&str>) -> Channel {
         let uses_tls = self.plan.cluster.tls;
-        connect(
-            &self.plan,
-            member,
-            uses_tls.then(|| tls::for_client(certificate)),
-            self.cluster.etcd().is_none(),
-        )
+        self.cluster
+            .connect(member, uses_tls.then(|| tls::for_client(certificate)))
     }
 
     fn is_simulated_etcd(&self) -> bool {

@@ -1,15 +1,15 @@
 //! Checks a run on etcd by etcd's rules, and returns one failure for each cause.
 
 use super::cluster::MemberFailure;
+use super::recorder::RunDiagnostics;
 use crate::etcd::Etcd;
 use gatehouse_clients::findings::PlanFailure;
 use gatehouse_clients::fuzz::adapt_scenario_to_etcd;
 use gatehouse_clients::plan::{Plan, scenarios};
 use gatehouse_judge::finding::RunFinding;
-use gatehouse_judge::live::covers;
+use gatehouse_judge::live::{self, covers};
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::{ClusterTiming, History};
-use gatehouse_judge::verdict::Verdict;
+use gatehouse_judge::record::{ClusterTiming, History, RuleSet};
 
 /// Time that etcd may wait for its own timers before it responds, in milliseconds. The slowest looks for expired leases
 /// twice a second.
@@ -72,13 +72,20 @@ pub(super) fn of_member(failure: MemberFailure) -> RunFinding {
     }
 }
 
-/// Returns the run's failures that `ignored` does not cover, with the most severe first, and any failure that is no
-/// finding.
+/// Notes the run's failures that `ignored` does not cover, and returns the most severe one.
 pub(super) fn of_history(
     history: &History,
     ignored: &[String],
-) -> (Vec<PlanFailure>, Option<Verdict>) {
-    let (mut failures, other) = PlanFailure::of_simulated_etcd(history);
-    failures.retain(|failure| !ignored.iter().any(|name| covers(name, &failure.signature)));
-    (failures, other)
+    notes: &mut RunDiagnostics,
+) -> RunFinding {
+    let report = notes.report.insert(live::check(history, RuleSet::Etcd));
+    (notes.failures, notes.other_failure) = PlanFailure::of_simulated_etcd(history, report);
+    notes
+        .failures
+        .retain(|failure| !ignored.iter().any(|name| covers(name, &failure.signature)));
+    let worst = notes.failures.first().map(|failure| &failure.verdict);
+    let verdict = worst.or(notes.other_failure.as_ref());
+    verdict
+        .map(|it| report.with_subjects(it, history))
+        .unwrap_or_default()
 }

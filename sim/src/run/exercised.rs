@@ -3,6 +3,8 @@
 
 use gatehouse_clients::plan::{ExtraCheck, Plan, may_delete_many_keys};
 use gatehouse_judge::marks::{CoverageCounts, CoveragePoint};
+use gatehouse_judge::operations::is_auth_change;
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{
     FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind, IssuedJwt, Op, Outcome,
 };
@@ -90,29 +92,32 @@ pub(super) fn exercised(
     }
     let reached = |point: CoveragePoint| marks.get(point.name()).is_some_and(|count| *count > 0);
     let checks = |check| plan.checks.contains(&check);
-    scan.note("P7", reached(CoveragePoint::TokenUsedOnOtherMember));
-    scan.note("P13", reached(CoveragePoint::WatchEnded));
-    scan.note("P18", reached(CoveragePoint::AuthChangedInFlight));
-    scan.note("P22", scan.is_healthy);
-    scan.note("P26", checks(ExtraCheck::Backups));
+    scan.note(Property::P7, reached(CoveragePoint::TokenUsedOnOtherMember));
+    scan.note(Property::P13, reached(CoveragePoint::WatchEnded));
+    scan.note(Property::P18, reached(CoveragePoint::AuthChangedInFlight));
+    scan.note(Property::P22, scan.is_healthy);
+    scan.note(Property::P26, checks(ExtraCheck::Backups));
     scan.note(
-        "P27",
+        Property::P27,
         checks(ExtraCheck::Metrics) || checks(ExtraCheck::Log),
     );
-    scan.note("P28", checks(ExtraCheck::InvalidRequests));
-    scan.note("P30", plan.mirror.is_some());
-    scan.note("P31", plan.mirror.is_some());
+    scan.note(Property::P28, checks(ExtraCheck::InvalidRequests));
+    scan.note(Property::P30, plan.mirror.is_some());
+    scan.note(Property::P31, plan.mirror.is_some());
     scan.note(
-        "P36",
+        Property::P36,
         plan.mirror
             .as_ref()
             .is_some_and(super::workload::mirror::has_calm_period),
     );
     let is_alone = plan.greedy.as_ref().map(|greedy| greedy.alone);
-    scan.note("P32", is_alone == Some(false));
-    scan.note("P35", is_alone == Some(true));
-    scan.note("P33", !plan.clients.is_empty());
-    scan.note("P34", plan.checks.iter().any(|check| check.is_sequence()));
+    scan.note(Property::P32, is_alone == Some(false));
+    scan.note(Property::P35, is_alone == Some(true));
+    scan.note(Property::P33, !plan.clients.is_empty());
+    scan.note(
+        Property::P34,
+        plan.checks.iter().any(|check| check.is_sequence()),
+    );
     let all = PROPERTY_SITUATIONS.into_iter().map(|(id, _)| id);
     all.filter(|id| scan.exercised.contains(id)).collect()
 }
@@ -144,9 +149,9 @@ struct Scan<'h> {
 }
 
 impl<'h> Scan<'h> {
-    fn note(&mut self, property: &'static str, has_occurred: bool) {
+    fn note(&mut self, property: Property, has_occurred: bool) {
         if has_occurred {
-            self.exercised.insert(property);
+            self.exercised.insert(property.id());
         }
     }
 
@@ -163,7 +168,10 @@ impl<'h> Scan<'h> {
                 let is_other = |open: &OpenCall<'_>| {
                     open.member == *member && open.user.is_some() && open.user != user
                 };
-                self.note("P8", user.is_some() && self.open.values().any(is_other));
+                self.note(
+                    Property::P8,
+                    user.is_some() && self.open.values().any(is_other),
+                );
                 self.open.insert(
                     *call,
                     OpenCall {
@@ -189,22 +197,22 @@ impl<'h> Scan<'h> {
             HistoryEventKind::Applied(entry) => {
                 self.applying_members.insert(entry.member);
                 self.note(
-                    "P1",
+                    Property::P1,
                     !entry.user.is_empty() && entry.decision.contains("denied"),
                 );
-                self.note("P9", self.applying_members.len() > 1);
+                self.note(Property::P9, self.applying_members.len() > 1);
             }
             HistoryEventKind::Started { member, .. } if self.applying_members.contains(member) => {
-                self.note("P10", true);
-                self.note("P11", self.has_write);
+                self.note(Property::P10, true);
+                self.note(Property::P11, self.has_write);
             }
-            HistoryEventKind::Installed(_) => self.note("P10", true),
+            HistoryEventKind::Installed(_) => self.note(Property::P10, true),
             HistoryEventKind::Fault { what } => {
                 self.has_fault = true;
-                self.note("P25", what.starts_with(FORCE_NEW_CLUSTER_FAULT));
+                self.note(Property::P25, what.starts_with(FORCE_NEW_CLUSTER_FAULT));
             }
-            HistoryEventKind::Probe { .. } => self.note("P17", self.has_fault),
-            HistoryEventKind::AuditLog { lines, .. } => self.note("P24", !lines.is_empty()),
+            HistoryEventKind::Probe { .. } => self.note(Property::P17, self.has_fault),
+            HistoryEventKind::AuditLog { lines, .. } => self.note(Property::P24, !lines.is_empty()),
             _ => {}
         }
     }
@@ -228,44 +236,49 @@ impl<'h> Scan<'h> {
             .and_then(|token| self.provider_expiries.get(&token));
         let expiry = expiry.and_then(|expiry| u64::try_from(*expiry).ok());
         self.note(
-            "P29",
+            Property::P29,
             is_stream && expiry.is_some_and(|expiry| (call.at_us..=at_us).contains(&expiry)),
         );
         let has_lost_access =
             call.user.and_then(|user| self.allowed_users.get(user)) == Some(&true);
-        self.note("P2", op.is_data() && is_denied && has_lost_access);
-        self.note("P4", op.is_data() && op.is_local() && call.token.is_some());
+        self.note(Property::P2, op.is_data() && is_denied && has_lost_access);
         self.note(
-            "P6",
+            Property::P4,
+            op.is_data() && op.is_local() && call.token.is_some(),
+        );
+        self.note(
+            Property::P6,
             call.user.is_some() && error.contains("invalid auth token"),
         );
         self.note(
-            "P16",
+            Property::P16,
             is_denied && (op.is_maintenance() || is_auth_change(op)),
         );
         match op {
             Op::Login { user, .. } => {
                 self.users.insert(number, user);
-                self.note("P5", self.changed_passwords.contains(user.as_str()));
+                self.note(Property::P5, self.changed_passwords.contains(user.as_str()));
             }
             _ if let Some(get) = op.as_get() => {
-                self.note("P14", is_limited && !get.range_end.is_empty())
+                self.note(Property::P14, is_limited && !get.range_end.is_empty())
             }
-            Op::Delete { range_end, .. } => self.note("P14", is_limited && !range_end.is_empty()),
-            Op::V2 { .. } | Op::V2Extended(_) => self.note("P20", true),
+            Op::Delete { range_end, .. } => {
+                self.note(Property::P14, is_limited && !range_end.is_empty())
+            }
+            Op::V2 { .. } | Op::V2Extended(_) => self.note(Property::P20, true),
             _ => {}
         }
         let Some(reply) = reply else { return };
         self.has_write |= op.is_put();
         if let Some(user) = call.user.filter(|_| is_limited && op.is_data()) {
             self.allowed_users.entry(user).or_default();
-            self.note("P3", true);
+            self.note(Property::P3, true);
         }
         let has_keys = !reply.kvs.is_empty()
             || matches!(op, Op::LeaseTimeToLive { .. }) && !reply.names.is_empty();
-        self.note("P12", is_limited && !is_read && has_keys);
+        self.note(Property::P12, is_limited && !is_read && has_keys);
         self.note(
-            "P11",
+            Property::P11,
             reply
                 .watched
                 .as_ref()
@@ -273,7 +286,7 @@ impl<'h> Scan<'h> {
         );
         let is_maintenance =
             matches!(op, Op::Compact { .. } | Op::Defragment {}) || may_delete_many_keys(op);
-        self.note("P23", self.is_healthy && is_maintenance);
+        self.note(Property::P23, self.is_healthy && is_maintenance);
         self.add_success(op);
     }
 
@@ -282,10 +295,12 @@ impl<'h> Scan<'h> {
             Op::ChangePassword { user, .. } => drop(self.changed_passwords.insert(user)),
             Op::UserDelete { user } => drop(self.deleted.insert((true, user))),
             Op::RoleDelete { role } => drop(self.deleted.insert((false, role))),
-            Op::UserAdd { user, .. } => self.note("P15", self.deleted.contains(&(true, user))),
-            Op::RoleAdd { role } => self.note("P15", self.deleted.contains(&(false, role))),
-            Op::Lock { .. } | Op::Campaign { .. } => self.note("P19", true),
-            Op::LeaseKeepAlive { .. } => self.note("P21", true),
+            Op::UserAdd { user, .. } => {
+                self.note(Property::P15, self.deleted.contains(&(true, user)))
+            }
+            Op::RoleAdd { role } => self.note(Property::P15, self.deleted.contains(&(false, role))),
+            Op::Lock { .. } | Op::Campaign { .. } => self.note(Property::P19, true),
+            Op::LeaseKeepAlive { .. } => self.note(Property::P21, true),
             _ => {}
         }
         if matches!(
@@ -297,22 +312,6 @@ impl<'h> Scan<'h> {
                 .for_each(|is_revoked| *is_revoked = true);
         }
     }
-}
-
-fn is_auth_change(op: &Op) -> bool {
-    matches!(
-        op,
-        Op::AuthDisable {}
-            | Op::UserAdd { .. }
-            | Op::UserDelete { .. }
-            | Op::ChangePassword { .. }
-            | Op::GrantRole { .. }
-            | Op::RevokeRole { .. }
-            | Op::RoleAdd { .. }
-            | Op::RoleDelete { .. }
-            | Op::GrantPermission { .. }
-            | Op::RevokePermission { .. }
-    )
 }
 
 #[cfg(test)]

@@ -22,35 +22,16 @@ pub(crate) struct CallOutcomeCounts {
     pub(crate) denied: u64,
 }
 
-/// Returns the client name, operation and outcome of every completed call in `history`.
-fn completed_calls(history: &History) -> impl Iterator<Item = (&str, &Op, &Outcome)> {
-    let mut pending = BTreeMap::new();
-    history
-        .events
-        .iter()
-        .filter_map(move |event| match &event.what {
-            HistoryEventKind::Invoke {
-                call, client, op, ..
-            } => {
-                pending.insert(*call, (client.as_str(), &**op));
-                None
-            }
-            HistoryEventKind::Return { call, outcome } => pending
-                .remove(call)
-                .map(|(client, op)| (client, op, outcome)),
-            _ => None,
-        })
-}
-
 impl CallOutcomeCounts {
     /// Counts the outcomes of the calls made by the clients that the plan defines. It does not count the simulator's
     /// own calls, which set up the cluster at the start and check its liveness at the end.
     pub(crate) fn count(plan: &Plan, history: &History) -> CallOutcomeCounts {
         let mut counts = CallOutcomeCounts::default();
-        for (client, op, outcome) in completed_calls(history) {
-            if !plan.clients.iter().any(|known| known.is_called(client)) {
+        for call in gatehouse_judge::calls::read(history).into_values() {
+            let is_planned = plan.clients.iter().any(|it| it.is_called(call.client));
+            let (op, Some(outcome), true) = (call.op, call.outcome, is_planned) else {
                 continue;
-            }
+            };
             let login = matches!(op, Op::Login { .. });
             match outcome {
                 Outcome::Ok(_) if login => counts.logins_ok += 1,
@@ -168,7 +149,7 @@ fn is_definite_response(outcome: &Outcome) -> bool {
 }
 
 /// Checks a run against the `[expect]` section of its scenario file. Returns a failing verdict if an expectation is not
-/// met, and `None` otherwise. This check is made only if the run has not failed for another reason.
+/// met, and `None` otherwise.
 pub(super) fn check(
     plan: &Plan,
     general: bool,

@@ -59,6 +59,15 @@ impl FinishedRun {
         finding
     }
 
+    /// Returns the finding for each of the failures of a run on etcd.
+    pub fn findings_on_etcd(&self) -> Vec<RunFinding> {
+        let failures = self.notes.failures.iter();
+        let report = self.notes.report.as_ref();
+        failures
+            .filter_map(|it| Some(report?.with_subjects(&it.verdict, &self.history)))
+            .collect()
+    }
+
     /// Makes the failure with this signature the run's verdict, if the run has such a failure.
     pub fn focus_on(&mut self, signature: &str) {
         let failures = &mut self.notes.failures;
@@ -68,6 +77,11 @@ impl FinishedRun {
         {
             failures[..=at].rotate_right(1);
             self.verdict = failures[0].verdict.clone();
+            self.notes.subjects = self
+                .findings_on_etcd()
+                .into_iter()
+                .next()
+                .and_then(|it| it.subjects);
         }
     }
 

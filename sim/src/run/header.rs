@@ -1,11 +1,12 @@
 //! Describes a run in the header of its history.
 
 use super::recorder::RunDiagnostics;
-use super::{etcd_verdict, faults};
+use super::{RunOptions, etcd_verdict, faults};
 use crate::etcd::Etcd;
 use gatehouse::planted::Bug;
-use gatehouse_clients::plan::{Plan, RunVariation};
+use gatehouse_clients::plan::{ClusterSpec, NetworkSpec, Plan, RunVariation, SimpleTokenConfig};
 use gatehouse_judge::record::{Header, RuleSet};
+use serde_json::json;
 
 /// Git commit from which this program was built. It is recorded in each history as [`Header::commit`].
 ///
@@ -17,10 +18,12 @@ pub(super) fn header(
     plan: &Plan,
     seed: u64,
     notes: &RunDiagnostics,
-    (bug, etcd): (Option<Bug>, Option<&Etcd>),
+    bug: Option<Bug>,
+    options: &RunOptions,
 ) -> Header {
+    let etcd = options.etcd.as_deref();
     let mut header = Header::new(&plan.name, plan.cluster.machines());
-    header.seed = seed;
+    (header.seed, header.general) = (seed, options.general);
     // Only Gatehouse promises to serve every call of a slow cluster in time.
     if etcd.is_none() && plan.is_healthy() {
         header.healthy_clients = plan.clients.iter().flat_map(|it| it.names()).collect();
@@ -44,6 +47,21 @@ pub(super) fn header(
     }
     (header.omitted).extend(faults::never_happened(plan, notes));
     header
+}
+
+/// Lists the settings of `plan` that differ from the defaults. A failure often depends on one of them.
+pub(super) fn settings(plan: &Plan) -> Vec<String> {
+    let mut settings = Vec::new();
+    for (section, defaults) in [
+        (json!(plan.cluster), json!(ClusterSpec::default())),
+        (json!(plan.network), json!(NetworkSpec::default())),
+        (json!(plan.tokens), json!(SimpleTokenConfig::default())),
+    ] {
+        let fields = section.as_object().into_iter().flatten();
+        let changed = fields.filter(|(name, value)| defaults[name] != **value);
+        settings.extend(changed.map(|(name, value)| format!("{name}={value}")));
+    }
+    settings
 }
 
 /// Returns the hash by which a history identifies its plan. It leaves out what only describes the plan, and what the

@@ -57,11 +57,24 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     };
     simulation.run_sequences();
     let (bug, mut record) = (simulation.bug, simulation.finish());
-    let server = (bug, options.etcd.as_deref());
-    let mut history =
-        record.take_history(header::header(plan, seed, &record.collector.notes, server));
-    let (finding, staleness) = judge::judge(plan, options, &mut history, &mut record, &mut marks);
-    record.collector.notes.subjects = finding.subjects;
+    let header = header::header(plan, seed, &record.collector.notes, bug, options);
+    let (mut history, mut notes) = (record.take_history(header), record.collector.notes);
+    // The coverage points and delay windows are places in Gatehouse.
+    if options.etcd.is_some() {
+        marks.clear();
+    } else {
+        marks.extend(gatehouse_judge::marks::count(&history));
+        notes.exercised = exercised::exercised(plan, &history, &marks);
+    }
+    // A plan's expectations describe a run that was carried out to its end.
+    if record.finding.is_ok() {
+        let step = record.unmet_expectation.filter(|_| !options.general);
+        let unmet = step.or_else(|| expectations::check(plan, options.general, &history, &marks));
+        record.finding = unmet.unwrap_or_default();
+    }
+    history.finish(record.finding);
+    let (finding, staleness) = judge::judge(&history, options, &mut notes);
+    (notes.subjects, notes.settings) = (finding.subjects, header::settings(plan));
     FinishedRun {
         scenario: plan.name.clone(),
         seed,
@@ -75,7 +88,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         marks,
         staleness,
         history,
-        notes: record.collector.notes,
+        notes,
     }
 }
 

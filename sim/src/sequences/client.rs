@@ -1,7 +1,7 @@
 //! The calls of a sequence's client. Each has a timeout, and its error is the text that the member sent.
 
-use super::checked::Checked;
-use crate::support::session::Session;
+use super::checked::{Checked, dump};
+use crate::support::session::{Session, metric};
 use gatehouse::pb::{authpb, etcdserverpb as pb};
 use http_body_util::BodyExt as _;
 use pb::alarm_request::AlarmAction;
@@ -40,6 +40,14 @@ pub(super) async fn next_message<T>(stream: &mut Streaming<T>) -> Checked<Option
     response(async { stream.message().await.map(Response::new) }).await
 }
 
+/// Checks the header of a response whose revision a history does not record.
+pub(super) fn check_header(header: Option<pb::ResponseHeader>) -> Checked {
+    match header.ok_or("the response has no header")? {
+        it if it.cluster_id > 0 && it.member_id > 0 && it.revision > 0 => Ok(()),
+        it => Err(format!("the header is incomplete: {}", dump(it))),
+    }
+}
+
 fn error_text(status: Status) -> String {
     let text = status.message().trim_start_matches("etcdserver: ");
     text.to_owned()
@@ -70,12 +78,6 @@ pub(super) async fn read_body(body: &mut Body) -> (String, bool) {
             end => return (String::from_utf8_lossy(&bytes).into(), end.is_ok()),
         }
     }
-}
-
-/// Returns the value of `series`, which counts whole things, on a `page` of metrics.
-pub(super) fn metric(page: &str, series: &str) -> Option<u64> {
-    let parse = |line: &str| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok();
-    page.lines().find_map(parse)
 }
 
 impl Session {
@@ -177,27 +179,21 @@ impl Session {
     }
 
     pub(super) async fn defragment(&self) -> Checked {
-        let request = pb::DefragmentRequest {};
-        call!(
-            self,
-            maintenance_client::MaintenanceClient,
-            defragment,
-            request
+        let request = self.request(pb::DefragmentRequest {});
+        check_header(
+            response(self.maintenance().defragment(request))
+                .await?
+                .header,
         )
-        .await
-        .map(drop)
     }
 
     pub(super) async fn move_leader(&self, target_id: u64) -> Checked {
-        let request = pb::MoveLeaderRequest { target_id };
-        call!(
-            self,
-            maintenance_client::MaintenanceClient,
-            move_leader,
-            request
+        let request = self.request(pb::MoveLeaderRequest { target_id });
+        check_header(
+            response(self.maintenance().move_leader(request))
+                .await?
+                .header,
         )
-        .await
-        .map(drop)
     }
 
     pub(super) async fn member_status(&self) -> Checked<pb::StatusResponse> {
@@ -215,15 +211,7 @@ impl Session {
 
     /// Reads a backup to its end.
     pub(super) async fn read_backup(&self) -> Checked {
-        let mut stream = call!(
-            self,
-            maintenance_client::MaintenanceClient,
-            snapshot,
-            pb::SnapshotRequest {}
-        )
-        .await?;
-        while next_message(&mut stream).await?.is_some() {}
-        Ok(())
+        response(async { self.backup().await.map(|_| Response::new(())) }).await
     }
 
     /// Opens a watch on the keys under `idle/`, and returns its stream once the watch exists.

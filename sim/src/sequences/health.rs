@@ -1,8 +1,8 @@
 //! The model of what a member reports about its condition: the health checks with their metrics, and Status.
 
 use super::checked::{Checked, expect};
-use super::client::{metric, response};
-use crate::support::session::Session;
+use super::client::response;
+use crate::support::session::{Session, metric};
 use gatehouse_clients::rng::Rng;
 use serde_json::{Value, json};
 use tonic_health::pb::health_check_response::ServingStatus::Serving;

@@ -48,6 +48,27 @@ impl Session {
         Ok(response.into_inner().header.unwrap_or_default().revision)
     }
 
+    /// Downloads a backup, and checks that each chunk announces the number of bytes that follow it.
+    pub(crate) async fn backup(&self) -> Result<Vec<u8>, Status> {
+        let request = self.request(pb::SnapshotRequest {});
+        let mut chunks = self.maintenance().snapshot(request).await?.into_inner();
+        let (mut bytes, mut announced_sizes) = (Vec::new(), Vec::new());
+        while let Some(chunk) = chunks.message().await? {
+            bytes.extend_from_slice(&chunk.blob);
+            announced_sizes.push(bytes.len() as u64 + chunk.remaining_bytes);
+        }
+        match announced_sizes
+            .iter()
+            .find(|size| **size != bytes.len() as u64)
+        {
+            Some(size) => Err(Status::data_loss(format!(
+                "{size} bytes were announced, but {} were sent",
+                bytes.len()
+            ))),
+            None => Ok(bytes),
+        }
+    }
+
     pub(crate) async fn status(&self) -> Result<pb::StatusResponse, Status> {
         let request = self.request(pb::StatusRequest {});
         Ok(self.maintenance().status(request).await?.into_inner())
@@ -73,4 +94,10 @@ pub(crate) fn watch(directory: &str, start_revision: i64) -> pb::WatchRequest {
     pb::WatchRequest {
         request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)),
     }
+}
+
+/// Returns the value of `series`, which counts whole things, on a `page` of metrics.
+pub(crate) fn metric(page: &str, series: &str) -> Option<u64> {
+    let parse = |line: &str| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok();
+    page.lines().find_map(parse)
 }

@@ -116,6 +116,9 @@ fn campaign_with_a_missing_foreign_or_cut_shard_is_incomplete() {
     let incomplete = "undecided: the campaign is incomplete";
     fuzz("--seeds 1..2 --shard 1/3");
     assert_has(&summary(), &[incomplete, "no results from fuzz-v2-2-of-3"]);
+    std::fs::write(report.path().join("fuzz-v2-1-of-3.runs.jsonl"), "").unwrap();
+    assert_has(&summary(), &[incomplete, "fuzz-v2-1-of-3 is incomplete"]);
+    fuzz("--seeds 1..2 --shard 1/3 --resume");
     fuzz("--seeds 3..4 --shard 2/3");
     assert_has(&summary(), &[incomplete, "different seeds"]);
     fuzz("--seeds 1..2 --shard 2/3");
@@ -356,4 +359,20 @@ fn history_stands_for_its_run_until_its_plan_changes() {
         let output = simulate(report.path(), &[command, &file("mine-3.jsonl")]);
         assert_has(&stderr(&output), &["its plan is missing or has changed"]);
     }
+}
+
+#[test]
+fn failure_names_its_settings_and_its_history_keeps_the_flag_general() {
+    let report = tempfile::tempdir().unwrap();
+    let run = "run certificate-without-flag --seed 1 --bug certificate-name-without-flag --general";
+    let text = stdout(&run_line(report.path(), run));
+    assert_has(
+        &text,
+        &["settings: ignores_certificate_names=true tls=true"],
+    );
+    let history = text
+        .lines()
+        .find_map(|line| line.strip_prefix("    history: "));
+    let again = simulate(report.path(), &["replay", history.unwrap()]);
+    assert_has(&stdout(&again), &["--general --verbose"]);
 }

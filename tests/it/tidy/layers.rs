@@ -52,6 +52,7 @@ const JUDGE: &ModuleLayerTable = &[
         &[
             "audit_records",
             "calls",
+            "finding",
             "record",
             "linearizability",
             "text",

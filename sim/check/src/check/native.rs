@@ -5,10 +5,10 @@ use crate::options::OutputFormat;
 use crate::output::{json_line, print_explanation, print_wrapped};
 use crate::{CheckError, ExitStatus};
 use gatehouse_judge::history_file::HistoryError;
-use gatehouse_judge::record::{History, HistoryEventKind};
+use gatehouse_judge::record::History;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_judge::{Judgement, assess};
+use gatehouse_judge::{Judgement, assess, calls, workloads};
 use serde::Serialize;
 use std::io::Write;
 use std::path::Path;
@@ -62,11 +62,7 @@ pub(super) fn check(
         return real_cluster::check(file, history, rules, output, out);
     }
     let Judgement { verdict, staleness } = assess(history);
-    let ops = history
-        .events
-        .iter()
-        .filter(|event| matches!(event.what, HistoryEventKind::Invoke { .. }))
-        .count();
+    let ops = calls::read(history).len() + workloads::count_calls(history);
     let header = &history.header;
     match output {
         OutputFormat::Json => json_line(
@@ -87,15 +83,14 @@ pub(super) fn check(
             },
         )?,
         OutputFormat::Text => {
-            if !is_only_file {
-                write!(out, "{}: ", file.display())?;
-            }
+            let prefix = (!is_only_file).then(|| format!("{}: ", file.display()));
             print_wrapped(
                 out,
                 format_args!(
-                    "{} seed {}, {ops} calls: {}",
+                    "{}{} seed {}, {ops} calls: {}",
+                    prefix.unwrap_or_default(),
                     header.scenario,
-                    header.seed,
+                    header.run_name(),
                     VerdictSummary::new(&verdict, history)
                 ),
             )?;

@@ -9,7 +9,7 @@ pub use triage::Triage;
 
 use crate::plural::counted;
 use gatehouse_judge::live::{self, Finding, ViolationImpact};
-use gatehouse_judge::record::{AnnotationKind, History, HistoryEventKind, RuleSet};
+use gatehouse_judge::record::{AnnotationKind, History, HistoryEventKind};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -93,10 +93,12 @@ impl PlanFailure {
         violations.chain(stuck).collect()
     }
 
-    /// Checks the history of a simulated etcd. Returns its failures, the most severe first, and the verdict of a failure
+    /// Returns the failures in the history of a simulated etcd and its `report`, the most severe first, and the verdict of a failure
     /// that is no finding: one of the simulator, or a check that could not decide.
-    pub fn of_simulated_etcd(history: &History) -> (Vec<PlanFailure>, Option<Verdict>) {
-        let report = live::check(history, RuleSet::Etcd);
+    pub fn of_simulated_etcd(
+        history: &History,
+        report: &live::Report,
+    ) -> (Vec<PlanFailure>, Option<Verdict>) {
         let ending = history.end().and_then(Result::err);
         let ending = ending.map_or_else(Verdict::ok, Verdict::from);
         let mut annotations = history.events.iter().flat_map(|event| match &event.what {
@@ -112,7 +114,7 @@ impl PlanFailure {
         let mut verdicts = failures.iter().map(|failure| &failure.verdict);
         let is_finding = verdicts.any(|verdict| verdict.sentence.ends_with(&ending.sentence));
         let other = Some(ending).filter(|it| it.kind != VerdictKind::Ok && !is_finding);
-        (failures, other.or(report.undecided))
+        (failures, other.or(report.undecided.clone()))
     }
 }
 

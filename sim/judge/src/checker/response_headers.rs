@@ -13,6 +13,7 @@ pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
         return;
     }
     for call in evidence.run.calls.values() {
+        // The simulator's sequences check the headers of these gRPC calls.
         let is_recorded = !matches!(
             call.op,
             Op::MoveLeader { .. } | Op::Defragment {} | Op::Health { .. } | Op::Observe { .. }

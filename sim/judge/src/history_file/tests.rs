@@ -303,6 +303,7 @@ fn saved_history_loads_unchanged() {
         leader_restarts_leases: true,
         healthy_clients: vec!["alice".into()],
         compares_at_start: true,
+        general: true,
         plan_hash: Some("00ff".into()),
         versions: vec!["0.2.0".to_owned()],
         rules: Some(crate::record::RuleSet::Etcd),

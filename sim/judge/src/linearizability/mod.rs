@@ -65,14 +65,18 @@ pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -
 }
 
 /// Checks a history like [`check`], but spends at most `minimiser_steps` search steps on minimising a counterexample.
+/// Also returns the position of the call that has no place in the order.
 pub(crate) fn check_with_minimiser_limit<M: Model>(
     model: &M,
     history: &History<M>,
     minimiser_steps: u64,
-) -> Verdict {
-    check_and_explain(model, history, BUDGET, &|ids, blocked| {
+) -> (Verdict, Option<u64>) {
+    let position = std::cell::Cell::new(None);
+    let verdict = check_and_explain(model, history, BUDGET, &|ids, blocked| {
+        position.set(Some(history.calls[blocked].sent_position));
         minimise(model, history, ids, blocked, minimiser_steps)
-    })
+    });
+    (verdict, position.get())
 }
 
 /// Checks a history like [`check`], but lists the calls that `select` returns as the counterexample, if they are fewer.

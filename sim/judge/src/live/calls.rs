@@ -26,7 +26,7 @@ impl<'h> Call<'h> {
     }
 
     /// Returns whether the call was rejected with an error that rules out any effect.
-    pub(super) fn is_refused(&self) -> bool {
+    pub fn is_refused(&self) -> bool {
         matches!(self.outcome, Some(Outcome::Refused { .. }))
     }
 

@@ -3,14 +3,14 @@
 //! reported only once.
 
 use super::report::ViolationImpact;
+use crate::property::Property;
 
 /// The cause of a violation, such as a missing permission check in nested transactions. It holds the fields of a
 /// reported [`Finding`](super::Finding) that do not depend on the particular history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ViolationCause {
     pub(super) signature: &'static str,
-    /// Identifier of the violated property, such as `P12`.
-    pub(super) property: &'static str,
+    pub(super) property: Property,
     pub(super) impact: ViolationImpact,
     pub(super) headline: &'static str,
 }
@@ -110,406 +110,406 @@ fn can_follow(cause: &ViolationCause, details: &str) -> bool {
 
 pub(super) const KEY_PERMISSION: ViolationCause = ViolationCause {
     signature: "kv/permission",
-    property: "P2",
+    property: Property::P2,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a key-value call succeeded without the permission for its keys",
 };
 
 pub(super) const PREV_KV: ViolationCause = ViolationCause {
     signature: "kv/prev-kv",
-    property: "P12",
+    property: Property::P12,
     impact: ViolationImpact::DataDisclosed,
     headline: "a put or delete with prev_kv succeeded without read permission",
 };
 
 pub(super) const PUT_LEASE: ViolationCause = ViolationCause {
     signature: "put/lease",
-    property: "P1",
+    property: Property::P1,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a put used a lease whose keys the caller may not write",
 };
 
 pub(super) const TXN_NESTED: ViolationCause = ViolationCause {
     signature: "txn/nested",
-    property: "P1",
+    property: Property::P1,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a nested transaction succeeded without the permission for its keys",
 };
 
 pub(super) const TXN_PREV_KV: ViolationCause = ViolationCause {
     signature: "txn/prev-kv",
-    property: "P12",
+    property: Property::P12,
     impact: ViolationImpact::DataDisclosed,
     headline: "a transaction with prev_kv succeeded without read permission",
 };
 
 pub(super) const TXN_LEASE: ViolationCause = ViolationCause {
     signature: "txn/lease",
-    property: "P1",
+    property: Property::P1,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a put in a transaction used a lease whose keys the caller may not write",
 };
 
 pub(super) const WATCH_PERMISSION: ViolationCause = ViolationCause {
     signature: "watch/permission",
-    property: "P13",
+    property: Property::P13,
     impact: ViolationImpact::DataDisclosed,
     headline: "a watch was created without read permission",
 };
 
 pub(super) const WATCH_OPEN_ENDED: ViolationCause = ViolationCause {
     signature: "watch/open-ended",
-    property: "P14",
+    property: Property::P14,
     impact: ViolationImpact::DataDisclosed,
     headline: "an open-ended watch was created with read permission for only a part of its range",
 };
 
 pub(super) const WATCH_OUTLIVES_PERMISSION: ViolationCause = ViolationCause {
     signature: "watch/outlives-permission",
-    property: "P13",
+    property: Property::P13,
     impact: ViolationImpact::DataDisclosed,
     headline: "a watch delivered an event after its user had lost the permission",
 };
 
 pub(super) const WATCH_EVENT_OUTSIDE: ViolationCause = ViolationCause {
     signature: "watch/event-outside-range",
-    property: "P12",
+    property: Property::P12,
     impact: ViolationImpact::DataDisclosed,
     headline: "a watch delivered an event from outside its range",
 };
 
 pub(super) const WATCH_EVENTS: ViolationCause = ViolationCause {
     signature: "watch/wrong-events",
-    property: "P11",
+    property: Property::P11,
     impact: ViolationImpact::StaleRead,
     headline: "a watch skipped, repeated, reordered or invented an event",
 };
 
 pub(super) const LEASE_ANONYMOUS: ViolationCause = ViolationCause {
     signature: "lease/anonymous",
-    property: "P1",
+    property: Property::P1,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a lease call succeeded without a valid token",
 };
 
 /// [`LEASE_ANONYMOUS`] for a call that only reads.
 pub(super) const LEASE_ANONYMOUS_READ: ViolationCause = ViolationCause {
-    property: "P12",
+    property: Property::P12,
     impact: ViolationImpact::DataDisclosed,
     ..LEASE_ANONYMOUS
 };
 
 pub(super) const LEASE_REVOKE: ViolationCause = ViolationCause {
     signature: "lease-revoke/keys",
-    property: "P1",
+    property: Property::P1,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "LeaseRevoke succeeded without write permission for the lease's keys",
 };
 
 pub(super) const LEASE_KEEP_ALIVE: ViolationCause = ViolationCause {
     signature: "lease-keep-alive/keys",
-    property: "P1",
+    property: Property::P1,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "LeaseKeepAlive succeeded without write permission for the lease's keys",
 };
 
 pub(super) const LEASE_TIME_TO_LIVE: ViolationCause = ViolationCause {
     signature: "lease-time-to-live/keys",
-    property: "P12",
+    property: Property::P12,
     impact: ViolationImpact::DataDisclosed,
     headline: "LeaseTimeToLive with keys succeeded without read permission for the lease's keys",
 };
 
 pub(super) const LEASE_UNREADABLE_KEY: ViolationCause = ViolationCause {
     signature: "lease/unreadable-key",
-    property: "P12",
+    property: Property::P12,
     impact: ViolationImpact::DataDisclosed,
     headline: "a lease listed a key that the caller may not read",
 };
 
 pub(super) const LEASE_LIST: ViolationCause = ViolationCause {
     signature: "leases/keys",
-    property: "P12",
+    property: Property::P12,
     impact: ViolationImpact::DataDisclosed,
     headline: "LeaseLeases succeeded without read permission for the keys of all leases",
 };
 
 pub(super) const LEASE_WRONG_KEYS: ViolationCause = ViolationCause {
     signature: "lease/wrong-keys",
-    property: "LIN",
+    property: Property::Lin,
     impact: ViolationImpact::StaleRead,
     headline: "a lease listed the wrong keys, or a key outlived its lease",
 };
 
 pub(super) const QUEUE_PERMISSION: ViolationCause = ViolationCause {
     signature: "lock/permission",
-    property: "P19",
+    property: Property::P19,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a lock or election call succeeded without the permission for its keys",
 };
 
 pub(super) const QUEUE_WRONG_HOLDER: ViolationCause = ViolationCause {
     signature: "lock/wrong-holder",
-    property: "P19",
+    property: Property::P19,
     impact: ViolationImpact::StaleRead,
     headline: "a lock or election had two holders, or a leader that never campaigned",
 };
 
 pub(super) const CLUSTER_INFO_ANONYMOUS: ViolationCause = ViolationCause {
     signature: "cluster-info/anonymous",
-    property: "P16",
+    property: Property::P16,
     impact: ViolationImpact::DataDisclosed,
     headline: "Status, MemberList or the list of alarms succeeded without a valid token",
 };
 
 pub(super) const COMPACT: ViolationCause = ViolationCause {
     signature: "compact/permission",
-    property: "P16",
+    property: Property::P16,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "Compact was allowed to a caller who is not an administrator",
 };
 
 pub(super) const ALARM: ViolationCause = ViolationCause {
     signature: "alarm/permission",
-    property: "P16",
+    property: Property::P16,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a change of alarms was allowed to a caller who is not an administrator",
 };
 
 pub(super) const MEMBERSHIP: ViolationCause = ViolationCause {
     signature: "membership/permission",
-    property: "P16",
+    property: Property::P16,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a membership change was allowed to a caller who is not an administrator",
 };
 
 pub(super) const SNAPSHOT: ViolationCause = ViolationCause {
     signature: "snapshot/permission",
-    property: "P16",
+    property: Property::P16,
     impact: ViolationImpact::DataDisclosed,
     headline: "Snapshot was allowed to a caller who is not an administrator",
 };
 
 pub(super) const MAINTENANCE: ViolationCause = ViolationCause {
     signature: "maintenance/permission",
-    property: "P16",
+    property: Property::P16,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "Defragment, Hash or MoveLeader was allowed to a caller who is not an administrator",
 };
 
 pub(super) const AUTH_PERMISSION: ViolationCause = ViolationCause {
     signature: "auth/permission",
-    property: "P16",
+    property: Property::P16,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a call on users or roles was allowed to a caller who is not an administrator",
 };
 
 pub(super) const INVALID_TOKEN_ACCEPTED: ViolationCause = ViolationCause {
     signature: "token/invalid-accepted",
-    property: "P6",
+    property: Property::P6,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "an invalid token was accepted",
 };
 
 pub(super) const VALID_TOKEN_REJECTED: ViolationCause = ViolationCause {
     signature: "token/valid-rejected",
-    property: "P7",
+    property: Property::P7,
     impact: ViolationImpact::WrongRefusal,
     headline: "a valid token was rejected",
 };
 
 pub(super) const OLD_AUTH_REVISION: ViolationCause = ViolationCause {
     signature: "token/old-auth-revision",
-    property: "P18",
+    property: Property::P18,
     impact: ViolationImpact::WrongRefusal,
     headline: "a call with a simple token was rejected with `revision of auth store is old`",
 };
 
 pub(super) const WRONG_DENIAL: ViolationCause = ViolationCause {
     signature: "permission/wrongly-denied",
-    property: "P3",
+    property: Property::P3,
     impact: ViolationImpact::WrongRefusal,
     headline: "a call was denied although the caller had the permission",
 };
 
 pub(super) const WRONG_LOGIN: ViolationCause = ViolationCause {
     signature: "login/wrong-result",
-    property: "P5",
+    property: Property::P5,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a login was wrongly accepted or rejected",
 };
 
 pub(super) const MEMBERS_DISAGREE: ViolationCause = ViolationCause {
     signature: "members/disagree",
-    property: "P9",
+    property: Property::P9,
     impact: ViolationImpact::MembersDisagree,
     headline: "members hold different states",
 };
 
 pub(super) const NO_ORDER: ViolationCause = ViolationCause {
     signature: "order/none",
-    property: "LIN",
+    property: Property::Lin,
     impact: ViolationImpact::StaleRead,
     headline: "no order of the calls explains the responses",
 };
 
 pub(super) const STALE_READ: ViolationCause = ViolationCause {
     signature: "order/none/stale-read",
-    property: "LIN",
+    property: Property::Lin,
     impact: ViolationImpact::StaleRead,
     headline: "a read returned an older state than its member may serve",
 };
 
 pub(super) const LOST_WRITE: ViolationCause = ViolationCause {
     signature: "order/none/lost-write",
-    property: "P11",
+    property: Property::P11,
     impact: ViolationImpact::StaleRead,
     headline: "a member has lost a committed write",
 };
 
 pub(super) const UNCOMMITTED_WRITE: ViolationCause = ViolationCause {
     signature: "order/none/uncommitted-write",
-    property: "P11",
+    property: Property::P11,
     impact: ViolationImpact::StaleRead,
     headline: "a write was acknowledged before it was committed",
 };
 
 pub(super) const UNREQUESTED_WRITE: ViolationCause = ViolationCause {
     signature: "order/none/unrequested-write",
-    property: "P11",
+    property: Property::P11,
     impact: ViolationImpact::StaleRead,
     headline: "the log has a write that no call requested",
 };
 
 pub(super) const REJECTED_WRITE_APPLIED: ViolationCause = ViolationCause {
     signature: "order/none/rejected-write-applied",
-    property: "P1",
+    property: Property::P1,
     impact: ViolationImpact::StaleRead,
     headline: "a member has applied a write that must be rejected",
 };
 
 pub(super) const WRONG_RESPONSE: ViolationCause = ViolationCause {
     signature: "order/none/wrong-response",
-    property: "LIN",
+    property: Property::Lin,
     impact: ViolationImpact::StaleRead,
     headline: "a response contradicts the committed log",
 };
 
 pub(super) const MISSING_LEASE: ViolationCause = ViolationCause {
     signature: "kv/missing-lease",
-    property: "LIN",
+    property: Property::Lin,
     impact: ViolationImpact::StaleRead,
     headline: "a read with keys_only lacked the leases of its keys",
 };
 
 pub(super) const READ_WITHOUT_ACCESS: ViolationCause = ViolationCause {
     signature: "kv/read-without-access",
-    property: "P12",
+    property: Property::P12,
     impact: ViolationImpact::DataDisclosed,
     headline: "a read returned data from a time at which its caller had no access",
 };
 
 pub(super) const WRONG_HEADER: ViolationCause = ViolationCause {
     signature: "call/wrong-header",
-    property: "P4",
+    property: Property::P4,
     impact: ViolationImpact::StaleRead,
     headline: "a response has a revision or an index that its member did not have",
 };
 
 pub(super) const WRONG_ERROR: ViolationCause = ViolationCause {
     signature: "call/wrong-error",
-    property: "P1",
+    property: Property::P1,
     impact: ViolationImpact::WrongRefusal,
     headline: "a call was refused with the wrong error",
 };
 
 pub(super) const UNANSWERED: ViolationCause = ViolationCause {
     signature: "call/unanswered",
-    property: "P22",
+    property: Property::P22,
     impact: ViolationImpact::WrongRefusal,
     headline: "a cluster without faults did not answer a call",
 };
 
 pub(super) const LOGIN_ACCEPTED: ViolationCause = ViolationCause {
     signature: "login/wrong-result/accepted",
-    property: "P5",
+    property: Property::P5,
     impact: ViolationImpact::UnauthorisedWrite,
     headline: "a login was wrongly accepted",
 };
 
 pub(super) const LOGIN_REJECTED: ViolationCause = ViolationCause {
     signature: "login/wrong-result/rejected",
-    property: "P5",
+    property: Property::P5,
     impact: ViolationImpact::WrongRefusal,
     headline: "a login was wrongly rejected",
 };
 
 pub(super) const WATCH_END: ViolationCause = ViolationCause {
     signature: "watch/wrong-end",
-    property: "P13",
+    property: Property::P13,
     impact: ViolationImpact::StaleRead,
     headline: "a watch ended without a compaction, or outlasted one",
 };
 
 pub(super) const WATCH_PROGRESS: ViolationCause = ViolationCause {
     signature: "watch/wrong-progress",
-    property: "P11",
+    property: Property::P11,
     impact: ViolationImpact::StaleRead,
     headline: "a progress notification was wrong or missing",
 };
 
 pub(super) const WATCH_RESPONSE: ViolationCause = ViolationCause {
     signature: "watch/wrong-response",
-    property: "P11",
+    property: Property::P11,
     impact: ViolationImpact::StaleRead,
     headline: "a response on a watch stream had a wrong ID or revision, or was missing",
 };
 
 pub(super) const LEASE_REPORTED_GONE: ViolationCause = ViolationCause {
     signature: "lease/reported-gone",
-    property: "P21",
+    property: Property::P21,
     impact: ViolationImpact::StaleRead,
     headline: "a live lease was reported as gone",
 };
 
 pub(super) const LEASE_REPORTED_LIVE: ViolationCause = ViolationCause {
     signature: "lease/reported-live",
-    property: "LIN",
+    property: Property::Lin,
     impact: ViolationImpact::StaleRead,
     headline: "a lease that did not exist was reported as live",
 };
 
 pub(super) const LEASE_WRONG_LIST: ViolationCause = ViolationCause {
     signature: "lease/wrong-list",
-    property: "LIN",
+    property: Property::Lin,
     impact: ViolationImpact::StaleRead,
     headline: "LeaseLeases did not list the live leases",
 };
 
 pub(super) const LEASE_WRONG_TTL: ViolationCause = ViolationCause {
     signature: "lease/wrong-ttl",
-    property: "P17",
+    property: Property::P17,
     impact: ViolationImpact::StaleRead,
     headline: "the granted or remaining TTL of a lease was wrong",
 };
 
 pub(super) const LEASE_EXPIRED_EARLY: ViolationCause = ViolationCause {
     signature: "lease/expired-early",
-    property: "P21",
+    property: Property::P21,
     impact: ViolationImpact::StaleRead,
     headline: "a lease expired within its TTL",
 };
 
 pub(super) const LEASE_OVERDUE: ViolationCause = ViolationCause {
     signature: "lease/overdue",
-    property: "P17",
+    property: Property::P17,
     impact: ViolationImpact::StaleRead,
     headline: "a lease outlived its TTL",
 };
 
 pub(super) const UNMET_EXPECTATION: ViolationCause = ViolationCause {
     signature: "plan/unmet-expectation",
-    property: "scenario",
+    property: Property::Scenario,
     impact: ViolationImpact::UnmetExpectation,
     headline: "a call had another outcome than the plan expects",
 };

@@ -40,7 +40,7 @@ impl FindingCollector {
     /// Records a violation. Only one violation is kept for each cause: the one with the most severe impact, or the
     /// first of them if several are equally severe.
     pub(super) fn add(&mut self, cause: ViolationCause, verdict: Verdict) {
-        self.add_with_headline(cause, cause.headline, verdict);
+        self.add_with_headline(cause, cause.headline, verdict, None);
     }
 
     /// Records a violation like [`FindingCollector::add`]. `headline` is put before the verdict's sentence, and becomes
@@ -50,13 +50,20 @@ impl FindingCollector {
         cause: impl Into<DetailedCause>,
         headline: &str,
         mut verdict: Verdict,
+        wrong_call: Option<u64>,
     ) {
         let DetailedCause { cause, signature } = cause.into();
         verdict.sentence = format!("{headline}: {}", verdict.sentence);
         let known = self.by_signature.get(&signature);
         if known.is_none_or(|known| cause.impact < known.impact) {
             let finding = Finding::new(&signature, cause.impact, cause.headline, verdict);
-            self.by_signature.insert(signature, finding);
+            self.by_signature.insert(
+                signature,
+                Finding {
+                    wrong_call,
+                    ..finding
+                },
+            );
         }
     }
 
@@ -65,7 +72,7 @@ impl FindingCollector {
         let sentence = format!("{sentence} [{}]", cause.property);
         self.add(
             cause,
-            Verdict::violation(cause.property, sentence, Vec::new()),
+            Verdict::violation(cause.property.id(), sentence, Vec::new()),
         );
     }
 
@@ -100,10 +107,10 @@ impl FindingCollector {
         );
         let verdict = Verdict {
             explanation: token.into_iter().collect(),
-            ..Verdict::violation(cause.property, sentence, numbers.into_iter().collect())
+            ..Verdict::violation(cause.property.id(), sentence, numbers.into_iter().collect())
         };
         let headline = format!("{} ({})", cause.headline, call.kind_and_member());
-        self.add_with_headline(detailed, &headline, verdict);
+        self.add_with_headline(detailed, &headline, verdict, Some(call.number));
     }
 
     pub(super) fn add_undecided(&mut self, verdict: Verdict) {
@@ -124,7 +131,8 @@ impl FindingCollector {
         if let Some(disagreement) = disagreement(history) {
             self.add(causes::MEMBERS_DISAGREE, disagreement.into());
         }
-        if let Some(unmet) = failure.filter(|it| it.property == causes::UNMET_EXPECTATION.property)
+        if let Some(unmet) =
+            failure.filter(|it| it.property == causes::UNMET_EXPECTATION.property.id())
         {
             self.add(causes::UNMET_EXPECTATION, unmet.into());
         }
@@ -188,6 +196,6 @@ fn returned_before(history: &History, number: u64) -> BTreeSet<u64> {
 /// different states.
 pub(super) fn disagreement(history: &History) -> Option<&Failure> {
     let failure = history.end()?.err()?;
-    let is_disagreement = failure.property == causes::MEMBERS_DISAGREE.property;
+    let is_disagreement = failure.property == causes::MEMBERS_DISAGREE.property.id();
     (is_disagreement && failure.verdict == VerdictKind::Violation).then_some(failure)
 }

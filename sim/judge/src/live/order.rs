@@ -71,7 +71,7 @@ pub(super) fn check(
             let cause = cause.unwrap_or_else(|| cause_of(&verdict));
             match contradiction_headline(indexed, &verdict.calls) {
                 Some(headline) if cause == causes::NO_ORDER => {
-                    findings.add_with_headline(cause, &headline, verdict)
+                    findings.add_with_headline(cause, &headline, verdict, None)
                 }
                 _ => findings.add(cause, verdict),
             }
@@ -246,7 +246,8 @@ fn cause_of(verdict: &Verdict) -> ViolationCause {
         causes::INVALID_TOKEN_ACCEPTED,
         causes::VALID_TOKEN_REJECTED,
     ];
-    let is_violated = |cause: &ViolationCause| verdict.property.as_deref() == Some(cause.property);
+    let is_violated =
+        |cause: &ViolationCause| verdict.property.as_deref() == Some(cause.property.id());
     causes
         .into_iter()
         .find(is_violated)

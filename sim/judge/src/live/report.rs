@@ -1,6 +1,8 @@
 //! The result of checking the history of a real cluster: findings, and counts of tolerated behaviour.
 
 use super::rules::ToleratedServerBehaviour;
+use crate::finding::RunFinding;
+use crate::record::History;
 use crate::verdict::Verdict;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -49,6 +51,9 @@ pub struct Finding {
     /// The verdict on one occurrence of this violation in the history. It holds the violated property, a description,
     /// and the calls that show the violation.
     pub verdict: Verdict,
+    /// The call whose response is wrong, unless several calls only contradict each other.
+    #[serde(skip)]
+    pub(super) wrong_call: Option<u64>,
 }
 
 impl Finding {
@@ -63,6 +68,7 @@ impl Finding {
             signature: signature.to_owned(),
             impact,
             headline: headline.to_owned(),
+            wrong_call: None,
             verdict,
         }
     }
@@ -97,5 +103,21 @@ impl fmt::Display for ViolationImpact {
             ViolationImpact::WrongRefusal => "wrong refusal",
             ViolationImpact::UnmetExpectation => "unmet expectation",
         })
+    }
+}
+
+impl Report {
+    /// Adds the subjects to `verdict`, which is that of a finding or of the end of `history`.
+    pub fn with_subjects(&self, verdict: &Verdict, history: &History) -> RunFinding {
+        let found = self.findings.iter().find(|it| it.verdict == *verdict);
+        let call = found.and_then(|it| it.wrong_call);
+        let (mut finding, ending) = (
+            RunFinding::revealed_by(verdict.clone(), call),
+            history.recorded_finding(),
+        );
+        if found.is_none() && ending.verdict.property == verdict.property {
+            finding.subjects = ending.subjects;
+        }
+        finding
     }
 }

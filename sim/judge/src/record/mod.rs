@@ -144,6 +144,9 @@ pub struct Header {
     /// Whether the members run with `--initial-corrupt-check`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compares_at_start: bool,
+    /// Whether the plan's own expectations were not checked (`--general`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub general: bool,
 }
 
 impl Header {

@@ -172,12 +172,12 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
             } else {
                 ""
             };
+            let order = order_by_revision(history, &verdict.calls);
+            verdict.explanation.extend(order);
             verdict.explanation.push(format!(
                 "visible to clients: no order explains the answers of {}{minimal_note}",
                 format_call_numbers(&counterexample.calls)
             ));
-            let order = order_by_revision(history, &verdict.calls);
-            verdict.explanation.extend(order);
             verdict.explanation.extend(counterexample.lines);
         }
         SearchOutcome::Ordered => {

@@ -21,6 +21,7 @@ mod response_tests;
 #[cfg(test)]
 mod tests;
 
+use crate::finding::RunFinding;
 use crate::linearizability::{History as Calls, PendingCallHandle, check_with_minimiser_limit};
 use crate::record::{Event, GrantKind, History, HistoryEventKind, Op, Outcome, Reply};
 use crate::text::Text;
@@ -280,26 +281,20 @@ fn details(outcome: &Outcome) -> Vec<String> {
 impl HistorySplitByApiVersion {
     /// Checks that the v2 calls are linearizable. If they are not, the verdict also names any known causes of the
     /// violation, for example that a member used an outdated password. Also checks the calls' audit records.
-    pub(crate) fn check_v2(&self) -> Verdict {
+    pub(crate) fn check_v2(&self) -> RunFinding {
         if let Some(violation) = &self.audit_violation {
-            return violation.clone();
+            return violation.clone().into();
         }
-        let verdict =
+        let (verdict, blocked) =
             check_with_minimiser_limit(&V2Model::default(), &self.calls, MINIMISER_STEPS_MAX);
-        match verdict.kind {
+        let verdict = match verdict.kind {
             VerdictKind::Violation => {
                 let mut causes = diagnosis::diagnose(&self.calls_with_context).join(", and ");
                 if !causes.is_empty() {
                     causes += ": ";
                 }
-                // The sentence names exactly one call: the one that cannot be placed.
-                let is_named = |(call, _): &(&u64, &u64)| {
-                    verdict
-                        .sentence
-                        .contains(&format!("(call {call}) has no place"))
-                };
-                let member = self.members.iter().find(is_named);
-                let member_prefix = member.map_or_else(String::new, |(_, member)| {
+                let member = blocked.and_then(|call| self.members.get(&call));
+                let member_prefix = member.map_or_else(String::new, |member| {
                     format!("n{member} gave a wrong answer: ")
                 });
                 Verdict {
@@ -316,6 +311,7 @@ impl HistorySplitByApiVersion {
                 Verdict::ok()
             }
             _ => verdict,
-        }
+        };
+        RunFinding::revealed_by(verdict, blocked)
     }
 }

@@ -12,13 +12,29 @@ use crate::record::workload::WorkloadRecord;
 use crate::record::{History, HistoryEventKind};
 use mirror_evidence::MirrorEvidence;
 
-pub(crate) fn check(history: &History) -> RunFinding {
-    let records = history.events.iter().flat_map(|event| match &event.what {
+fn records(history: &History) -> impl Iterator<Item = &WorkloadRecord> {
+    history.events.iter().flat_map(|event| match &event.what {
         HistoryEventKind::Workload { records } => &records[..],
         _ => &[],
-    });
+    })
+}
+
+/// Returns the number of calls among the workload's records.
+pub fn count_calls(history: &History) -> usize {
+    use WorkloadRecord::{MirrorCall, TimedCall};
+    records(history)
+        .filter(|it| matches!(it, TimedCall(_) | MirrorCall(_)))
+        .count()
+}
+
+/// Whether `history` has calls, and only among the workload's records.
+pub(crate) fn has_all_calls(history: &History) -> bool {
+    count_calls(history) > 0 && crate::calls::read(history).is_empty()
+}
+
+pub(crate) fn check(history: &History) -> RunFinding {
     let (mut found, mut evidence) = (health::check(history), MirrorEvidence::default());
-    for record in records {
+    for record in records(history) {
         match record {
             WorkloadRecord::TimedCall(call) => found = found.or_else(|| greedy::check(call)),
             _ => evidence.add(record.clone()),

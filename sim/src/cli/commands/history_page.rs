@@ -42,7 +42,8 @@ pub(super) fn replay_commands(file: &Path, history: &History, args: &ValidatedAr
         .bug
         .as_ref()
         .map(|slug| format!(" --bug {}", quoted(slug)));
-    let options = bug.unwrap_or_default() + &etcd::arguments(header.etcd.as_ref());
+    let general = if header.general { " --general" } else { "" };
+    let options = bug.unwrap_or_default() + general + &etcd::arguments(header.etcd.as_ref());
     let (plan, name) = (file.with_extension("toml"), quoted(header.run_name()));
     if header.rules.is_some() && header.etcd.is_none() {
         // The simulator cannot repeat a run on a real cluster.

@@ -53,7 +53,7 @@ pub(super) fn find_plan(file: &Path, header: &Header) -> Option<StoredPlan> {
         .or_else(|| scenario().map(|_| StoredPlan::Scenario))
 }
 
-/// If `selection` names a history file, replaces it by that run's plan and seed, and enables its planted bug.
+/// If `selection` names a history file, replaces it by that run's plan and seed, and applies its `--bug` and `--general`.
 pub(crate) fn resolve(
     selection: &mut PlanSelectionArgs,
     args: &mut ValidatedArgs,
@@ -81,6 +81,7 @@ pub(crate) fn resolve(
         args.bugs = bugs_by_slug(slug).map_err(|problem| usage(&problem))?;
         args.bug_name = Some(slug.clone());
     }
+    args.general |= header.general;
     selection.what = header.run_name();
     let name = selection.what.parse().map_err(|it: String| usage(&it))?;
     let missing = "its plan is missing or has changed; name a plan file and --seed instead";

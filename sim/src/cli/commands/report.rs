@@ -101,7 +101,7 @@ fn report_history(
                 writeln!(out, "    calls and faults in brief:")?;
             }
             for line in story {
-                writeln!(out, "    {line}")?;
+                print_wrapped(out, format_args!("    {line}"))?;
             }
             writeln!(out, "page: {}", page.display())?;
         }
@@ -234,7 +234,7 @@ fn summarise_directory(
         report_failures(&campaign, args, out)?;
     }
     add_histories((directory, jepsen), &mut campaign, args, out)?;
-    if campaign.runs.is_empty() {
+    if campaign.runs.is_empty() && campaign.gaps().is_empty() {
         let problem = "the directory contains neither `fuzz` results nor history files";
         return Err(CommandError::Usage(format!(
             "{}: {problem}",

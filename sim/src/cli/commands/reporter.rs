@@ -288,10 +288,7 @@ pub(super) fn describe_run(
     with_triage: bool,
 ) -> io::Result<()> {
     let failures = &run.notes.failures;
-    let further = failures
-        .iter()
-        .skip(1)
-        .map(|failure| failure.verdict.clone().into());
+    let further = run.findings_on_etcd().into_iter().skip(1);
     for (at, finding) in std::iter::once(run.finding()).chain(further).enumerate() {
         let verdict = &finding.verdict;
         let summary = VerdictSummary::new(verdict, &run.history);
@@ -313,6 +310,12 @@ pub(super) fn describe_run(
                 writeln!(out, "    triage:  {advice}")?;
             }
         }
+    }
+    if run.verdict.kind != VerdictKind::Ok && !run.notes.settings.is_empty() {
+        print_wrapped(
+            out,
+            format_args!("    settings: {}", run.notes.settings.join(" ")),
+        )?;
     }
     if args.details {
         let seconds = run.virtual_time.as_secs_f64();

@@ -1,7 +1,8 @@
 //! The steps of a race that belong to calls and log entries: requests, checks, proposals, applications and responses.
 
 use super::step::{Importance, Participant, RaceStep};
-use super::subjects::{Call, RaceSubjects};
+use super::subjects::RaceSubjects;
+use gatehouse_judge::calls::Call;
 use gatehouse_judge::record::{
     EntryAppliedEvent, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind, IssuedJwt, Op, Outcome,
 };
@@ -147,9 +148,13 @@ impl<'h> CallScan<'_, 'h> {
                 jwt.user, jwt.revision
             ),
             Some((login, None)) => format!(", with the token from call {login}"),
-            None => call.certificate.map_or_else(String::new, |user| {
-                format!(", with the certificate of {user}")
-            }),
+            None => self
+                .subjects
+                .certificates
+                .get(call.client)
+                .map_or_else(String::new, |user| {
+                    format!(", with the certificate of {user}")
+                }),
         };
         let text = format!(
             "{} sends call {number} to n{}: {op}{token}",

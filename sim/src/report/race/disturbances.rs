@@ -3,7 +3,8 @@
 use super::step::{Importance, Participant, RaceStep};
 use super::subjects::{RaceSubjects, annotations, numbers_after};
 use gatehouse_judge::record::{
-    Annotation, AnnotationKind, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind, StallFault,
+    Annotation, AnnotationKind, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind,
+    RaftMessageDeliveryOutcome, StallFault,
 };
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,6 +74,32 @@ pub(super) fn inconsistency(subjects: &RaceSubjects<'_>) -> Option<RaceStep> {
             Importance::Cause,
         )
     })
+}
+
+/// Returns a step for the first raft message that was lost, with the number of all that were.
+pub(super) fn lost_messages(history: &History) -> Option<RaceStep> {
+    let groups = history.events.iter().flat_map(|event| match &event.what {
+        HistoryEventKind::Messages { messages } => &messages[..],
+        _ => &[],
+    });
+    let all = groups.flat_map(|group| group.sent.iter().map(move |sent| (group, sent)));
+    let lost = all.clone().filter_map(|(group, sent)| match sent {
+        (ms, RaftMessageDeliveryOutcome::Lost(reason)) => Some((*ms, group, reason)),
+        _ => None,
+    });
+    let (ms, first, reason) = lost.clone().min_by_key(|(ms, ..)| *ms)?;
+    let (from, to, kind, lost, all) =
+        (first.from, first.to, &first.kind, lost.count(), all.count());
+    let text = format!(
+        "n{from}'s {kind} to n{to} is lost ({reason}); the run loses {lost} of {all} raft messages"
+    );
+    let note = Annotation::new(
+        AnnotationKind::Inconsistency,
+        ms.saturating_mul(1_000),
+        from,
+        text,
+    );
+    Some(annotated(&note, "fault", "lost", Importance::Disturbance))
 }
 
 /// Returns the last truncation of `member`'s log and its last compaction. Both release space and change its counts.
@@ -197,12 +224,12 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
             HistoryEventKind::Role {
                 member,
                 term,
-                leader: true,
-            } if std::mem::replace(&mut has_leader, true) => (
-                "leader",
-                format!("n{member} becomes leader in term {term}"),
-                Importance::Disturbance,
-            ),
+                leader,
+            } if std::mem::replace(&mut has_leader, true) => {
+                let role = if *leader { "leader" } else { "follower" };
+                let text = format!("n{member} becomes {role} in term {term}");
+                (role, text, Importance::Disturbance)
+            }
             // The member's own event follows.
             HistoryEventKind::Fault { what }
                 if what.starts_with("restart n") && !started.is_empty() =>

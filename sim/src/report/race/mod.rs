@@ -64,11 +64,16 @@ pub(super) fn steps(history: &History, finding: &RunFinding, count: usize) -> Ve
             .iter()
             .any(|event| matches!(event.what, HistoryEventKind::Applied(_)));
         let until_us = found.at_us;
-        return match (has_entries, subjects.members.first()) {
+        let mut steps = match (has_entries, subjects.members.first()) {
             (true, None) => Vec::new(),
             (true, member) => disturbances::last_faults(history, member.copied(), until_us, count),
             (false, _) => disturbances::last_faults(history, None, until_us, count),
         };
+        if property == Some(Property::P22) && steps.len() < count {
+            steps.extend(disturbances::lost_messages(history));
+            steps.sort_by_key(|step| step.at_us);
+        }
+        return steps;
     };
     steps.extend(disturbances::delays(history, &steps));
     steps.extend(inconsistency);

@@ -1,9 +1,11 @@
 //! Looks up the subjects of a finding in the history, and adds the earlier calls that may explain it.
 
+use gatehouse_judge::calls::{self, Call};
 use gatehouse_judge::finding::{RunFinding, Subjects};
+use gatehouse_judge::operations::leaf_ops;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{
-    Annotation, AnnotationKind, History, HistoryEventKind, IssuedJwt, Op, Outcome,
+    Annotation, AnnotationKind, History, HistoryEventKind, IssuedJwt, Op,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,21 +14,12 @@ const CALLS_MAX: usize = 6;
 /// Number of earlier calls that are shown for a response with wrong keys, or for a verdict about one call.
 const EARLIER_CALLS_MAX: usize = 3;
 
-pub(super) struct Call<'h> {
-    pub(super) client: &'h str,
-    pub(super) member: u64,
-    pub(super) op: &'h Op,
-    pub(super) token: Option<u64>,
-    /// The user in the client's certificate.
-    pub(super) certificate: Option<&'h str>,
-    returned_us: u64,
-    is_refused: bool,
-}
-
 #[derive(Default)]
 pub(super) struct RaceSubjects<'h> {
     /// All calls of the history.
     pub(super) calls: BTreeMap<u64, Call<'h>>,
+    /// The user in each client's certificate.
+    pub(super) certificates: BTreeMap<&'h str, &'h str>,
     has_jwts: bool,
     /// The JWTs that clients signed themselves, by the number that identifies them.
     pub(super) own_jwts: BTreeMap<u64, &'h IssuedJwt>,
@@ -47,12 +40,15 @@ impl<'h> RaceSubjects<'h> {
     pub(super) fn new(history: &'h History, found: &Subjects) -> RaceSubjects<'h> {
         let is_member = |number: &u64| (1..=history.header.members).contains(number);
         let mut subjects = RaceSubjects {
-            calls: index_calls(history),
+            calls: calls::read(history),
             members: found.members.iter().copied().filter(is_member).collect(),
             indexes: found.indexes.iter().copied().collect(),
             ..RaceSubjects::default()
         };
         for event in &history.events {
+            if let HistoryEventKind::Certified { client, user } = &event.what {
+                subjects.certificates.insert(client, user);
+            }
             if let HistoryEventKind::Signed(jwt) = &event.what {
                 subjects.has_jwts = true;
                 if !subjects.is_login(jwt.call) {
@@ -125,7 +121,7 @@ impl<'h> RaceSubjects<'h> {
     fn earlier_call_of_same_user(&self, history: &History) -> Option<u64> {
         let blamed = self.blamed?;
         let call = Some(&self.calls[&blamed])
-            .filter(|call| call.token.is_none() && call.certificate.is_none())?;
+            .filter(|call| call.token.is_none() && !self.certificates.contains_key(call.client))?;
         let (mut proposals, mut users) = (Vec::new(), BTreeMap::new());
         for event in &history.events {
             match &event.what {
@@ -171,11 +167,13 @@ impl<'h> RaceSubjects<'h> {
             // A login can only evict a simple token. A lock call matters from the time at which it was sent.
             let can_matter = match (call.op, object(call.op)) {
                 (_, Some(("lock", _))) => true,
-                (Op::Login { .. }, _) if self.has_jwts || !self.calls[&blamed].is_refused => false,
-                _ => call.returned_us <= self.calls[&blamed].returned_us,
+                (Op::Login { .. }, _) if self.has_jwts || !self.calls[&blamed].is_refused() => {
+                    false
+                }
+                _ => call.ended_us <= self.calls[&blamed].ended_us,
             };
             can_matter
-                && !call.is_refused
+                && !call.is_refused()
                 && object(call.op).is_some_and(|object| shared.contains(&object))
         });
         let numbers = earlier.map(|(number, _)| *number);
@@ -185,7 +183,7 @@ impl<'h> RaceSubjects<'h> {
     /// Returns the last calls before the blamed one that may have written one of `keys`.
     fn last_writes(&self, keys: &BTreeSet<&str>) -> Vec<u64> {
         let earlier = self.calls.range(..self.blamed.unwrap_or_default()).rev();
-        let writes = earlier.filter(|(_, call)| !call.is_refused && writes_any(call.op, keys));
+        let writes = earlier.filter(|(_, call)| !call.is_refused() && writes_any(call.op, keys));
         writes
             .map(|(number, _)| *number)
             .take(EARLIER_CALLS_MAX)
@@ -193,8 +191,8 @@ impl<'h> RaceSubjects<'h> {
     }
 }
 
-/// Returns the subjects of `finding`. A bare verdict has them only in its sentence: that of a history with a rule set
-/// or without the members' events, one about the v2 API, or one that an earlier release stored.
+/// Returns the subjects of `finding`. A bare verdict has them only in its sentence: one that an earlier release stored, one
+/// that a program passes in, or one of the search for a linearization, whose public result cannot gain a field.
 pub(in crate::report) fn subjects_of(finding: &RunFinding) -> Subjects {
     finding.subjects.as_deref().cloned().unwrap_or_else(|| {
         let after = |prefix| numbers_after(prefix, &finding.verdict.sentence);
@@ -225,46 +223,6 @@ fn writer_of(history: &History, revision: i64) -> Option<u64> {
     })
 }
 
-fn index_calls(history: &History) -> BTreeMap<u64, Call<'_>> {
-    let (mut calls, mut certificates) = (BTreeMap::new(), BTreeMap::new());
-    for event in &history.events {
-        match &event.what {
-            HistoryEventKind::Certified { client, user } => {
-                certificates.insert(client.as_str(), user.as_str());
-            }
-            HistoryEventKind::Invoke {
-                call,
-                client,
-                member,
-                op,
-                token,
-            } => {
-                let (client, member) = (client.as_str(), *member);
-                calls.insert(
-                    *call,
-                    Call {
-                        client,
-                        member,
-                        op,
-                        token: *token,
-                        certificate: certificates.get(client).copied(),
-                        returned_us: u64::MAX,
-                        is_refused: false,
-                    },
-                );
-            }
-            HistoryEventKind::Return { call, outcome } => {
-                if let Some(call) = calls.get_mut(call) {
-                    call.returned_us = event.at_us;
-                    call.is_refused = matches!(outcome, Outcome::Refused { .. });
-                }
-            }
-            _ => {}
-        }
-    }
-    calls
-}
-
 /// Returns the kind and the name of the user, role or lock that `op` changes or logs in as.
 fn object(op: &Op) -> Option<(&'static str, &str)> {
     match op {
@@ -288,14 +246,12 @@ fn object(op: &Op) -> Option<(&'static str, &str)> {
 }
 
 fn writes_any(op: &Op, keys: &BTreeSet<&str>) -> bool {
-    match op {
-        _ if let Some(put) = op.as_put() => keys.contains(put.key.as_str()),
+    leaf_ops(op).any(|op| match op {
         Op::Delete { key, .. } => keys.contains(key.as_str()),
-        Op::Txn {
-            success, failure, ..
-        } => success.iter().chain(failure).any(|op| writes_any(op, keys)),
-        _ => false,
-    }
+        _ => op
+            .as_put()
+            .is_some_and(|put| keys.contains(put.key.as_str())),
+    })
 }
 
 /// Returns the numbers that follow `prefix` in `text`, wherever `prefix` begins a word.

@@ -67,6 +67,8 @@ fn race_names_the_cause_in_at_most_nine_lines() {
             Bug::MaintenanceRoleC,
             &["revoke-role", "the permission cache"],
         ),
+        (Bug::SlowPeersA, &["is lost (no connection)"]),
+        (Bug::CompactedReadInTxn, &["get a [revision=2]"]),
         (Bug::StorageMiscountA, &["truncates its log"]),
         (Bug::StorageMiscountB, &["compacts its keys"]),
         (Bug::AuditSkipsCancelledCall, &["indeterminate"]),
@@ -82,6 +84,16 @@ fn race_names_the_cause_in_at_most_nine_lines() {
             );
         }
     }
+}
+
+#[test]
+fn v2_finding_names_the_call_that_has_no_place() {
+    let run = failing_run(Bug::V2DecidedByReceiver);
+    let named = format!(
+        "(call {}) has no place",
+        run.finding().subjects.unwrap().calls[0]
+    );
+    assert!(run.verdict.sentence.contains(&named), "{}", run.verdict);
 }
 
 #[test]

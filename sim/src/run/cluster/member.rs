@@ -9,6 +9,7 @@ use gatehouse::config::{
     V2PermissionCheckMode,
 };
 use gatehouse::node::MemberError;
+use gatehouse::observer::NoopObserver;
 use gatehouse::platform::{Clock, Disk, SimClock, SimDisk};
 use gatehouse::server::{MemberDependencies, MemberTlsConfig, ServerError, run_with};
 use gatehouse::state::{TokenLimits, Version};
@@ -23,6 +24,25 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
+
+/// The program that the members of a cluster run.
+pub(crate) enum MemberKind {
+    Gatehouse,
+    Etcd(Arc<EtcdMembers>),
+    /// Gatehouse, in the subnet `10.0.N.0`, with nothing reported to the history. The checker can replay a log only if there is
+    /// one, and if every entry belongs to a recorded call. That is not so with the mirror or with greedy clients.
+    Unobserved(u8),
+}
+
+impl MemberKind {
+    pub(super) fn address(&self, member: u64) -> IpAddr {
+        let last = u8::try_from(member).expect("a validated plan has at most seven members");
+        match self {
+            MemberKind::Unobserved(subnet) => [10, 0, *subnet, last].into(),
+            _ => [10, 0, 0, last].into(),
+        }
+    }
+}
 
 /// A member's simulated machine and its status in the run.
 pub(super) struct SimulatedMember {
@@ -61,9 +81,13 @@ pub(super) fn boot_member(
     member: u64,
     recorder: &HistoryRecorder,
     jwt_keys: SimulatedJwtKeys,
-    etcd: Option<&Arc<EtcdMembers>>,
+    kind: &MemberKind,
 ) -> SimulatedMember {
-    let disk = new_disk(plan, seed, member);
+    let disk = match kind {
+        // Members of two clusters have the same number, but must not lose the same writes.
+        MemberKind::Unobserved(_) => SimDisk::new(madsim::rand::random()),
+        _ => new_disk(plan, seed, member),
+    };
     let clock = SimClock::new();
     let drifts = plan.cluster.drift_ppm.iter().copied();
     let drift_ppm = (1..).zip(drifts).find(|(number, _)| *number == member);
@@ -76,18 +100,25 @@ pub(super) fn boot_member(
         .map_or(Version::CURRENT, |(_, version)| parse_version(version));
     let version = Arc::new(AtomicU32::new(version.number()));
     let out_of_service = Arc::new(AtomicBool::new(false));
-    let name_and_address = (format!("n{member}"), address(member));
+    let name_and_address = (format!("n{member}"), kind.address(member));
     let hardware = (disk.clone(), clock.clone());
     let flag = Arc::clone(&out_of_service);
-    let machine = match etcd.cloned() {
-        Some(etcd) => {
+    let machine = match kind {
+        MemberKind::Etcd(etcd) => {
+            let etcd = Arc::clone(etcd);
             let program = move || Arc::clone(&etcd).run(member, clock.clone(), Arc::clone(&flag));
             Machine::boot(handle, name_and_address, hardware, program)
         }
-        None => {
+        _ => {
             let (recorder, status) = (recorder.clone(), (Arc::clone(&version), flag));
-            let program =
-                gatehouse_program(plan, member, (disk, clock), status, recorder, jwt_keys);
+            let program = gatehouse_program(
+                plan,
+                (member, kind),
+                (disk, clock),
+                status,
+                recorder,
+                jwt_keys,
+            );
             Machine::boot(handle, name_and_address, hardware, program)
         }
     };
@@ -105,16 +136,20 @@ pub(super) fn boot_member(
 /// a new `Clock` on top of it.
 fn gatehouse_program(
     plan: &Plan,
-    member: u64,
+    (member, kind): (u64, &MemberKind),
     (boot_disk, boot_clock): (SimDisk, SimClock),
     (boot_version, boot_out_of_service): (Arc<AtomicU32>, Arc<AtomicBool>),
     recorder: HistoryRecorder,
     jwt_keys: SimulatedJwtKeys,
 ) -> impl Fn() -> Pin<Box<dyn Future<Output = ()>>> + Send + Sync + use<> {
-    let (config, extras, uses_tls) = (config(plan, member), extras(plan), plan.cluster.tls);
+    let (config, extras, uses_tls) = (config(plan, member, kind), extras(plan), plan.cluster.tls);
+    let observer = match kind {
+        MemberKind::Unobserved(_) => Arc::new(NoopObserver),
+        _ => recorder.observer(member),
+    };
     move || {
         let (disk, clock) = (boot_disk.clone(), boot_clock.clone());
-        let (observer, jwt_keys) = (recorder.observer(member), jwt_keys.clone());
+        let (observer, jwt_keys) = (Arc::clone(&observer), jwt_keys.clone());
         let parts = move || MemberDependencies {
             disk: Disk::simulated(disk.clone()),
             clock: Clock::simulated(clock.clone()),
@@ -199,11 +234,6 @@ fn record_exit(
     }
 }
 
-pub(super) fn address(member: u64) -> IpAddr {
-    let last = u8::try_from(member).expect("a validated plan has at most seven members");
-    [10, 0, 0, last].into()
-}
-
 pub(super) fn parse_version(version: &str) -> Version {
     version
         .parse()
@@ -241,17 +271,25 @@ fn extras(plan: &Plan) -> OptionalMemberConfig {
     extras
 }
 
-fn config(plan: &Plan, member: u64) -> Config {
+fn config(plan: &Plan, member: u64, kind: &MemberKind) -> Config {
+    let address = |member| kind.address(member);
     let initial_members: Vec<IpAddr> = (1..=plan.cluster.members).map(address).collect();
     // Peers recognise a member that has lost its data by its advertised client URL. Only plans with a disk loss need
     // one.
     let is_disk_loss = |fault: &Fault| matches!(fault.kind, FaultKind::DiskLoss { .. });
     let has_disk_loss = plan.faults.iter().any(is_disk_loss);
     let url = has_disk_loss.then(|| format!("http://{}:2379", address(member)));
-    Config {
+    let base = Config {
         advertise_client: url.into_iter().collect(),
         heartbeat: Duration::from_millis(plan.cluster.heartbeat_ms),
         election: Duration::from_millis(plan.cluster.election_ms),
+        ..settings((member, address(member)), &initial_members)
+    };
+    if matches!(kind, MemberKind::Unobserved(_)) {
+        // The plans of such clusters can set only their size and timeouts.
+        return base;
+    }
+    Config {
         token_ttl: Duration::from_millis(plan.tokens.ttl_ms),
         token_limits: TokenLimits {
             per_user: plan.tokens.per_user_max,
@@ -264,6 +302,6 @@ fn config(plan: &Plan, member: u64) -> Config {
             at_start: plan.cluster.compare_at_start,
             every: Duration::from_millis(plan.cluster.compare_ms),
         },
-        ..settings((member, address(member)), &initial_members)
+        ..base
     }
 }

@@ -1,41 +1,46 @@
 //! The simulated cluster of a run: one machine per member, with a disk and a clock that survive reboots, and one
-//! machine for all clients. Every fault is injected through a method of [`SimulatedCluster`].
+//! machine for all clients. The methods of [`SimulatedCluster`] inject faults and record them.
 
 mod audit_logs;
-mod costs;
+pub(super) mod costs;
 mod disks;
 mod etcd;
 mod etcd_network;
 mod etcd_stalls;
 mod member;
 mod recovery;
-pub(super) mod unobserved;
 
 pub(crate) use etcd::{EtcdMembers, MemberFailure};
 pub(crate) use etcd_stalls::StallInjector;
-pub(crate) use member::latency_range;
+pub(crate) use member::{MemberKind, latency_range};
 
 use crate::run::credentials::key_files::SimulatedJwtKeys;
 
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage};
-use gatehouse::platform::{Channel, ChannelOptions, ClientTls, Keepalive};
+use gatehouse::pb::etcdserverpb::{RangeRequest, kv_client::KvClient};
+use gatehouse::platform::{Channel, ChannelOptions, ClientTls, Keepalive, with_deadline};
 use gatehouse_clients::plan::{Plan, RandomRange};
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_madsim::{CLIENT_PORT, KEEPALIVE, Machine, MachineRunState};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
-use member::{SimulatedMember, address, boot_member, parse_version};
-use std::net::IpAddr;
-use std::sync::Arc;
+use member::{SimulatedMember, boot_member, parse_version};
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+
+/// Timeout of a read that waits for the first election, and the pause before it is repeated.
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(5);
+const FIRST_READ_PAUSE: Duration = Duration::from_millis(50);
 
 /// The simulated machines of a run (one per member, one for all clients) and their network.
 pub(crate) struct SimulatedCluster {
     handle: Handle,
     net: Arc<NetSim>,
     servers: Vec<SimulatedMember>,
-    clients: NodeHandle,
+    /// Created on first use, because the two clusters of a mirror share their clients.
+    clients: OnceLock<NodeHandle>,
+    keepalive: Duration,
     recorder: HistoryRecorder,
     latency: RandomRange,
     loss: f64,
@@ -43,21 +48,19 @@ pub(crate) struct SimulatedCluster {
     /// JWTs.
     records_clocks: bool,
     jwt_keys: SimulatedJwtKeys,
-    etcd: Option<Arc<EtcdMembers>>,
+    kind: MemberKind,
 }
 
 impl SimulatedCluster {
     /// Boots all initial members. Spare machines, which may be added to the cluster later, stay powered off. Must be
-    /// called inside the simulation. The members are Gatehouse, unless `etcd` is given.
+    /// called inside the simulation.
     pub(crate) fn boot(
         plan: &Plan,
         seed: u64,
         recorder: &HistoryRecorder,
-        etcd: Option<Arc<EtcdMembers>>,
+        kind: MemberKind,
     ) -> SimulatedCluster {
         let handle = Handle::current();
-        let addresses: Vec<IpAddr> = (1..=plan.cluster.machines()).map(address).collect();
-        costs::install(plan, seed, &addresses);
         let events = recorder.clone();
         let jwt_keys = SimulatedJwtKeys::new(plan, seed, move |what| events.event(what));
         let servers: Vec<SimulatedMember> = (1..=plan.cluster.machines())
@@ -68,7 +71,7 @@ impl SimulatedCluster {
                     member,
                     recorder,
                     jwt_keys.clone(),
-                    etcd.as_ref(),
+                    &kind,
                 )
             })
             .collect();
@@ -79,18 +82,18 @@ impl SimulatedCluster {
             spare.out_of_service.store(true, Ordering::Relaxed);
             spare.spare.store(true, Ordering::Relaxed);
         }
-        let clients = boot_clients();
         let cluster = SimulatedCluster {
             handle,
             net: NetSim::current(),
             servers,
-            clients,
+            clients: OnceLock::new(),
+            keepalive: client_keepalive(plan),
             recorder: recorder.clone(),
             latency: plan.network.latency_ms,
             loss: plan.network.loss,
             records_clocks: plan.cluster.signed_tokens.is_some(),
             jwt_keys,
-            etcd,
+            kind,
         };
         (1..=cluster.size()).for_each(|member| cluster.record_clock(member));
         cluster
@@ -116,7 +119,10 @@ impl SimulatedCluster {
 
     /// Returns the members' processes if the members are etcd.
     pub(crate) fn etcd(&self) -> Option<&EtcdMembers> {
-        self.etcd.as_deref()
+        match &self.kind {
+            MemberKind::Etcd(etcd) => Some(etcd),
+            _ => None,
+        }
     }
 
     /// Returns the JWT keys of the members and of the issuers outside the cluster.
@@ -131,7 +137,50 @@ impl SimulatedCluster {
 
     /// Returns the machine on which all clients run.
     pub(crate) fn clients(&self) -> &NodeHandle {
-        &self.clients
+        self.clients.get_or_init(|| {
+            let machine = self.handle.create_node().name("clients");
+            machine.ip([10, 0, 1, 1].into()).build()
+        })
+    }
+
+    /// Returns the host and port on which `member` serves clients.
+    pub(crate) fn client_address(&self, member: u64) -> String {
+        format!("{}:{CLIENT_PORT}", self.kind.address(member))
+    }
+
+    /// Creates a client channel to `member`. etcd's own client sends no pings by default, and etcd closes a connection whose
+    /// client pings as often as ours.
+    pub(crate) fn connect(&self, member: u64, tls: Option<ClientTls>) -> Channel {
+        let (interval, timeout) = (self.keepalive, self.keepalive);
+        let options = ChannelOptions {
+            connect_timeout: timeout,
+            keepalive: self
+                .etcd()
+                .is_none()
+                .then_some(Keepalive { interval, timeout }),
+        };
+        Channel::secured(self.client_address(member), options, tls)
+    }
+
+    /// Waits until a member serves a linearizable read. Auth must be off.
+    pub(crate) async fn wait_for_leader(&self) {
+        let channels = Vec::from_iter((1..=self.size()).map(|member| self.connect(member, None)));
+        let machine = self.handle.create_node().ip(self.kind.address(254)).build();
+        let served = machine.spawn(async move {
+            for mut client in channels.iter().cycle().cloned().map(KvClient::new) {
+                let read = RangeRequest {
+                    key: "\0".into(),
+                    ..Default::default()
+                };
+                match with_deadline(FIRST_READ_TIMEOUT, read, |read| client.range(read)).await {
+                    Ok(_) => return,
+                    Err(_) => tokio::time::sleep(FIRST_READ_PAUSE).await,
+                }
+            }
+        });
+        // The task is never aborted, and its panic would end the whole simulation.
+        let _ = served.await;
+        self.handle.kill(machine.id());
     }
 
     fn server(&self, member: u64) -> &SimulatedMember {
@@ -142,7 +191,7 @@ impl SimulatedCluster {
             .expect("a validated plan refers only to existing members")
     }
 
-    fn machine(&self, member: u64) -> &Machine {
+    pub(crate) fn machine(&self, member: u64) -> &Machine {
         &self.server(member).machine
     }
 
@@ -168,7 +217,7 @@ impl SimulatedCluster {
         if self.is_out_of_service(member) {
             return;
         }
-        if self.etcd.is_some() {
+        if self.etcd().is_some() {
             // etcd's rules need both ends of an outage in the history.
             self.kill(member);
         } else if machine.condition() != MachineRunState::Down {
@@ -259,7 +308,7 @@ impl SimulatedCluster {
     /// Blocks all traffic from member `from` to member `to`. This function writes no fault event to the history. A
     /// partition blocks several links, so the calling code records one event for all of them.
     pub(crate) fn cut_link(&self, from: u64, to: u64) {
-        if let Some(etcd) = &self.etcd {
+        if let Some(etcd) = self.etcd() {
             etcd.cut_links.cut(from, to);
         }
         self.recorder
@@ -270,7 +319,7 @@ impl SimulatedCluster {
 
     /// Unblocks traffic from member `from` to member `to`.
     pub(crate) fn restore_link(&self, from: u64, to: u64) {
-        if let Some(etcd) = &self.etcd {
+        if let Some(etcd) = self.etcd() {
             etcd.cut_links.restore(from, to);
         }
         self.recorder
@@ -361,7 +410,9 @@ impl SimulatedCluster {
         for server in &self.servers {
             server.machine.cut_power();
         }
-        self.handle.kill(self.clients.id());
+        if let Some(clients) = self.clients.get() {
+            self.handle.kill(clients.id());
+        }
         // The executor drops killed tasks only when it next runs.
         tokio::time::sleep(Duration::from_millis(1)).await;
         for server in &self.servers {
@@ -393,29 +444,8 @@ impl SimulatedCluster {
     }
 }
 
-/// Creates the machine on which all clients run.
-pub(crate) fn boot_clients() -> NodeHandle {
-    let handle = Handle::current();
-    let machine = handle.create_node().name("clients");
-    machine.ip([10, 0, 1, 1].into()).build()
-}
-
 /// Returns the duration that the simulated clients use for three settings: the connect timeout, the interval between
 /// keepalive pings, and the timeout of a ping.
 pub(crate) fn client_keepalive(plan: &Plan) -> Duration {
     KEEPALIVE.max(Duration::from_millis(3 * plan.round_trip_ms()))
-}
-
-/// Creates a client channel to `member`. etcd's own client sends no pings by default, and etcd closes a connection whose
-/// client `pings` as often as ours.
-pub(crate) fn connect(plan: &Plan, member: u64, tls: Option<ClientTls>, pings: bool) -> Channel {
-    let timeout = client_keepalive(plan);
-    let options = ChannelOptions {
-        connect_timeout: timeout,
-        keepalive: pings.then_some(Keepalive {
-            interval: timeout,
-            timeout,
-        }),
-    };
-    Channel::secured(format!("{}:{CLIENT_PORT}", address(member)), options, tls)
 }

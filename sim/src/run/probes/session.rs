@@ -2,18 +2,16 @@
 
 use super::liveness::{LivenessCheckTimeouts, RETRY_DELAY, log_in};
 use crate::run::context::RunContext;
+use crate::support::session::Session;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::Channel;
 use gatehouse_clients::environment::ClientEnvironment as _;
-use gatehouse_clients::token::ClientToken;
 use pb::cluster_client::ClusterClient;
-use pb::kv_client::KvClient;
-use pb::maintenance_client::MaintenanceClient;
 use pb::request_op::Request as TxnOp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 
 /// Errors after which the session logs in again.
 const CREDENTIAL_ERRORS: [&str; 3] = [
@@ -32,11 +30,11 @@ pub(super) enum RawRequest {
     Snapshot,
 }
 
-/// Connections to the members, and a token with the role `root`.
+/// Provides a [`Session`] of root on each member, and repeats requests after temporary errors.
 pub(super) struct RootSession {
     context: Arc<RunContext>,
     channels: BTreeMap<u64, Channel>,
-    token: Option<ClientToken>,
+    token: Option<String>,
 }
 
 impl RootSession {
@@ -72,7 +70,8 @@ impl RootSession {
             if CREDENTIAL_ERRORS.contains(&status.message())
                 && let Some(user) = &self.context.plan.liveness
             {
-                self.token = log_in(&self.context, member, user).await;
+                let token = log_in(&self.context, member, user).await;
+                self.token = token.and_then(|it| Some(it.text.to_str().ok()?.to_owned()));
             } else if matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded) {
                 self.channels.remove(&member);
                 sleep(RETRY_DELAY).await;
@@ -85,74 +84,37 @@ impl RootSession {
     async fn send_once(&mut self, member: u64, request: RawRequest) -> Result<Vec<u8>, Status> {
         let connect = || self.context.connect(member, None);
         let channel = self.channels.entry(member).or_insert_with(connect).clone();
-        let (mut kv, mut cluster) = (
-            KvClient::new(channel.clone()),
-            ClusterClient::new(channel.clone()),
-        );
+        let token = self.token.clone();
+        let session = Session { channel, token };
+        let (mut kv, mut cluster) = (session.kv(), ClusterClient::new(session.channel.clone()));
         match request {
             RawRequest::KeyValue(TxnOp::RequestRange(message)) => {
-                drop(kv.range(self.with_token(message)).await?)
+                drop(kv.range(session.request(message)).await?)
             }
             RawRequest::KeyValue(TxnOp::RequestPut(message)) => {
-                drop(kv.put(self.with_token(message)).await?)
+                drop(kv.put(session.request(message)).await?)
             }
             RawRequest::KeyValue(TxnOp::RequestDeleteRange(message)) => {
-                kv.delete_range(self.with_token(message)).await?;
+                kv.delete_range(session.request(message)).await?;
             }
             RawRequest::KeyValue(TxnOp::RequestTxn(message)) => {
-                drop(kv.txn(self.with_token(message)).await?)
+                drop(kv.txn(session.request(message)).await?)
             }
             RawRequest::RangeStream(message) => {
                 let mut parts = kv
-                    .range_stream(self.with_token(message))
+                    .range_stream(session.request(message))
                     .await?
                     .into_inner();
                 parts.message().await?;
             }
             RawRequest::MemberAdd(message) => {
-                drop(cluster.member_add(self.with_token(message)).await?)
+                drop(cluster.member_add(session.request(message)).await?)
             }
             RawRequest::MemberUpdate(message) => {
-                drop(cluster.member_update(self.with_token(message)).await?)
+                drop(cluster.member_update(session.request(message)).await?)
             }
-            RawRequest::Snapshot => {
-                return download(channel, self.with_token(pb::SnapshotRequest {})).await;
-            }
+            RawRequest::Snapshot => return session.backup().await,
         }
         Ok(Vec::new())
-    }
-
-    fn with_token<T>(&self, message: T) -> Request<T> {
-        let mut request = Request::new(message);
-        if let Some(token) = &self.token {
-            request.metadata_mut().insert("token", token.text.clone());
-        }
-        request
-    }
-}
-
-/// Downloads a backup, and checks that each chunk announces the number of bytes that follow it.
-async fn download(
-    channel: Channel,
-    request: Request<pb::SnapshotRequest>,
-) -> Result<Vec<u8>, Status> {
-    let mut chunks = MaintenanceClient::new(channel)
-        .snapshot(request)
-        .await?
-        .into_inner();
-    let (mut bytes, mut announced_sizes) = (Vec::new(), Vec::new());
-    while let Some(chunk) = chunks.message().await? {
-        bytes.extend_from_slice(&chunk.blob);
-        announced_sizes.push(bytes.len() as u64 + chunk.remaining_bytes);
-    }
-    match announced_sizes
-        .iter()
-        .find(|size| **size != bytes.len() as u64)
-    {
-        Some(size) => Err(Status::data_loss(format!(
-            "{size} bytes were announced, but {} were sent",
-            bytes.len()
-        ))),
-        None => Ok(bytes),
     }
 }

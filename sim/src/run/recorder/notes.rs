@@ -33,6 +33,10 @@ pub struct RunDiagnostics {
     pub failures: Vec<PlanFailure>,
     /// A failure of a run on etcd that is no finding: one of the simulator, or a check that could not decide.
     pub other_failure: Option<Verdict>,
+    /// The checker's report on a run on etcd.
+    pub(crate) report: Option<gatehouse_judge::live::Report>,
+    /// The plan's settings of the cluster, network and tokens that differ from the defaults, each as `name=value`.
+    pub settings: Vec<String>,
     /// The subjects of the verdict.
     pub(crate) subjects: Option<Box<Subjects>>,
     /// The faults of the plan that have happened, by their position in it.

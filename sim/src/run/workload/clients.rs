@@ -1,7 +1,7 @@
 //! The usual workload: the plan's clients make calls to one cluster while the plan's faults are injected.
 
 use super::{Workload, WorkloadEnvironment};
-use crate::run::cluster::SimulatedCluster;
+use crate::run::cluster::{MemberKind, SimulatedCluster, costs};
 use crate::run::context::RunContext;
 use crate::run::delay_windows::InjectedDelayTracker;
 use crate::run::probes::{self, liveness, no_progress, resources, server_log};
@@ -26,8 +26,10 @@ pub(in crate::run) struct ClientWorkload {
 
 impl Workload for ClientWorkload {
     async fn boot(run: WorkloadEnvironment) -> Self {
+        costs::install(&run.plan, run.seed);
+        let kind = run.etcd.map_or(MemberKind::Gatehouse, MemberKind::Etcd);
         let context = Arc::new(RunContext {
-            cluster: SimulatedCluster::boot(&run.plan, run.seed, &run.recorder, run.etcd),
+            cluster: SimulatedCluster::boot(&run.plan, run.seed, &run.recorder, kind),
             labels: PlanStepProgressByLabel::new(&run.plan),
             plan: run.plan,
             seed: run.seed,

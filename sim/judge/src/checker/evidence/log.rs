@@ -162,8 +162,11 @@ impl<'h> AgreedLog<'h> {
                 let of = first.call.map_or_else(String::new, |call| {
                     format!(", {}", describe::call(run.call(call)))
                 });
-                let sentence =
-                    format!("n{one} and n{other} differ at index {index}{of}: {difference}");
+                let who = match one == other {
+                    true => format!("the results of n{one} before and after its restart"),
+                    false => format!("n{one} and n{other}"),
+                };
+                let sentence = format!("{who} differ at index {index}{of}: {difference}");
                 findings.violation(position.event, Property::P9, &sentence, subjects);
                 self.end = self.end.min(index.saturating_sub(1));
             }
@@ -415,7 +418,6 @@ fn difference(one: &EntryAppliedEvent, other: &EntryAppliedEvent) -> Option<Stri
             one.kv_revision.to_string(),
             other.kv_revision.to_string(),
         ),
-        ("digest", one.digest.to_string(), other.digest.to_string()),
         (
             "tokens",
             words::tokens(&one.tokens),
@@ -426,6 +428,8 @@ fn difference(one: &EntryAppliedEvent, other: &EntryAppliedEvent) -> Option<Stri
             words::lease(one.lease.as_deref()),
             words::lease(other.lease.as_deref()),
         ),
+        // This comes last, because it does not say what differs.
+        ("digest", one.digest.to_string(), other.digest.to_string()),
     ];
     let (name, one, other) = fields.into_iter().find(|(_, one, other)| one != other)?;
     Some(format!("{name} `{one}` and `{other}`"))

@@ -2,7 +2,6 @@
 
 use super::timer::Abandoned;
 use super::{ADMIN_TIMEOUT, GreedyRun, setup};
-use crate::run::cluster::unobserved::record_first_put;
 use crate::support::session::{Session, put, watch};
 use bytes::Bytes;
 use futures_util::future::try_join_all;
@@ -47,9 +46,9 @@ impl GreedyRun {
             gatehouse::tuning::set(name, value);
         }
         let session = self.connect(1, None);
-        record_first_put(&self.recorder, session.channel.clone()).await;
         let timer = self.timer(ADMIN_TIMEOUT);
         let user = timer.call("set-up call", async {
+            session.put("first", 1).await?;
             self.enable_auth_under_watch(&session).await?;
             // Only root may compact.
             session.log_in("root", "root").await

@@ -12,19 +12,16 @@ mod setup;
 mod timer;
 
 use super::{Workload, WorkloadEnvironment};
-use crate::run::cluster::boot_clients;
-use crate::run::cluster::unobserved::{record_first_put, shut_down, start_members};
+use crate::run::cluster::{MemberKind, SimulatedCluster, costs};
 use crate::run::recorder::HistoryRecorder;
-use crate::support::session::Session;
+use crate::support::session::{Session, metric};
 use futures_util::future::{join_all, try_join_all};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse::platform::{limit_bandwidth, scale_limits, set_read_cost, set_row_costs};
+use gatehouse::platform::{scale_limits, set_read_cost, set_row_costs};
 use gatehouse_clients::calls::fetch_metrics;
 use gatehouse_clients::plan::{GreedyClient, GreedyKind, GreedySpec, GreedyToken};
-use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::finding::{RunFinding, Subjects};
 use gatehouse_judge::property::Property;
-use gatehouse_madsim::Members;
-use madsim::runtime::NodeHandle;
 use ordinary::{OrdinaryUser, WATCHED_VALUE_BYTES};
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,8 +44,7 @@ const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 struct GreedyRun {
     spec: GreedySpec,
-    members: Members,
-    size: u64,
+    cluster: SimulatedCluster,
     /// Time within which each of the ordinary user's calls must succeed: one election timeout.
     limit: Duration,
     heartbeat: Duration,
@@ -57,7 +53,6 @@ struct GreedyRun {
 
 pub(in crate::run) struct GreedyWorkload {
     run: Arc<GreedyRun>,
-    clients: NodeHandle,
 }
 
 impl Workload for GreedyWorkload {
@@ -66,48 +61,42 @@ impl Workload for GreedyWorkload {
         scale_limits(LIMIT_DIVISOR);
         set_row_costs(vec![WRITE_COST]);
         set_read_cost(READ_COST);
-        let addresses = || {
-            (1..=u8::MAX)
-                .zip(0..plan.cluster.members)
-                .map(|(last, _)| [10, 0, 0, last].into())
-        };
-        for from in addresses() {
-            addresses().for_each(|to| limit_bandwidth(from, to, PEER_BYTES_PER_SECOND));
-        }
+        costs::limit_peer_bandwidth(plan, PEER_BYTES_PER_SECOND);
+        let cluster =
+            SimulatedCluster::boot(plan, environment.seed, &recorder, MemberKind::Unobserved(0));
+        cluster.wait_for_leader().await;
         let run = Arc::new(GreedyRun {
             spec: plan.greedy.clone().expect("the plan has greedy clients"),
-            members: start_members(plan, 0).await,
-            size: plan.cluster.members,
+            cluster,
             limit: Duration::from_millis(plan.cluster.election_ms),
             heartbeat: Duration::from_millis(plan.cluster.heartbeat_ms),
             recorder,
         });
-        let clients = boot_clients();
-        GreedyWorkload { run, clients }
+        GreedyWorkload { run }
     }
 
     async fn work(&mut self) {
-        let run = Arc::clone(&self.run);
+        let (run, clients) = (Arc::clone(&self.run), self.run.cluster.clients());
         // The task is never aborted, and a panic would end the whole simulation.
         let _ = match run.spec.alone {
-            true => self.clients.spawn(run.check_alone()).await,
-            false => self.clients.spawn(run.check()).await,
+            true => clients.spawn(run.check_alone()).await,
+            false => clients.spawn(run.check()).await,
         };
     }
 
     async fn collect(self) {
         self.run.recorder.add_to_trace(&[madsim::rand::random()]);
         self.run.recorder.note_time();
-        shut_down(&self.clients, &[&self.run.members]).await;
+        self.run.cluster.shut_down().await;
     }
 }
 
 impl GreedyRun {
     async fn check(self: Arc<Self>) -> Result<(), Abandoned> {
         let session = self.connect(1, None);
-        record_first_put(&self.recorder, session.channel.clone()).await;
         let (timer, prompt) = (self.timer(ADMIN_TIMEOUT), self.timer(self.limit));
         let prepared = timer.call("set-up call", async {
+            session.put("first", 1).await?;
             setup::prepare(&session, &self.spec).await?;
             let mut tokens = [None, None, None];
             for (token, user) in tokens.iter_mut().zip(["root", "app", "greedy"]) {
@@ -122,15 +111,18 @@ impl GreedyRun {
             tokio::spawn(Arc::clone(&self).run_greedy(client.clone(), greedy.clone()));
         }
         let until = Instant::now() + Duration::from_millis(self.spec.duration_ms);
-        let ordinary =
-            (1..=self.size).map(|member| self.run_ordinary(member, app.as_deref(), until));
+        let ordinary = (1..=self.cluster.size())
+            .map(|member| self.run_ordinary(member, app.as_deref(), until));
         let entries = try_join_all(ordinary).await?.into_iter().sum();
         let after = prompt.call("status call", admin.status()).await?;
         if after.raft_term != before.raft_term {
-            return Err(self.fail("no fault was injected, but there was an election".to_owned()));
+            return Err(self.fail(
+                &[],
+                "no fault was injected, but there was an election".to_owned(),
+            ));
         }
         self.check_log_growth(after.raft_index - before.raft_index, entries)?;
-        for member in 1..=self.size {
+        for member in 1..=self.cluster.size() {
             self.check_queued_events(member).await?;
         }
         if setup::needs_bulk_keys(&self.spec) {
@@ -143,16 +135,17 @@ impl GreedyRun {
         CallTimer::new(&self.recorder, limit, self.spec.alone)
     }
 
-    /// Reports what a probe of the members has found.
-    fn fail(&self, sentence: String) -> Abandoned {
+    /// Reports what a probe of `members` has found.
+    fn fail(&self, members: &[u64], sentence: String) -> Abandoned {
+        let finding = RunFinding::violation(Property::P32, sentence);
         self.recorder
-            .report(RunFinding::violation(Property::P32, sentence));
+            .report(finding.about(Subjects::at(members, None)));
         Abandoned
     }
 
     fn connect(&self, member: u64, token: Option<&str>) -> Session {
         Session {
-            channel: self.members.tonic_channel_to(member),
+            channel: self.cluster.connect(member, None),
             token: token.map(ToOwned::to_owned),
         }
     }
@@ -211,9 +204,10 @@ impl GreedyRun {
         // In each heartbeat interval, a member may report the use of tokens.
         let heartbeats = (Duration::from_millis(self.spec.duration_ms) + self.limit)
             .div_duration_f64(self.heartbeat);
-        let expected = (ordinary_entries + greedy_entries) as f64 + self.size as f64 * heartbeats;
+        let expected =
+            (ordinary_entries + greedy_entries) as f64 + self.cluster.size() as f64 * heartbeats;
         if growth as f64 > expected {
-            return Err(self.fail(format!(
+            return Err(self.fail(&[], format!(
                 "the log grew by {growth} entries, but the calls with a valid token explain at most {expected:.0}"
             )));
         }
@@ -221,21 +215,19 @@ impl GreedyRun {
     }
 
     async fn check_queued_events(&self, member: u64) -> Result<(), Abandoned> {
-        let page = fetch_metrics(self.members.tonic_channel_to(member))
+        let page = fetch_metrics(self.cluster.connect(member, None))
             .await
             .unwrap_or_default();
         let gauge = |name: &str| {
-            let value = page
-                .lines()
-                .find_map(|line| line.strip_prefix(name)?.trim().parse::<usize>().ok());
-            value.ok_or_else(|| self.fail(format!("n{member} did not report {name}")))
+            metric(&page, name)
+                .ok_or_else(|| self.fail(&[member], format!("n{member} did not report {name}")))
         };
         // One event exceeds the limit of a simulated stream, so the watches of a stream can hold only the one that they
         // share.
         let queued = gauge("etcd_debugging_mvcc_pending_events_total")?;
         let watches = gauge("etcd_debugging_mvcc_watcher_total")?;
         if queued > watches {
-            return Err(self.fail(format!(
+            return Err(self.fail(&[member], format!(
                 "n{member} has queued {queued} events of {WATCHED_VALUE_BYTES} bytes for {watches} watches, above its limit"
             )));
         }
@@ -244,18 +236,12 @@ impl GreedyRun {
 
     /// Checks that streams that nobody reads keep neither root from taking a backup, nor a store from shrinking.
     async fn check_store(&self, root: Option<&str>) -> Result<(), Abandoned> {
-        let admins: Vec<Session> = (1..=self.size)
+        let admins: Vec<Session> = (1..=self.cluster.size())
             .map(|member| self.connect(member, root))
             .collect();
         let timer = self.timer(ADMIN_TIMEOUT);
         for admin in &admins {
-            let backup = timer.call("backup by root", async {
-                let request = admin.request(pb::SnapshotRequest {});
-                let mut chunks = admin.maintenance().snapshot(request).await?.into_inner();
-                while chunks.message().await?.is_some() {}
-                Ok(())
-            });
-            backup.await?;
+            timer.call("backup by root", admin.backup()).await?;
         }
         if setup::has_kind(&self.spec, &[GreedyKind::UnreadBackups]) {
             sleep(BACKUP_IDLE_TIMEOUT).await;
@@ -263,9 +249,10 @@ impl GreedyRun {
         for (member, admin) in (1..).zip(&admins) {
             let size = timer.call("maintenance call", shrink(admin)).await?;
             if usize::try_from(size).is_ok_and(|size| size >= setup::BULK_BYTES) {
-                return Err(self.fail(format!(
-                    "n{member} has no keys, but {size} bytes after a defragmentation"
-                )));
+                return Err(self.fail(
+                    &[member],
+                    format!("n{member} has no keys, but {size} bytes after a defragmentation"),
+                ));
             }
         }
         Ok(())

@@ -27,6 +27,7 @@ impl CallTimer {
         name: &str,
         call: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Abandoned> {
+        self.recorder.count_call();
         let mut record = self.caller.clone();
         (record.name, record.sent) = (name.to_owned(), TimeHandle::current().elapsed());
         let result = tokio::time::timeout(record.limit, call).await.ok();

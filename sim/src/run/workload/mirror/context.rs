@@ -1,11 +1,11 @@
 //! State shared by the tasks of a mirror's run: the two clusters and the evidence.
 
+use crate::run::cluster::SimulatedCluster;
 use crate::run::recorder::HistoryRecorder;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, with_deadline};
 use gatehouse_clients::plan::{MirrorSide, MirrorSpec};
 use gatehouse_judge::workloads::mirror_evidence::{ClusterHistory, MirrorEvidence};
-use gatehouse_madsim::Members;
 use madsim::time::TimeHandle;
 use pb::kv_client::KvClient;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -19,7 +19,7 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// A simulated cluster, with a channel to each member for the machine of the clients.
 pub(super) struct MirroredCluster {
-    pub(super) members: Members,
+    pub(super) members: SimulatedCluster,
     pub(super) channels: Vec<Channel>,
 }
 

@@ -4,7 +4,7 @@ use super::context::{CALL_TIMEOUT, MirrorContext};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::with_deadline;
 use gatehouse_clients::plan::{MirrorFault, MirrorFaultKind};
-use gatehouse_madsim::Members;
+use gatehouse_madsim::MachineRunState;
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
@@ -32,22 +32,24 @@ pub(super) async fn run(
 fn switch(context: &MirrorContext, fault: &MirrorFault, member: u64, mirror: NodeId, is_on: bool) {
     let (cluster, side) = (context.cluster(fault.cluster), fault.cluster.name());
     let (members, handle, net) = (&cluster.members, Handle::current(), NetSim::current());
+    // The cluster's own methods would record a fault without saying which cluster it hits.
+    let machine = members.machine(member);
     let what = match fault.kind {
         MirrorFaultKind::Compact => return,
         MirrorFaultKind::KillMember => {
-            (if is_on {
-                Members::kill
-            } else {
-                Members::restart
-            })(members, member);
+            if machine.condition() != MachineRunState::Down {
+                machine.cut_power();
+            }
+            if !is_on {
+                machine.start();
+            }
             format!("power cut of n{member} of the {side}")
         }
         MirrorFaultKind::IsolateMember => {
-            (if is_on {
-                Members::isolate
-            } else {
-                Members::rejoin
-            })(members, member);
+            match is_on {
+                true => net.clog_node(machine.node()),
+                false => net.unclog_node(machine.node()),
+            }
             format!("isolation of n{member} of the {side}")
         }
         MirrorFaultKind::Partition | MirrorFaultKind::BlockResponses => {
@@ -58,7 +60,7 @@ fn switch(context: &MirrorContext, fault: &MirrorFault, member: u64, mirror: Nod
             };
             let is_both_ways = fault.kind == MirrorFaultKind::Partition;
             for (member, _) in (1..).zip(&cluster.channels) {
-                let node = members.machine_of(member).node();
+                let node = members.machine(member).node();
                 set(&net, node, mirror);
                 if is_both_ways {
                     set(&net, mirror, node);

@@ -13,11 +13,11 @@ mod watcher;
 pub(crate) use progress::has_calm_period;
 
 use super::{Workload, WorkloadEnvironment};
-use crate::run::cluster::boot_clients;
-use crate::run::cluster::unobserved::{record_first_put, shut_down, start_members};
+use crate::run::cluster::{MemberKind, SimulatedCluster};
+use crate::support::session::Session;
 use client::Client;
 use context::{MirrorContext, MirroredCluster, RETRY_PAUSE, now};
-use gatehouse_clients::plan::{MirrorSide, Plan};
+use gatehouse_clients::plan::MirrorSide;
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::workload::ClientRequest;
@@ -52,14 +52,14 @@ impl Workload for MirrorWorkload {
         let (plan, seed) = (&run.plan, run.seed);
         let context = Arc::new(MirrorContext {
             spec: plan.mirror.clone().expect("the plan has a mirror"),
-            clusters: [start_cluster(plan, 2).await, start_cluster(plan, 3).await],
+            clusters: [start_cluster(&run, 2).await, start_cluster(&run, 3).await],
             recorder: run.recorder,
             evidence: Mutex::default(),
             last_report: Mutex::default(),
             first_compared: OnceLock::new(),
             exit: OnceLock::new(),
         });
-        let clients = boot_clients();
+        let clients = context.clusters[0].members.clients().clone();
         let _ = clients.spawn(prepare(Arc::clone(&context), seed)).await;
         MirrorWorkload {
             mirror: process::boot(&context, &clients),
@@ -94,7 +94,9 @@ impl Workload for MirrorWorkload {
             .spawn(complete_histories(Arc::clone(&context)))
             .await;
         context.recorder.add_to_trace(&[madsim::rand::random()]);
-        shut_down(&clients, &context.clusters.each_ref().map(|it| &it.members)).await;
+        for cluster in &context.clusters {
+            cluster.members.shut_down().await;
+        }
         let mut evidence = std::mem::take(&mut *context.evidence());
         if context.exit.get().is_none() {
             let calm = progress::calm_period(&context.spec);
@@ -107,9 +109,11 @@ impl Workload for MirrorWorkload {
     }
 }
 
-async fn start_cluster(plan: &Plan, network: u8) -> MirroredCluster {
-    let members = start_members(plan, network).await;
-    let channels = (1..=plan.cluster.members).map(|member| members.tonic_channel_to(member));
+async fn start_cluster(run: &WorkloadEnvironment, subnet: u8) -> MirroredCluster {
+    let kind = MemberKind::Unobserved(subnet);
+    let members = SimulatedCluster::boot(&run.plan, run.seed, &run.recorder, kind);
+    members.wait_for_leader().await;
+    let channels = (1..=members.size()).map(|member| members.connect(member, None));
     MirroredCluster {
         channels: channels.collect(),
         members,
@@ -121,10 +125,13 @@ async fn prepare(context: Arc<MirrorContext>, seed: u64) {
     for side in SIDES {
         tokio::spawn(watcher::record(Arc::clone(&context), side));
     }
-    record_first_put(
-        &context.recorder,
-        context.cluster(MirrorSide::Source).channels[0].clone(),
-    )
+    let channel = context.cluster(MirrorSide::Source).channels[0].clone();
+    // This key is outside the prefix. The watch shows whether it was written.
+    let _ = Session {
+        channel,
+        token: None,
+    }
+    .put("first", 1)
     .await;
     let mut client = Client::new(&context, 0, seed);
     let sides = if context.spec.overwrite { 2 } else { 1 };
@@ -158,10 +165,7 @@ async fn run_clients_and_faults(
         tasks.push(clients.spawn(Client::new(context, number, seed).run(spec.clone(), now())));
         let holders = Vec::from_iter(0..spec.held_leases.unwrap_or(0));
         for holders in holders.chunks(HOLDERS_PER_CONNECTION) {
-            let channel = context
-                .cluster(MirrorSide::Source)
-                .members
-                .tonic_channel_to(1);
+            let channel = context.cluster(MirrorSide::Source).members.connect(1, None);
             for holder in holders {
                 let holder = Client::new(context, number * 100_000 + holder, seed);
                 let ttl_s = spec.lease_s.unwrap_or(0);

@@ -8,7 +8,6 @@ use gatehouse::mirror::{
 use gatehouse_clients::plan::MirrorSide;
 use gatehouse_judge::record::workload::ZeroLagReport;
 use gatehouse_judge::workloads::mirror_evidence::{POSITION_KEY, PREFIX};
-use gatehouse_madsim::CLIENT_PORT;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
 use std::sync::Arc;
@@ -38,7 +37,7 @@ fn settings(context: &MirrorContext) -> MirrorSettings {
     let connection = |side| {
         let cluster = context.cluster(side);
         let members = (1..).zip(&cluster.channels).map(|(member, _)| {
-            let address = format!("{}:{CLIENT_PORT}", cluster.members.address(member));
+            let address = cluster.members.client_address(member);
             (format!("http://{address}"), address)
         });
         MirrorConnectionSettings {
