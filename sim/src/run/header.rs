@@ -5,6 +5,8 @@ use super::{RunOptions, etcd_verdict, faults};
 use crate::etcd::Etcd;
 use gatehouse::planted::Bug;
 use gatehouse_clients::plan::{ClusterSpec, NetworkSpec, Plan, RunVariation, SimpleTokenConfig};
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{Header, RuleSet};
 use serde_json::json;
 
@@ -49,9 +51,13 @@ pub(super) fn header(
     header
 }
 
-/// Lists the settings of `plan` that differ from the defaults. A failure often depends on one of them.
-pub(super) fn settings(plan: &Plan) -> Vec<String> {
+/// Lists the settings of `plan` that differ from the defaults, if `finding` can depend on them.
+pub(super) fn settings(plan: &Plan, finding: &RunFinding) -> Vec<String> {
     let mut settings = Vec::new();
+    // A sequence chooses its own.
+    if finding.is_ok() || finding.property() == Some(Property::P34) {
+        return settings;
+    }
     for (section, defaults) in [
         (json!(plan.cluster), json!(ClusterSpec::default())),
         (json!(plan.network), json!(NetworkSpec::default())),

@@ -74,7 +74,8 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     }
     history.finish(record.finding);
     let (finding, staleness) = judge::judge(&history, options, &mut notes);
-    (notes.subjects, notes.settings) = (finding.subjects, header::settings(plan));
+    notes.settings = header::settings(plan, &finding);
+    notes.subjects = finding.subjects;
     FinishedRun {
         scenario: plan.name.clone(),
         seed,

@@ -1,6 +1,6 @@
 //! The calls of a sequence's client. Each has a timeout, and its error is the text that the member sent.
 
-use super::checked::{Checked, dump};
+use super::checked::{Checked, expect};
 use crate::support::session::{Session, metric};
 use gatehouse::pb::{authpb, etcdserverpb as pb};
 use http_body_util::BodyExt as _;
@@ -38,14 +38,6 @@ pub(super) async fn response<T>(
 
 pub(super) async fn next_message<T>(stream: &mut Streaming<T>) -> Checked<Option<T>> {
     response(async { stream.message().await.map(Response::new) }).await
-}
-
-/// Checks the header of a response whose revision a history does not record.
-pub(super) fn check_header(header: Option<pb::ResponseHeader>) -> Checked {
-    match header.ok_or("the response has no header")? {
-        it if it.cluster_id > 0 && it.member_id > 0 && it.revision > 0 => Ok(()),
-        it => Err(format!("the header is incomplete: {}", dump(it))),
-    }
 }
 
 fn error_text(status: Status) -> String {
@@ -178,22 +170,17 @@ impl Session {
         self.alarm(request).await.map(drop)
     }
 
+    /// etcd omits the header in this response, and in that of MoveLeader.
     pub(super) async fn defragment(&self) -> Checked {
         let request = self.request(pb::DefragmentRequest {});
-        check_header(
-            response(self.maintenance().defragment(request))
-                .await?
-                .header,
-        )
+        let done = response(self.maintenance().defragment(request)).await?;
+        expect("the header", done.header, None)
     }
 
     pub(super) async fn move_leader(&self, target_id: u64) -> Checked {
         let request = self.request(pb::MoveLeaderRequest { target_id });
-        check_header(
-            response(self.maintenance().move_leader(request))
-                .await?
-                .header,
-        )
+        let done = response(self.maintenance().move_leader(request)).await?;
+        expect("the header", done.header, None)
     }
 
     pub(super) async fn member_status(&self) -> Checked<pb::StatusResponse> {

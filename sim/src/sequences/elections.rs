@@ -2,7 +2,7 @@
 //! others observe the leader.
 
 use super::checked::{Checked, expect, expect_errors};
-use super::client::{call, check_header, read_due, response};
+use super::client::{call, read_due, response};
 use super::cluster::SequenceCluster;
 use super::random::random_text;
 use crate::support::session::Session;
@@ -313,7 +313,10 @@ impl ElectionSequence {
         )?;
         for (stream, last) in &mut self.observers {
             let (reported, end) = read_due(stream).await;
-            reported.iter().try_for_each(|it| check_header(it.header))?;
+            for it in &reported {
+                let ids = it.header.map(|it| (it.cluster_id, it.member_id));
+                expect("the pair of IDs in an observer's header", ids, Some((1, 1)))?;
+            }
             let news = leader.clone().filter(|_| *last != leader);
             expect(
                 "what an observer got",

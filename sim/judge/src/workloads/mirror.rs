@@ -43,8 +43,7 @@ pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
         keys: keys.filter(|key| key.starts_with(PREFIX)).collect(),
     };
     for key in &checker.keys {
-        let violation = |sentence| checker.violation(Property::P31, key, None, sentence);
-        checker.check_writes(key).map_err(violation)?;
+        checker.check_writes(key)?;
     }
     for report in &evidence.zeros {
         checker.check_zero_lag(report)?;
@@ -79,7 +78,12 @@ fn check_progress(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
                 last.as_secs_f64(),
                 time.as_secs_f64()
             );
-            return Err(RunFinding::violation(Property::P36, sentence));
+            let at_us = time.as_micros().try_into().ok();
+            let subjects = Subjects {
+                at_us,
+                ..Subjects::default()
+            };
+            return Err(RunFinding::violation(Property::P36, sentence).about(subjects));
         }
         last = last.max(time);
     }
@@ -111,6 +115,7 @@ impl Checker<'_> {
         };
         let subjects = Subjects {
             keys: vec![key.to_owned()],
+            at_us: until.and_then(|time| time.as_micros().try_into().ok()),
             ..Subjects::default()
         };
         let mut finding = RunFinding::violation(property, sentence).about(subjects);
@@ -154,32 +159,38 @@ impl Checker<'_> {
 
     /// Checks that no write of the mirror to `key` undoes what a client has done in the destination. Clients never
     /// return to the source, so all that the source has about such a key is older.
-    fn check_writes(&self, key: &str) -> Result<(), String> {
+    fn check_writes(&self, key: &str) -> Result<(), RunFinding> {
         let events: Vec<&KeyEvent> = events_of(&self.evidence.destination, key).collect();
         for (at, pair) in events.windows(2).enumerate() {
             let (before, write) = (pair[0], pair[1]);
             if !self.of_mirror.contains(&write.revision) {
                 continue;
             }
-            let change = format!(
-                "at revision {} of the destination, it changed {key} from {} to {}",
-                write.revision,
-                describe(&before.state),
-                describe(&write.state)
-            );
+            let violation = |what: &str| {
+                let responses = self.calls[1].iter().filter_map(|call| call.acknowledged);
+                let until = responses
+                    .filter(|(_, revision)| *revision >= write.revision)
+                    .min();
+                let sentence = format!(
+                    "the mirror {what}: at revision {} of the destination, it changed {key} from {} (since revision {}) to {}",
+                    write.revision,
+                    describe(&before.state),
+                    before.revision,
+                    describe(&write.state)
+                );
+                Err(self.violation(Property::P31, key, until.map(|(time, _)| time), sentence))
+            };
             let earlier = at.checked_sub(1).map(|at| events[at]);
             if self.is_by_moved_client(earlier, before)
                 && !self.is_undetectable(earlier, before, write)
             {
-                return Err(format!("the mirror undid a client's write: {change}"));
+                return violation("undid a client's write");
             }
             if let (Some((_, lease)), None) = (&before.state, &write.state)
                 && self.has_moved_with(*lease, before.revision)
                 && !self.may_be_deleted_by_client(key, before)
             {
-                return Err(format!(
-                    "the mirror deleted a key whose lease a client renews in the destination: {change}"
-                ));
+                return violation("deleted a key whose lease a client renews in the destination");
             }
         }
         Ok(())

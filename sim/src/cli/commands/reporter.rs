@@ -311,7 +311,7 @@ pub(super) fn describe_run(
             }
         }
     }
-    if run.verdict.kind != VerdictKind::Ok && !run.notes.settings.is_empty() {
+    if !run.notes.settings.is_empty() {
         print_wrapped(
             out,
             format_args!("    settings: {}", run.notes.settings.join(" ")),

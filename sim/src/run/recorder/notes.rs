@@ -35,7 +35,7 @@ pub struct RunDiagnostics {
     pub other_failure: Option<Verdict>,
     /// The checker's report on a run on etcd.
     pub(crate) report: Option<gatehouse_judge::live::Report>,
-    /// The plan's settings of the cluster, network and tokens that differ from the defaults, each as `name=value`.
+    /// If the run failed, the plan's settings of the cluster, network and tokens that differ from the defaults, each as `name=value`.
     pub settings: Vec<String>,
     /// The subjects of the verdict.
     pub(crate) subjects: Option<Box<Subjects>>,

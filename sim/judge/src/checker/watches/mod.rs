@@ -407,7 +407,11 @@ fn check_changes(
     | events::WrongEvent::Differs {
         received: event, ..
     }) = wrong;
-    Some((Property::P11, wrong.to_string(), None, Some(event.revision)))
+    let sentence = match watched.changes.iter().filter(|it| *it == event).count() {
+        ..=1 => wrong.to_string(),
+        count => format!("{wrong}; the same event arrived {count} times"),
+    };
+    Some((Property::P11, sentence, None, Some(event.revision)))
 }
 
 /// Returns the key changes that a watch should receive. These are the changes that lie in the watched key range, pass

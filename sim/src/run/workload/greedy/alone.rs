@@ -94,7 +94,17 @@ impl GreedyRun {
         } = *client;
         let requests = serde_json::json!(kind);
         let load = format!("{count} {requests} on each of {connections} connections to n{member}");
-        self.recorder.fault(format!("a heavy user starts {load}"));
+        let bytes = match kind {
+            GreedyKind::LargeTxns => TXN_VALUE_BYTES,
+            GreedyKind::LargePuts | GreedyKind::SharedWatches => LARGE_VALUE_BYTES,
+            _ => 0,
+        };
+        let size = (bytes > 0).then(|| {
+            format!(", with values of {bytes} bytes, which fit into the member's limits on memory")
+        });
+        let size = size.unwrap_or_default();
+        self.recorder
+            .fault(format!("a heavy user starts {load}{size}"));
         let count = usize::try_from(count).expect("a validated plan has a small count");
         let sessions = Vec::from_iter((0..connections).map(|_| self.connect(member, token)));
         let mut timer = self.timer(ADMIN_TIMEOUT);
