@@ -127,7 +127,7 @@ impl HtmlReportData {
                 let advice = Triage::of(&failure.signature, &etcd.version).advice;
                 let text = format!("{}: {advice}", failure.signature);
                 summary.details.push(("triage".to_owned(), text));
-                // The ending of a history has no stack trace.
+                // The ending of an older history has no stack trace.
                 if failure.verdict.sentence == verdict.sentence {
                     explanation = failure.verdict.explanation;
                 }

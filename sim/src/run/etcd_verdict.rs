@@ -1,15 +1,12 @@
-//! Checks a run on etcd by etcd's rules, and returns one failure for each cause.
+//! Provides what the history of a run on etcd needs for its verdict: the deadlines, the omitted parts and a member's failure.
 
 use super::cluster::MemberFailure;
-use super::recorder::RunDiagnostics;
 use crate::etcd::Etcd;
-use gatehouse_clients::findings::PlanFailure;
 use gatehouse_clients::fuzz::adapt_scenario_to_etcd;
 use gatehouse_clients::plan::{Plan, scenarios};
 use gatehouse_judge::finding::RunFinding;
-use gatehouse_judge::live::{self, covers};
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::{ClusterTiming, History, RuleSet};
+use gatehouse_judge::record::ClusterTiming;
 
 /// Time that etcd may wait for its own timers before it responds, in milliseconds. The slowest looks for expired leases
 /// twice a second.
@@ -52,7 +49,9 @@ pub(super) fn of_member(failure: MemberFailure) -> RunFinding {
     match failure {
         MemberFailure::Crash(member, exit) => {
             let sentence = format!("n{member} {}", exit.event);
-            RunFinding::stuck(sentence).about_member(member)
+            let mut finding = RunFinding::stuck(sentence);
+            finding.verdict.explanation = exit.log;
+            finding.about_member(member)
         }
         MemberFailure::Settings(exit) => {
             let sentence = format!(
@@ -70,22 +69,4 @@ pub(super) fn of_member(failure: MemberFailure) -> RunFinding {
             RunFinding::undecided(Property::History, sentence)
         }
     }
-}
-
-/// Notes the run's failures that `ignored` does not cover, and returns the most severe one.
-pub(super) fn of_history(
-    history: &History,
-    ignored: &[String],
-    notes: &mut RunDiagnostics,
-) -> RunFinding {
-    let report = notes.report.insert(live::check(history, RuleSet::Etcd));
-    (notes.failures, notes.other_failure) = PlanFailure::of_simulated_etcd(history, report);
-    notes
-        .failures
-        .retain(|failure| !ignored.iter().any(|name| covers(name, &failure.signature)));
-    let worst = notes.failures.first().map(|failure| &failure.verdict);
-    let verdict = worst.or(notes.other_failure.as_ref());
-    verdict
-        .map(|it| report.with_subjects(it, history))
-        .unwrap_or_default()
 }

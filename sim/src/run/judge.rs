@@ -1,31 +1,35 @@
 //! The last phase of a run: the checker judges the complete history. It reads nothing else, so `check` and `report` repeat
 //! the verdict.
 
-use super::etcd_verdict;
 use super::options::RunOptions;
 use super::recorder::RunDiagnostics;
+use gatehouse_clients::findings::PlanFailure;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::History;
-use gatehouse_judge::{RevokedAccessStats, diagnose, diagnose_briefly};
+use gatehouse_judge::record::{History, RuleSet};
+use gatehouse_judge::{RevokedAccessStats, diagnose, diagnose_briefly, live};
 use std::thread;
 
 /// Stack size of the checker thread. The checker's linearizability search recurses deeply.
 const CHECKER_STACK: usize = 64 << 20;
 
-/// Returns the finding that decides the run. A run on etcd can have several, which are added to `notes`.
+/// Returns the finding that decides the run. If a run on etcd has failed, also lists all its failures in `notes`.
 pub(super) fn judge(
     history: &History,
     options: &RunOptions,
     notes: &mut RunDiagnostics,
 ) -> (RunFinding, RevokedAccessStats) {
-    let checked = run_checker(|| match &options.etcd {
-        Some(etcd) => (
-            etcd_verdict::of_history(history, &etcd.settings.ignored, notes),
-            RevokedAccessStats::default(),
-        ),
-        None if options.brief => diagnose_briefly(history),
-        None => diagnose(history),
+    let checked = run_checker(|| {
+        let diagnosis = if options.brief {
+            diagnose_briefly(history)
+        } else {
+            diagnose(history)
+        };
+        if options.etcd.is_some() && !diagnosis.0.is_ok() {
+            let report = notes.report.insert(live::check(history, RuleSet::Etcd));
+            (notes.failures, notes.other_failure) = PlanFailure::of_simulated_etcd(history, report);
+        }
+        diagnosis
     });
     checked.unwrap_or_else(|failed| {
         notes.other_failure = options.etcd.as_ref().map(|_| failed.verdict.clone());

@@ -68,7 +68,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     }
     // A plan's expectations describe a run that was carried out to its end.
     if record.finding.is_ok() {
-        let step = record.unmet_expectation.filter(|_| !options.general);
+        let step = record.unmet_expectation.filter(|_| options.checks_steps());
         let unmet = step.or_else(|| expectations::check(plan, options.general, &history, &marks));
         record.finding = unmet.unwrap_or_default();
     }

@@ -2,6 +2,8 @@
 
 use crate::etcd::Etcd;
 use gatehouse::planted::Bug;
+use gatehouse_clients::findings::PLAN;
+use gatehouse_judge::live::covers;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::Dispatch;
@@ -34,4 +36,12 @@ pub struct RunOptions {
     /// The etcd that the members run instead of Gatehouse. The plan must need nothing that `fuzz::unsupported_on_etcd`
     /// names.
     pub etcd: Option<Arc<Etcd>>,
+}
+
+impl RunOptions {
+    /// Whether the expected outcomes of a plan's steps count. An ignored one must not hide the plan's other expectations.
+    pub(super) fn checks_steps(&self) -> bool {
+        let mut ignored = self.etcd.iter().flat_map(|etcd| &etcd.settings.ignored);
+        !self.general && !ignored.any(|name| covers(PLAN, name))
+    }
 }

@@ -19,6 +19,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
+use tracing::Level;
 
 /// Stack size of the simulation thread. The whole cluster runs on it, including deeply nested futures.
 const SIMULATION_STACK: usize = 8 << 20;
@@ -29,6 +30,7 @@ pub(super) struct Simulation<'r> {
     options: &'r RunOptions,
     pub(super) bug: Option<Bug>,
     recorder: HistoryRecorder,
+    log: CapturedLog,
     etcd: Option<Arc<EtcdMembers>>,
 }
 
@@ -45,6 +47,7 @@ impl<'r> Simulation<'r> {
             bug: options.bug.or_else(plan_bug),
             etcd: etcd.map(|etcd| EtcdMembers::new(etcd, plan, &recorder)),
             recorder,
+            log: CapturedLog::default(),
         }
     }
 
@@ -55,10 +58,14 @@ impl<'r> Simulation<'r> {
     ) -> CoverageCounts {
         let (tracker_sender, tracker) = std::sync::mpsc::channel();
         let (seed, recorder, etcd) = (self.seed, self.recorder.clone(), self.etcd.clone());
-        let (log, mut output) = (CapturedLog::default(), self.options.log.clone());
-        if self.plan.checks.contains(&ExtraCheck::Log) {
-            output = Some(log.subscriber(output));
-        }
+        let level = match self.plan.checks.contains(&ExtraCheck::Log) {
+            true => Level::DEBUG,
+            false => Level::INFO,
+        };
+        let (log, output) = (
+            self.log.clone(),
+            self.log.subscriber(level, self.options.log.clone()),
+        );
         self.on_new_thread(move |plan| {
             let delays = InjectedDelayTracker::install(&plan, seed, recorder.clone());
             // The send cannot fail, because the receiver outlives the thread.
@@ -68,7 +75,7 @@ impl<'r> Simulation<'r> {
             config.net.send_latency = latency_range(plan.network.latency_ms);
             config.net.packet_loss_rate = plan.network.loss;
             // The runtime is created with the subscriber installed, because it opens the parent spans of later spans.
-            let _guard = output.as_ref().map(tracing::dispatcher::set_default);
+            let _guard = tracing::dispatcher::set_default(&output);
             let mut runtime = madsim::runtime::Runtime::with_seed_and_config(seed, config);
             runtime.set_time_limit(Duration::from_millis(plan.limit_ms));
             runtime.block_on(phases(WorkloadEnvironment {
@@ -107,6 +114,10 @@ impl<'r> Simulation<'r> {
                 "the run recorded more than {EVENTS_MAX} events, which is too many to check"
             );
             record.report(RunFinding::undecided(Property::History, sentence));
+        }
+        // These failures end a run, and no call explains them.
+        if let Some(Property::P17 | Property::P22 | Property::P32) = record.finding.property() {
+            record.finding.verdict.explanation.extend(self.log.tail());
         }
         // The probes say nothing about a cluster whose processes could not run.
         if let Some(failure) = process_failure {

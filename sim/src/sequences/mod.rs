@@ -39,7 +39,7 @@ use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use madsim::runtime::Runtime;
-use tracing::Dispatch;
+use tracing::{Dispatch, Level};
 
 /// The property that a failed sequence violates.
 pub const SEQUENCES: &str = Property::P34.id();
@@ -52,11 +52,11 @@ pub(super) fn simulate(
     output: Option<Dispatch>,
 ) -> (Result<(), RunFinding>, u64) {
     let log = CapturedLog::default();
-    let output = match check {
-        ExtraCheck::JwtSequence | ExtraCheck::PeerSequence => Some(log.subscriber(output)),
-        _ => output,
+    let level = match check {
+        ExtraCheck::JwtSequence | ExtraCheck::PeerSequence => Level::DEBUG,
+        _ => Level::INFO,
     };
-    let _guard = output.as_ref().map(tracing::dispatcher::set_default);
+    let _guard = tracing::dispatcher::set_default(&log.subscriber(level, output));
     let plan = plan.clone();
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
     let (handle, node) = (runtime.handle().clone(), runtime.create_node());
@@ -78,7 +78,10 @@ pub(super) fn simulate(
             ExtraCheck::BackupSequence => backups::run(cluster, rng).await,
             _ => unreachable!("the check is not a sequence"),
         };
-        cluster.finish(checked).await
+        cluster.finish(checked).await.map_err(|mut finding| {
+            finding.verdict.explanation.extend(log.tail());
+            finding
+        })
     });
     runtime.block_on(async {
         // The task is never aborted, and its panic ends the simulation.

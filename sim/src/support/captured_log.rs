@@ -1,6 +1,8 @@
-//! Captures the members' log at the debug level.
+//! Captures the members' log, for the checks that read it and for the explanation of a failure.
 
-use std::collections::BTreeMap;
+use gatehouse_judge::words;
+use madsim::time::TimeHandle;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use tracing::field::{Field, Visit};
@@ -9,23 +11,28 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::Interest;
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
 
-/// The fields of one log line, by name.
-#[derive(Default)]
-pub(crate) struct LogLine(pub(crate) BTreeMap<&'static str, String>);
+/// Number of log lines that a failure lists.
+const LINES_SHOWN: usize = 10;
+
+pub(crate) struct LogLine {
+    at_us: u64,
+    level: Level,
+    pub(crate) fields: BTreeMap<&'static str, String>,
+}
 
 impl LogLine {
     pub(crate) fn field(&self, name: &str) -> &str {
-        self.0.get(name).map_or("", String::as_str)
+        self.fields.get(name).map_or("", String::as_str)
     }
 }
 
 impl Visit for LogLine {
     fn record_str(&mut self, field: &Field, value: &str) {
-        self.0.insert(field.name(), value.to_owned());
+        self.fields.insert(field.name(), value.to_owned());
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.0.insert(field.name(), format!("{value:?}"));
+        self.fields.insert(field.name(), format!("{value:?}"));
     }
 }
 
@@ -40,7 +47,7 @@ pub(crate) struct CapturedLog(Arc<Mutex<Vec<LogLine>>>);
 /// live as long as the process prevent that.
 pub(crate) fn prepare_process() {
     static SUBSCRIBERS: LazyLock<[Dispatch; 2]> =
-        LazyLock::new(|| [(); 2].map(|()| CapturedLog::default().subscriber(None)));
+        LazyLock::new(|| [(); 2].map(|()| CapturedLog::default().subscriber(Level::DEBUG, None)));
     LazyLock::force(&SUBSCRIBERS);
 }
 
@@ -49,12 +56,31 @@ impl CapturedLog {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a subscriber that captures the server's lines, and passes everything on to `next`.
-    pub(crate) fn subscriber(&self, next: Option<Dispatch>) -> Dispatch {
+    /// Returns a subscriber that captures the server's lines up to `level`, and passes everything on to `next`.
+    pub(crate) fn subscriber(&self, level: Level, next: Option<Dispatch>) -> Dispatch {
         Dispatch::new(CapturingSubscriber {
             log: self.clone(),
+            level,
             next: next.unwrap_or_else(Dispatch::none),
         })
+    }
+
+    /// Formats the last line of each of the latest messages, without those of the debug level.
+    pub(crate) fn tail(&self) -> Vec<String> {
+        let (lines, mut seen) = (self.lines(), BTreeSet::new());
+        let last = lines
+            .iter()
+            .rev()
+            .filter(|it| it.level <= Level::INFO && seen.insert(it.field("message")));
+        let shown = Vec::from_iter(last.take(LINES_SHOWN)).into_iter().rev();
+        Vec::from_iter(shown.map(|line| {
+            let fields = line.fields.iter().filter(|(name, _)| **name != "message");
+            let fields: String = fields
+                .flat_map(|(name, value)| [" ", name, "=", value])
+                .collect();
+            let (time, message) = (words::seconds(line.at_us), line.field("message"));
+            format!("a member last logged at {time}: {message}{fields}")
+        }))
     }
 
     /// Returns the values of `field` in the lines with `message`.
@@ -68,18 +94,19 @@ impl CapturedLog {
 /// Subscriber that stores the server's log lines, and passes all events and spans on to another subscriber.
 struct CapturingSubscriber {
     log: CapturedLog,
+    level: Level,
     next: Dispatch,
 }
 
-fn is_server_line(metadata: &Metadata<'_>) -> bool {
+fn is_server_line(metadata: &Metadata<'_>, level: Level) -> bool {
     metadata.is_event()
-        && *metadata.level() <= Level::DEBUG
+        && *metadata.level() <= level
         && metadata.target().starts_with("gatehouse::")
 }
 
 impl Subscriber for CapturingSubscriber {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        match is_server_line(metadata) {
+        match is_server_line(metadata, Level::DEBUG) {
             true => Interest::sometimes(),
             false => self.next.register_callsite(metadata),
         }
@@ -91,12 +118,17 @@ impl Subscriber for CapturingSubscriber {
     }
 
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        is_server_line(metadata) || self.next.enabled(metadata)
+        is_server_line(metadata, self.level) || self.next.enabled(metadata)
     }
 
     fn event(&self, event: &Event<'_>) {
-        if is_server_line(event.metadata()) {
-            let mut line = LogLine::default();
+        if is_server_line(event.metadata(), self.level) {
+            let time = TimeHandle::try_current().map(|it| it.elapsed().as_micros());
+            let mut line = LogLine {
+                at_us: time.and_then(|it| it.try_into().ok()).unwrap_or(0),
+                level: *event.metadata().level(),
+                fields: BTreeMap::new(),
+            };
             event.record(&mut line);
             self.log.lines().push(line);
         }

@@ -112,6 +112,8 @@ const JUDGE: &ModuleLayerTable = &[
             "calls",
             "checker",
             "clocks",
+            "finding",
+            "property",
             "operations",
             "inconclusive_errors",
             "model",

@@ -87,6 +87,13 @@ fn print_report(
             finding.signature, finding.impact, finding.headline
         )?;
     }
+    for ignored in history.header.etcd.iter().flat_map(|etcd| etcd.ignored()) {
+        writeln!(
+            out,
+            "not reported, as in the run: {}",
+            ignored.escape_debug()
+        )?;
+    }
     for (behaviour, count) in &report.tolerated {
         writeln!(
             out,

@@ -9,6 +9,7 @@ pub use triage::Triage;
 
 use crate::plural::counted;
 use gatehouse_judge::live::{self, Finding, ViolationImpact};
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{AnnotationKind, History, HistoryEventKind};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use serde::Serialize;
@@ -111,8 +112,9 @@ impl PlanFailure {
             ..ending.clone()
         });
         let failures = PlanFailure::all_of(&report.findings, &ending, crash.as_ref());
-        let mut verdicts = failures.iter().map(|failure| &failure.verdict);
-        let is_finding = verdicts.any(|verdict| verdict.sentence.ends_with(&ending.sentence));
+        // The other endings are among the failures, unless they are ignored.
+        let is_finding = ending.kind == VerdictKind::Stuck
+            || ending.property.as_deref() == Some(Property::Scenario.id());
         let other = Some(ending).filter(|it| it.kind != VerdictKind::Ok && !is_finding);
         (failures, other.or(report.undecided.clone()))
     }

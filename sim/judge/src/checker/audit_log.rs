@@ -305,10 +305,15 @@ fn missing_record(
                 last,
             ))
         } else if !advance.is_snapshot && changes.contains(&last) && !recorded.contains(&last) {
-            Some((
-                format!("lacks the auth change that the member applied at index {last}"),
-                last,
-            ))
+            let before = recorded.range(..last).rev().take(3);
+            let near = BTreeSet::from_iter(before.chain(recorded.range(last..).take(3)));
+            let near = Vec::from_iter(near.into_iter().map(u64::to_string)).join(", ");
+            let (count, all) = (recorded.len(), changes.len());
+            let problem = format!(
+                "lacks the auth change that the member applied at index {last}; it has {count} \
+                 of the run's {all} changes, and the nearest are at the indices [{near}]"
+            );
+            Some((problem, last))
         } else {
             None
         }

@@ -4,6 +4,7 @@ use super::causes::{self, DetailedCause, ViolationCause, covers};
 use super::report::{Finding, Report, ViolationImpact};
 use super::rules::ToleratedServerBehaviour;
 use crate::calls::Call;
+use crate::finding::RunFinding;
 use crate::record::{Failure, History, HistoryEventKind, RuleSet};
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -127,14 +128,13 @@ impl FindingCollector {
 
     /// Returns the report. It includes any failure that the run itself recorded at the end of `history`.
     pub(super) fn into_report(mut self, history: &History) -> Report {
-        let failure = history.end().and_then(Result::err);
-        if let Some(disagreement) = disagreement(history) {
-            self.add(causes::MEMBERS_DISAGREE, disagreement.into());
-        }
-        if let Some(unmet) =
-            failure.filter(|it| it.property == causes::UNMET_EXPECTATION.property.id())
-        {
-            self.add(causes::UNMET_EXPECTATION, unmet.into());
+        let mut ending = history.recorded_finding();
+        for cause in [causes::MEMBERS_DISAGREE, causes::UNMET_EXPECTATION] {
+            if ending.property() == Some(cause.property)
+                && ending.verdict.kind == VerdictKind::Violation
+            {
+                self.add(cause, std::mem::take(&mut ending).verdict);
+            }
         }
         // An inconsistent store also causes wrong watch events, lease keys and lock holders. Only the root cause is
         // reported, and what went wrong before it showed.
@@ -165,13 +165,14 @@ impl FindingCollector {
             });
         }
         let mut findings: Vec<Finding> = self.by_signature.into_values().collect();
+        for ignored in history.header.etcd.iter().flat_map(|etcd| etcd.ignored()) {
+            findings.retain(|finding| !covers(ignored, &finding.signature));
+        }
         findings.sort_by_key(|finding| finding.impact);
         let worst = findings.first().map(|finding| finding.verdict.clone());
-        let verdict = worst
-            .or(failure.map(Verdict::from))
-            .or(self.undecided.clone());
+        let of_calls = worst.or(self.undecided.clone()).map(RunFinding::from);
         Report {
-            verdict: verdict.unwrap_or_else(Verdict::ok),
+            verdict: of_calls.unwrap_or_default().or(ending).verdict,
             findings,
             tolerated: self.tolerated,
             undecided: self.undecided,

@@ -33,6 +33,13 @@ impl SimulatedEtcd {
             arguments,
         }
     }
+
+    /// Returns the signatures of the findings that the run was told to leave out.
+    pub fn ignored(&self) -> impl Iterator<Item = &str> {
+        self.arguments
+            .iter()
+            .filter_map(|it| it.strip_prefix("--ignore="))
+    }
 }
 
 /// The timing of a simulated etcd cluster, from which the checker derives its deadlines.

@@ -67,7 +67,7 @@ fn race_names_the_cause_in_at_most_nine_lines() {
             Bug::MaintenanceRoleC,
             &["revoke-role", "the permission cache"],
         ),
-        (Bug::SlowPeersA, &["is lost (no connection)"]),
+        (Bug::FixedPeerTimeouts, &["is lost (no connection)"]),
         (Bug::CompactedReadInTxn, &["get a [revision=2]"]),
         (Bug::StorageMiscountA, &["truncates its log"]),
         (Bug::StorageMiscountB, &["compacts its keys"]),
@@ -83,6 +83,17 @@ fn race_names_the_cause_in_at_most_nine_lines() {
                 "{bug:?}, {part}: {lines:#?}"
             );
         }
+    }
+}
+
+#[test]
+fn failure_without_a_call_lists_what_the_members_logged() {
+    for (bug, line) in [
+        (Bug::SnapshotTransferForgotten, "sending a snapshot"),
+        (Bug::UnreadStreamPinsStoreA, "ending a backup"),
+    ] {
+        let text = failing_run(bug).verdict.explanation.join("\n");
+        assert!(text.contains(line), "{text}");
     }
 }
 

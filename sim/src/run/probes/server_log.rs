@@ -28,7 +28,7 @@ fn first_secret(lines: &[LogLine], tokens: &[String]) -> Option<String> {
     ];
     let tokens = tokens.iter().map(|token| (token.as_str(), "a token"));
     let secrets: Vec<_> = markers.into_iter().chain(tokens).collect();
-    let mut fields = lines.iter().flat_map(|line| &line.0);
+    let mut fields = lines.iter().flat_map(|line| &line.fields);
     fields.find_map(|(name, value)| {
         let (_, kind) = secrets
             .iter()
@@ -57,7 +57,7 @@ fn first_wrong_user(lines: &[LogLine], events: &[HistoryEvent]) -> Option<String
     }
     let mut call_lines = lines
         .iter()
-        .filter(|line| line.0.contains_key("rpc") && line.0.contains_key("user"));
+        .filter(|line| line.fields.contains_key("rpc") && line.fields.contains_key("user"));
     call_lines.find_map(|line| {
         let (call, logged) = (line.field("request_id").parse().ok()?, line.field("user"));
         let user = users.get(&call).filter(|user| **user != logged)?;
