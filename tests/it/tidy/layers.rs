@@ -127,7 +127,14 @@ const JUDGE: &ModuleLayerTable = &[
     ),
     (
         "workloads",
-        &["finding", "operations", "property", "record", "words"],
+        &[
+            "calls",
+            "finding",
+            "operations",
+            "property",
+            "record",
+            "words",
+        ],
     ),
     (
         "judgement",
