@@ -99,9 +99,7 @@ impl GreedyRun {
             GreedyKind::LargePuts | GreedyKind::SharedWatches => LARGE_VALUE_BYTES,
             _ => 0,
         };
-        let size = (bytes > 0).then(|| {
-            format!(", with values of {bytes} bytes, which fit into the member's limits on memory")
-        });
+        let size = (bytes > 0).then(|| format!(", with values of {bytes} bytes"));
         let size = size.unwrap_or_default();
         self.recorder
             .fault(format!("a heavy user starts {load}{size}"));
