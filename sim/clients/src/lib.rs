@@ -27,7 +27,9 @@ extern crate simulated_tokio as tokio;
 
 // Modules are listed in dependency order: each uses only those above it.
 #[doc(hidden)]
-pub use gatehouse_judge::abbreviate;
+pub mod abbreviate {
+    pub use gatehouse_judge::abbreviate::abbreviated;
+}
 #[doc(hidden)]
 pub mod plan;
 #[doc(hidden)]
