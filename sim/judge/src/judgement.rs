@@ -4,10 +4,12 @@
 use crate::checker::{ParsedHistory, RevokedAccessStats};
 use crate::finding::RunFinding;
 use crate::live;
+use crate::property::Property;
 use crate::record::History;
 use crate::recovery::ForceNewClusterRecovery;
 use crate::search;
 use crate::v2;
+use crate::validation;
 use crate::verdict::{Verdict, VerdictKind};
 use crate::workloads;
 
@@ -72,7 +74,13 @@ fn diagnose_with(history: &History, examine: fn(&History) -> Diagnosis) -> Diagn
         );
     }
     let of_calls = match workloads::has_all_calls(history) {
-        true => Diagnosis::default(),
+        true => match validation::validate_history(history) {
+            Ok(()) => Diagnosis::default(),
+            Err(defect) => (
+                RunFinding::undecided(Property::History, defect),
+                RevokedAccessStats::default(),
+            ),
+        },
         false => with_recovery(history, examine),
     };
     let (finding, staleness) = followed_by(of_calls, || workloads::check(history));

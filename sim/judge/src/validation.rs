@@ -7,7 +7,7 @@
 use crate::dense_map::DenseMap;
 use crate::operations::leaf_ops;
 use crate::record::{
-    CommittedEntry, EntryAppliedEvent, Event, Header, HistoryEventKind, IssuedJwt, Op,
+    CommittedEntry, EntryAppliedEvent, Event, Header, History, HistoryEventKind, IssuedJwt, Op,
     RaftMessageGroup,
 };
 use crate::text::Text;
@@ -40,6 +40,17 @@ struct SentCall {
     /// response the client used to sign its own JWT.
     gives_token: bool,
     has_ended: bool,
+}
+
+/// Describes the first invalid event of `history`, if there is one.
+pub(crate) fn validate_history(history: &History) -> Result<(), String> {
+    let mut validator = EventValidator::new(&history.header);
+    for (number, event) in history.events.iter().enumerate() {
+        validator
+            .validate(event)
+            .map_err(|defect| format!("event {number}: {defect}"))?;
+    }
+    Ok(())
 }
 
 /// Validates each event of a history against the events before it.

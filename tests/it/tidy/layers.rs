@@ -140,6 +140,8 @@ const JUDGE: &ModuleLayerTable = &[
         "judgement",
         &[
             "workloads",
+            "validation",
+            "property",
             "finding",
             "checker",
             "live",

@@ -4,7 +4,7 @@
 use crate::dense_map::DenseMap;
 use crate::model::{Caller, Refusal};
 use crate::record::{Event, History, HistoryEventKind, IssuedJwt, Op, Outcome};
-use crate::validation::EventValidator;
+use crate::validation::validate_history;
 use std::collections::BTreeMap;
 
 /// Position of an event in the history. Positions are ordered by event number, because several events may have the same
@@ -152,12 +152,9 @@ impl<'h> ClientCallTable<'h> {
     /// # Errors
     /// Returns a description of the first defect if the history is malformed or has no calls.
     pub(crate) fn read(history: &'h History) -> Result<ClientCallTable<'h>, String> {
+        validate_history(history)?;
         let mut run = ClientCallTable::default();
-        let mut sequence = EventValidator::new(&history.header);
         for (number, event) in history.events.iter().enumerate() {
-            sequence
-                .validate(event)
-                .map_err(|defect| format!("event {number}: {defect}"))?;
             let Event { at_us, what } = event;
             let position = HistoryEventNumberAndTime {
                 event: number,
