@@ -4,6 +4,9 @@
 //! prevents a file that was truncated between two lines from passing as a shorter history. Files are untrusted input:
 //! every defect is an error with its position, and nothing is repaired or skipped.
 
+// The functions that encode and decode JSON are not generic. That large code is therefore compiled once, in this crate,
+// which development builds optimise.
+
 mod header;
 mod line;
 mod line_error;
@@ -107,7 +110,15 @@ pub fn load_history_unless(
 /// Returns the errors of [`load_history_unless`].
 pub fn load_history_from(
     file: &Path,
-    input: impl BufRead,
+    mut input: impl BufRead,
+    check_header: HeaderCheck<'_>,
+) -> Result<History, HistoryError> {
+    decode_history(file, &mut input, check_header)
+}
+
+fn decode_history(
+    file: &Path,
+    input: &mut dyn BufRead,
     check_header: HeaderCheck<'_>,
 ) -> Result<History, HistoryError> {
     let mut lines = LineReader {
@@ -162,12 +173,21 @@ pub fn load_history_from(
     Ok(History { header, events })
 }
 
+/// Returns an event as JSON, without its time.
+#[doc(hidden)]
+pub fn event_json(what: &crate::record::HistoryEventKind) -> String {
+    serde_json::to_string(what).expect("events serialise to JSON")
+}
+
 /// Writes a history to a file, replacing the file's contents.
 ///
 /// # Errors
 /// Returns [`HistoryError::Io`] if the file cannot be written.
 pub fn save_history(path: impl AsRef<Path>, history: &History) -> Result<(), HistoryError> {
-    let path = path.as_ref();
+    write_file(path.as_ref(), history)
+}
+
+fn write_file(path: &Path, history: &History) -> Result<(), HistoryError> {
     let write = || -> io::Result<()> {
         let mut output = BufWriter::new(File::create(path)?);
         serde_json::to_writer(&mut output, &history.header)?;

@@ -9,7 +9,7 @@ impl HistoryRecorder {
     /// Adds `hash`, which covers the output of one step of `member`, to the trace hash.
     pub(crate) fn etcd_step(&self, member: u64, hash: u64) {
         let (elapsed, messages) = time_and_message_count();
-        let step = ("step", member, hash);
+        let step = format!(r#"["step",{member},{hash}]"#);
         self.record()
             .trace
             .add_event(nanos(elapsed), messages, &step);

@@ -39,6 +39,7 @@ use gatehouse::message_hooks::{
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::state::{self, StateMeta};
 use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::history_file::event_json;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::workload::WorkloadRecord;
 use gatehouse_judge::record::{
@@ -292,8 +293,11 @@ impl RecordedRun {
             return;
         }
         let (elapsed, messages) = time_and_message_count();
-        self.trace
-            .add_event(nanos(elapsed), messages, &("published", member, index));
+        self.trace.add_event(
+            nanos(elapsed),
+            messages,
+            &format!(r#"["published",{member},{index}]"#),
+        );
         if let Some(deletion) = self.deletions.published(member, elapsed) {
             self.push(deletion);
         }
@@ -309,7 +313,8 @@ impl RecordedRun {
         }
         let (elapsed, messages) = time_and_message_count();
         self.elapsed = elapsed;
-        self.trace.add_event(nanos(elapsed), messages, &what);
+        self.trace
+            .add_event(nanos(elapsed), messages, &event_json(&what));
         self.events.push(Event {
             at_us: micros(elapsed),
             what,

@@ -7,8 +7,6 @@
 //! sent before each event, disk counters and the final state of the RNG. Any difference in a random value, message or
 //! disk operation soon shifts a timestamp. Log output is not hashed.
 
-use serde::Serialize;
-use std::io;
 use xxhash_rust::xxh3::Xxh3Default;
 
 /// Running hash over the events of a run, used to detect nondeterminism.
@@ -31,16 +29,14 @@ impl TraceHasher {
         self.lines.take().unwrap_or_default()
     }
 
-    /// Hashes the event `what` together with its virtual time `nanos` and the number of `messages` sent before it.
-    pub(crate) fn add_event(&mut self, nanos: u64, messages: u64, what: &impl Serialize) {
+    /// Hashes the text `what` of an event together with its virtual time `nanos` and the number of `messages` sent before it.
+    pub(crate) fn add_event(&mut self, nanos: u64, messages: u64, what: &str) {
         self.hash.update(&nanos.to_le_bytes());
         self.hash.update(&messages.to_le_bytes());
         if let Some(lines) = &mut self.lines {
-            let what = serde_json::to_string(what).unwrap_or_default();
             lines.push(format!("{nanos} ns, {messages} messages: {what}"));
         }
-        serde_json::to_writer(HashWriter(&mut self.hash), what)
-            .expect("events serialise to JSON, and writing to a hasher cannot fail");
+        self.hash.update(what.as_bytes());
     }
 
     pub(crate) fn add_number(&mut self, number: u64) {
@@ -56,19 +52,6 @@ impl TraceHasher {
     }
 }
 
-struct HashWriter<'h>(&'h mut Xxh3Default);
-
-impl io::Write for HashWriter<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.update(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -76,7 +59,11 @@ mod tests {
 
     fn hash_of(nanos: u64, messages: u64, what: &HistoryEventKind) -> u64 {
         let mut trace = TraceHasher::default();
-        trace.add_event(nanos, messages, what);
+        trace.add_event(
+            nanos,
+            messages,
+            &gatehouse_judge::history_file::event_json(what),
+        );
         trace.digest()
     }
 
