@@ -7,6 +7,8 @@
 //! - a release build of only the server, in a checkout;
 //! - a build with the `real` feature. The compiler flags stay the same, so both builds share their compiled
 //!   dependencies.
+//!
+//! The real build also gets the git commit, for `--version`.
 
 use std::env;
 
@@ -23,5 +25,7 @@ fn main() {
     let is_real = is_set("CARGO_FEATURE_REAL") || is_optimised && is_set("GATEHOUSE_CHECKOUT");
     if madsim && (is_set("CARGO_FEATURE_SIMULATION") || !is_real) {
         println!("cargo::rustc-cfg=simulated");
+    } else {
+        gatehouse_commit::emit(".", &["."]);
     }
 }

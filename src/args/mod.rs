@@ -73,7 +73,8 @@ const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 /// Output of `--version` after the program's name. Scripts that were written for etcd look for the second line.
 static LONG_VERSION: LazyLock<String> = LazyLock::new(|| {
     let (own, etcd) = (env!("CARGO_PKG_VERSION"), Version::CURRENT.etcd());
-    format!("{own}\netcd Version: {etcd}")
+    let commit = option_env!("GATEHOUSE_COMMIT").map(|commit| format!("\nGit SHA: {commit}"));
+    format!("{own}\netcd Version: {etcd}{}", commit.unwrap_or_default())
 });
 
 /// An etcd-v3-compatible key-value server with authentication.
@@ -411,7 +412,9 @@ fn parse_emulated_version(text: &str) -> Result<Version, String> {
         return Ok(version);
     }
     let (oldest, own) = (Version::OLDEST, Version::CURRENT);
-    Err(format!("must be a version between {oldest} and {own}"))
+    Err(format!(
+        "must be a cluster version between {oldest} and {own}"
+    ))
 }
 
 fn progress_interval(text: &str) -> Result<Duration, String> {

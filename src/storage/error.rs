@@ -34,7 +34,7 @@ pub enum StorageError {
     #[error(
         "the store has format {found} and was written by server version {writer}; this is version {}, which reads \
          formats up to {known}: install the version that wrote the store, or a later one",
-        Version::CURRENT
+        env!("CARGO_PKG_VERSION")
     )]
     NewerVersion {
         /// Format version of the store.

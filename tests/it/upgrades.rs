@@ -14,6 +14,7 @@ fn versions(address: &str) -> [String; 2] {
     for name in ["etcdserver", "etcdcluster"] {
         assert_eq!(versions[name], "3.6.0");
     }
+    assert_eq!(versions["gatehouserelease"], env!("CARGO_PKG_VERSION"));
     ["gatehouseserver", "gatehousecluster"].map(|name| versions[name].as_str().unwrap().to_owned())
 }
 

@@ -21,7 +21,7 @@ const EXIT_CODES: &str = "Exit codes: 0 every run ok (with --bug: bug found); 1 
 ///
 /// Without a command, it runs every scenario on the seeds that the scenario's file lists.
 #[derive(Debug, Parser)]
-#[command(name = "gatehouse-sim", version, after_help = EXIT_CODES, args_conflicts_with_subcommands = true)]
+#[command(name = "gatehouse-sim", version = env!("GATEHOUSE_VERSION"), after_help = EXIT_CODES, args_conflicts_with_subcommands = true)]
 pub(crate) struct SimulatorArgs {
     /// Options that apply when no command is given.
     #[command(flatten)]

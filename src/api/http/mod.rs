@@ -75,13 +75,14 @@ async fn metrics(State(api): State<Arc<Api>>) -> Response {
 }
 
 /// Handles `/version`. The response includes etcd version numbers, because clients use them to choose which API to
-/// call.
+/// call. `gatehouseserver` is not the release, because scripts wait until it equals `gatehousecluster`.
 async fn version(State(api): State<Arc<Api>>) -> Response {
     let (server, cluster) = (api.version(), api.cluster_version());
     let versions = serde_json::json!({
         "etcdserver": server.etcd(),
         "etcdcluster": cluster.etcd(),
         "storage": cluster.etcd(),
+        "gatehouserelease": env!("CARGO_PKG_VERSION"),
         "gatehouseserver": server.to_string(),
         "gatehousecluster": cluster.to_string(),
     });

@@ -37,6 +37,7 @@ fn version(own: Version) -> Response {
     let versions = serde_json::json!({
         "etcdserver": own.etcd(),
         "etcdcluster": "not_decided",
+        "gatehouserelease": env!("CARGO_PKG_VERSION"),
         "gatehouseserver": own.to_string(),
     });
     json(StatusCode::OK, &versions)

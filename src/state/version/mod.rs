@@ -32,7 +32,7 @@ impl Version {
     /// `--strict-reconfig-check=false` takes effect, and a compaction does not change the result of HashKV.
     pub const V0_5: Version = Version::new(0, 5);
 
-    /// Version of this build.
+    /// The newest version that this build supports. A release raises it only if members must agree on a change.
     pub const CURRENT: Version = Version::V0_5;
 
     pub(crate) const fn new(major: u16, minor: u16) -> Version {
@@ -100,9 +100,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn current_version_matches_the_crate_version() {
-        let release = env!("CARGO_PKG_VERSION").parse();
-        assert_eq!(release, Ok(Version::CURRENT));
+    fn current_version_is_not_above_the_release() {
+        let release = env!("CARGO_PKG_VERSION").parse().unwrap();
+        assert!(Version::CURRENT <= release);
     }
 
     #[test]

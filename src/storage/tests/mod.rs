@@ -196,8 +196,9 @@ fn unsupported_store_format_is_reported_before_a_wrong_cluster_id() {
         rejected,
         StorageError::NewerVersion { found, known: FORMAT, writer: Version::CURRENT } if found == FORMAT + 1
     ));
-    let (text, version) = (rejected.to_string(), Version::CURRENT.to_string());
-    assert_eq!(text.matches(&version).count(), 2, "{text}");
+    let (text, writer) = (rejected.to_string(), Version::CURRENT);
+    let versions = format!("{writer}; this is version {}", env!("CARGO_PKG_VERSION"));
+    assert!(text.contains(&versions), "{text}");
 }
 
 #[test]

@@ -1,0 +1,5 @@
+//! Passes the git commit to the program, for `--version`.
+
+fn main() {
+    gatehouse_commit::emit("..", &[".", "live", "sim/clients", "sim/judge"]);
+}

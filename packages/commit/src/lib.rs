@@ -1,0 +1,84 @@
+//! Lets a build script pass the git commit to its program.
+
+#![expect(
+    clippy::print_stdout,
+    reason = "cargo reads the output of build scripts"
+)]
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The files of the workspace that affect every program.
+const COMMON_SOURCES: [&str; 3] = [".cargo/config.toml", "Cargo.lock", "Cargo.toml"];
+
+/// Sets `GATEHOUSE_VERSION`, such as `0.6.0 (1a2b3c4d)`, and also `GATEHOUSE_COMMIT` if the commit is known.
+///
+/// `root` is the path of the workspace, and `packages` are the directories in it that the program is built from. If
+/// their sources have uncommitted changes, the commit ends in `-dirty`.
+///
+/// A commit that leaves these sources unchanged causes no rebuild. The program then still names the earlier commit.
+pub fn emit(root: &str, packages: &[&str]) {
+    println!("cargo::rerun-if-changed=build.rs");
+    let mut version = env!("CARGO_PKG_VERSION").to_owned();
+    if let Some(commit) = commit(root, packages) {
+        println!("cargo::rustc-env=GATEHOUSE_COMMIT={commit}");
+        version = format!("{version} ({commit})");
+    }
+    println!("cargo::rustc-env=GATEHOUSE_VERSION={version}");
+}
+
+/// Makes cargo rebuild the program whenever HEAD moves.
+pub fn follow_head(root: &str) {
+    // Git's reflog records every move of HEAD. Git resolves the paths, because in a worktree `.git` is a file and both
+    // are stored elsewhere.
+    for name in ["HEAD", "logs/HEAD"] {
+        if let Some(path) = git(root, &["rev-parse", "--git-path", name]) {
+            rerun_if_changed(root, &path);
+        }
+    }
+}
+
+fn commit(root: &str, packages: &[&str]) -> Option<String> {
+    let commit = git(root, &["rev-parse", "--short", "HEAD"])?;
+    let own = packages.iter().flat_map(|package| {
+        ["Cargo.toml", "build.rs", "src"].map(|name| format!("{package}/{name}"))
+    });
+    let sources = Vec::from_iter(own.chain(COMMON_SOURCES.map(str::to_owned)));
+    let mut status = vec!["--no-optional-locks", "status", "--porcelain", "--"];
+    for path in &sources {
+        rerun_if_changed(root, path);
+        status.push(path);
+    }
+    if git(root, &status).is_some_and(|changes| changes.is_empty()) {
+        return Some(commit);
+    }
+    follow_head(root);
+    Some(format!("{commit}-dirty"))
+}
+
+fn rerun_if_changed(root: &str, path: &str) {
+    let path = PathBuf::from_iter([root, path]);
+    // Cargo treats a missing path as always changed.
+    if path.exists() {
+        println!("cargo::rerun-if-changed={}", path.display());
+    }
+}
+
+/// Runs git and returns its trimmed stdout, or `None` if git is missing or fails.
+fn git(root: &str, arguments: &[&str]) -> Option<String> {
+    // In a source copy without its own repository, git would report on an enclosing one. In a vendored package,
+    // `root` can be another project.
+    if ![".git", "packages/commit"]
+        .iter()
+        .all(|name| Path::new(root).join(name).exists())
+    {
+        return None;
+    }
+    let output = Command::new("git")
+        .current_dir(root)
+        .args(arguments)
+        .output()
+        .ok()?;
+    let text = String::from_utf8(output.stdout).ok()?;
+    output.status.success().then(|| text.trim().to_owned())
+}
