@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
+mod size;
+
 use gatehouse::planted::Bug;
 use gatehouse_judge::record::{History, HistoryEventKind, Outcome};
 use gatehouse_judge::verdict::VerdictKind;
@@ -9,9 +11,8 @@ use gatehouse_judge::verdict_of;
 use gatehouse_sim::fuzz::live_plan;
 use gatehouse_sim::plan::scenarios;
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
+use size::thorough;
 use std::sync::Arc;
-
-const LIVE_PLANS: u64 = 40;
 
 /// Maximum length, in lines, of the checker's explanation of a violation. The tests treat a longer explanation as
 /// unreadable. The lines that describe the state before the violation count too.
@@ -69,8 +70,8 @@ fn checker_reaches_a_verdict_on_most_histories_from_client_calls_alone() {
         brief: true,
         ..RunOptions::default()
     };
-    let mut passed = 0;
-    for seed in 1..=LIVE_PLANS {
+    let (plans, mut passed) = (thorough(10, 40), 0);
+    for seed in 1..=plans {
         let plan = live_plan(seed);
         plan.check().unwrap();
         let run = run(&Arc::new(plan), seed, &options);
@@ -78,7 +79,7 @@ fn checker_reaches_a_verdict_on_most_histories_from_client_calls_alone() {
         assert_ne!(verdict.kind, VerdictKind::Violation, "{seed}: {verdict:?}");
         passed += u64::from(verdict.kind == VerdictKind::Ok);
     }
-    assert!(passed * 10 >= LIVE_PLANS * 9, "{passed} of {LIVE_PLANS}");
+    assert!(passed * 10 >= plans * 9, "{passed} of {plans}");
 }
 
 #[test]
@@ -117,16 +118,13 @@ fn checker_detects_planted_bugs_in_histories_with_only_client_calls() {
 /// to show the violation, and none of them may be superfluous.
 #[test]
 fn counterexample_for_a_violation_is_minimal() {
-    let minimal = std::thread::scope(|scope| {
-        // Seed 1 is skipped, because the search takes half a minute on it for the last bug in the list.
-        let threads = (2..=4).map(|seed| scope.spawn(move || count_minimal_counterexamples(seed)));
-        let threads: Vec<_> = threads.collect();
-        threads
-            .into_iter()
-            .map(|handle| handle.join().unwrap())
-            .sum::<u32>()
-    });
-    assert!(minimal >= 8, "only {minimal} of 12 are known to be minimal");
+    // Seed 1 is skipped, because the search takes half a minute on it for the last bug in the list.
+    let (seeds, expected) = thorough((2..=2, 3), (2..=4, 8));
+    let minimal: u32 = seeds.map(count_minimal_counterexamples).sum();
+    assert!(
+        minimal >= expected,
+        "only {minimal} are known to be minimal"
+    );
 }
 
 fn count_minimal_counterexamples(seed: u64) -> u32 {

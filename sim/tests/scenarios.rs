@@ -5,19 +5,23 @@
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
+mod size;
+
 use gatehouse::planted::Bug;
 use gatehouse_judge::history_file::{load_history, save_history};
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{assess_briefly, diagnose};
-use gatehouse_sim::plan::ExpectedBug;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
+use gatehouse_sim::plan::{ExpectedBug, Plan};
 use gatehouse_sim::run::{FinishedRun, PASSWORD_MARKER, RunOptions, log_lines, run};
 use libtest_mimic::{Arguments, Failed, Trial};
+use size::thorough;
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::{self, Write};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 fn main() -> ExitCode {
     log_lines::report_panics();
@@ -37,15 +41,20 @@ fn trials() -> Result<Vec<Trial>, Box<dyn Error>> {
     let mut trials: Vec<Trial> = Vec::new();
     for scenario in &scenarios {
         let seeds = chosen.as_ref().unwrap_or(&scenario.plan.seeds);
-        trials.extend(passing_tests(scenario, seeds));
+        let runs = CleanRuns::of(scenario);
+        trials.extend(passing_tests(scenario, seeds, &runs));
         trials.extend(bug_detection_tests(scenario));
-        trials.push(determinism_and_secrets_test(scenario));
+        trials.push(determinism_and_secrets_test(scenario, runs));
     }
     trials.push(bug_coverage_test(&scenarios));
     trials.push(seed_variables_test());
     // A minimised plan reproduces its bug only with its own seed.
     for found in scenarios::found()? {
-        trials.extend(passing_tests(&found, &found.plan.seeds));
+        trials.extend(passing_tests(
+            &found,
+            &found.plan.seeds,
+            &CleanRuns::of(&found),
+        ));
     }
     Ok(trials)
 }
@@ -108,20 +117,52 @@ fn describe_verdict(run: &FinishedRun) -> String {
     )
 }
 
-/// Returns one test for each of `seeds`, which checks that the scenario passes without a planted bug.
-fn passing_tests(scenario: &Scenario, seeds: &[u64]) -> impl Iterator<Item = Trial> {
-    seeds.iter().map(|&seed| {
-        let plan = Arc::clone(&scenario.plan);
-        Trial::test(
-            test_name("passes", scenario, &format!("seed_{seed}")),
-            move || {
-                let run = run(&plan, seed, &RunOptions::default());
-                match run.verdict.kind {
+/// The runs of a scenario with default options. Several tests need the same runs, so each is made only once.
+struct CleanRuns {
+    plan: Arc<Plan>,
+    by_seed: Mutex<BTreeMap<u64, Arc<OnceLock<CleanRun>>>>,
+}
+
+#[derive(Clone)]
+struct CleanRun {
+    trace_hash: u64,
+    result: Result<(), Failed>,
+}
+
+impl CleanRuns {
+    fn of(scenario: &Scenario) -> Arc<CleanRuns> {
+        Arc::new(CleanRuns {
+            plan: Arc::clone(&scenario.plan),
+            by_seed: Mutex::default(),
+        })
+    }
+
+    fn get(&self, seed: u64) -> CleanRun {
+        let slot = Arc::clone(self.by_seed.lock().unwrap().entry(seed).or_default());
+        let simulate = || {
+            let run = run(&self.plan, seed, &RunOptions::default());
+            CleanRun {
+                trace_hash: run.trace_hash,
+                result: match run.verdict.kind {
                     VerdictKind::Ok => Ok(()),
                     _ => Err(describe_verdict(&run).into()),
-                }
-            },
-        )
+                },
+            }
+        };
+        slot.get_or_init(simulate).clone()
+    }
+}
+
+/// Returns one test for each of `seeds`, which checks that the scenario passes without a planted bug.
+fn passing_tests(
+    scenario: &Scenario,
+    seeds: &[u64],
+    runs: &Arc<CleanRuns>,
+) -> impl Iterator<Item = Trial> {
+    seeds.iter().map(|&seed| {
+        let runs = Arc::clone(runs);
+        let name = test_name("passes", scenario, &format!("seed_{seed}"));
+        Trial::test(name, move || runs.get(seed).result)
     })
 }
 
@@ -191,23 +232,26 @@ fn caller(run: &FinishedRun, number: u64) -> Option<&str> {
 /// Builds a test which runs the scenario's first seed without a log, then another seed, and then the first seed with a
 /// log at trace level. Only the same seed may give the same trace hash, and no password may appear in the log or in
 /// the history.
-fn determinism_and_secrets_test(scenario: &Scenario) -> Trial {
+fn determinism_and_secrets_test(scenario: &Scenario, runs: Arc<CleanRuns>) -> Trial {
     let scenario = scenario.clone();
     let name = test_name("repeats", &scenario, "same_hash_and_no_secrets");
     Trial::test(name, move || {
         let seed = first_seed(&scenario)?;
-        let quiet = RunOptions {
-            brief: true,
-            ..RunOptions::default()
-        };
-        let first = run(&scenario.plan, seed, &quiet).trace_hash;
-        if run(&scenario.plan, seed.wrapping_add(1), &quiet).trace_hash == first {
+        let first = runs.get(seed).trace_hash;
+        let other = scenario.plan.seeds.iter().copied().find(|it| *it != seed);
+        if runs.get(other.unwrap_or(seed.wrapping_add(1))).trace_hash == first {
             return Err("two different seeds produced the same trace hash".into());
         }
+        // These two libraries log every frame and every poll, which takes several times as long as the run.
+        let level = match scenario.plan.name.starts_with("race-") {
+            true => "trace",
+            false => thorough("trace,h2=info,madsim=info", "trace"),
+        };
         let lines = LogBuffer::default();
         let written = lines.clone();
         let options = RunOptions {
-            log: Some(log_lines::to("trace", move || written.clone())),
+            log: Some(log_lines::to(level, move || written.clone())),
+            brief: true,
             ..RunOptions::default()
         };
         let logged = run(&scenario.plan, seed, &options);
@@ -226,7 +270,7 @@ fn expect_no_password(log: &str, run: &FinishedRun) -> Result<(), Failed> {
         if text.is_empty() {
             return Err(format!("cannot search for passwords: the {name} is empty").into());
         }
-        if text.contains(PASSWORD_MARKER) {
+        if memchr::memmem::find(text.as_bytes(), PASSWORD_MARKER.as_bytes()).is_some() {
             return Err(format!("the {name} contains a password").into());
         }
     }

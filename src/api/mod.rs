@@ -5,9 +5,6 @@ mod grpc;
 mod http;
 mod service;
 
-#[cfg(all(test, simulated))]
-mod tests;
-
 use crate::audit::AuditLog;
 use crate::node::Node;
 use crate::platform::{RequestRouter, TrafficCounters, WatchChannelReceiver};

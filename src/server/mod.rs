@@ -272,7 +272,3 @@ async fn announce_ready(
         }
     }
 }
-
-#[cfg(test)]
-#[cfg(simulated)]
-mod tests;

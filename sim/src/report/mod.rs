@@ -5,9 +5,6 @@ mod data;
 mod race;
 mod story;
 
-#[cfg(test)]
-mod tests;
-
 use data::HtmlReportData;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::History;

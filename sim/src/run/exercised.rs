@@ -317,9 +317,7 @@ impl<'h> Scan<'h> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::{RunOptions, run};
     use gatehouse::planted::Bug;
-    use gatehouse_clients::plan::scenarios;
 
     #[test]
     fn every_property_has_a_situation() {
@@ -331,30 +329,6 @@ mod tests {
             assert!(
                 PROPERTY_SITUATIONS.iter().any(|(known, _)| known == id),
                 "{id}"
-            );
-        }
-    }
-
-    #[test]
-    fn scenario_exercises_the_properties_of_its_race_and_not_others() {
-        for (name, expected, absent) in [
-            ("revoke-in-flight", ["P1", "P2", "P3"], ["P5", "P19", "P20"]),
-            (
-                "login-vs-change-password",
-                ["P4", "P5", "P7"],
-                ["P2", "P6", "P25"],
-            ),
-            ("locks", ["P3", "P9", "P19"], ["P20", "P29", "P32"]),
-        ] {
-            let plan = scenarios::named(name).unwrap().plan;
-            let exercised = run(&plan, 1, &RunOptions::default()).notes.exercised;
-            assert!(
-                expected.iter().all(|id| exercised.contains(id)),
-                "{name}: {exercised:?}"
-            );
-            assert!(
-                !absent.iter().any(|id| exercised.contains(id)),
-                "{name}: {exercised:?}"
             );
         }
     }

@@ -9,9 +9,6 @@
 
 mod signature;
 
-#[cfg(test)]
-mod tests;
-
 use crate::run::{self, FinishedRun, RunOptions, RunSpec, run_each};
 use gatehouse_clients::plan::{Plan, RunExpectations};
 use gatehouse_clients::reduce::{removal, simplification};

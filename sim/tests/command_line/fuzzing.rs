@@ -1,5 +1,6 @@
 //! Command-line tests for generated plans: running, replaying, resuming, minimising and reporting.
 
+use super::size::thorough;
 use super::{SINGLE, assert_rejected, command, json_lines, simulate, stderr, stdout};
 use std::path::Path;
 
@@ -30,14 +31,13 @@ fn fuzz_seed_gives_the_same_trace_hash_in_every_command() {
 fn plan_saved_by_the_fuzzer_can_be_replayed_without_a_seed_argument() {
     let report = tempfile::tempdir().unwrap();
     let bug = ["--bug", "stale-member-check/a", "--format", "json"];
-    let fuzz = [&["fuzz", "--seeds", "1..40", "--profile", "auth"], &bug[..]].concat();
-    let runs = simulate(report.path(), &fuzz);
-    assert_eq!(runs.status.code(), Some(0), "found: {}", stdout(&runs));
-    let lines = json_lines(&runs);
-    let found = lines
-        .iter()
-        .find(|line| line["verdict"] == "violation")
-        .unwrap();
+    let violation_of = |seed: u64| {
+        let fuzz = ["fuzz", "--seed", &seed.to_string(), "--profile", "auth"];
+        let run = simulate(report.path(), &[&fuzz[..], &bug[..]].concat());
+        run.status.success().then(|| json_lines(&run).remove(0))
+    };
+    let found = (1..=40).find_map(violation_of).unwrap();
+    assert_eq!(found["verdict"], "violation");
     let history = Path::new(found["history"].as_str().unwrap());
     let plan = history.with_extension("toml");
     let replay = [&["replay", plan.to_str().unwrap()], &bug[..]].concat();
@@ -61,8 +61,11 @@ const V2_ANOMALIES: [&str; 7] = [
 fn fuzzing_finds_all_known_auth_anomalies_of_etcd_v2_api() {
     let report = tempfile::tempdir().unwrap();
     let mut missing = V2_ANOMALIES.to_vec();
-    for first in (1..500).step_by(20) {
-        let seeds = format!("{first}..{}", first + 19);
+    // These seeds currently show the anomalies. The ranges keep the test valid when the server's timing changes.
+    let known = [7, 9, 22, 36, 53, 216].map(|seed| (seed, seed));
+    let ranges = (1..500).step_by(20).map(|first| (first, first + 19));
+    for (first, last) in known.into_iter().chain(ranges) {
+        let seeds = format!("{first}..{last}");
         let fuzz = ["fuzz", "--profile", "v2", "--seeds", &seeds, "--no-shrink"];
         let bug = ["--bug", "v2-decided-by-receiver", "--format", "json"];
         let runs = json_lines(&simulate(report.path(), &[&fuzz[..], &bug].concat()));
@@ -217,7 +220,7 @@ fn fuzz_saves_its_results_and_exits_0_on_sigint() {
 }
 
 #[test]
-fn planted_bug_is_found_by_fuzzing_and_its_plan_is_minimised() {
+fn planted_bug_is_found_by_fuzzing_and_a_plan_that_shows_it_is_minimised() {
     let report = tempfile::tempdir().unwrap();
     let found = simulate(
         report.path(),
@@ -228,9 +231,9 @@ fn planted_bug_is_found_by_fuzzing_and_its_plan_is_minimised() {
     assert_eq!(line["property"], "P14");
     assert_eq!(line["seeds_to_find"], line["seed"]);
     let seed = line["seed"].to_string();
+    let plan = thorough(vec!["range-edges"], vec![&seed, "--profile", "auth"]);
     // The default time limit would make the result depend on the machine's speed.
-    let shrink = ["shrink", &seed, "--profile", "auth", "--minutes", "10"];
-    let shrink = [&shrink[..], &BUG_ARGS[..]].concat();
+    let shrink = [&["shrink", "--minutes", "10"], &plan[..], &BUG_ARGS[..]].concat();
     let shrunk = simulate(report.path(), &shrink);
     assert_eq!(shrunk.status.code(), Some(0), "{}", stderr(&shrunk));
     let line = &json_lines(&shrunk)[0];

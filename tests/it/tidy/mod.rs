@@ -143,8 +143,6 @@ fn errors_are_mapped_to_grpc_status_codes_in_only_one_file() {
         "src/pb/",
         "src/platform",
         "src/node/tests",
-        "src/api/tests",
-        "src/server/tests.rs",
     ];
     let found = offenders(&["src"], &["tonic::Code", " Code::"], &except);
     assert_none(

@@ -7,9 +7,6 @@ mod disturbances;
 mod step;
 mod subjects;
 
-#[cfg(test)]
-mod tests;
-
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{History, HistoryEventKind};

@@ -4,7 +4,7 @@
 use super::generated::{RULES, assert_rejected, generate};
 use super::script::refused;
 use crate::model::{ReferenceModel, Refusal, TokenInvalidationCause};
-use crate::random::Rng;
+use crate::random::{Rng, thorough};
 use crate::record::{EntryAppliedEvent, Event, History, HistoryEventKind, Op, Outcome, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ const MUTATIONS: [(&str, HistoryMutation); 8] = [
 #[test]
 fn checker_detects_every_corruption_of_a_correct_history() {
     let mut made: BTreeMap<&str, u64> = BTreeMap::new();
-    for seed in 0..RUNS {
+    for seed in 0..thorough(RUNS / 4, RUNS) {
         let correct = generate(seed);
         for (name, mutate) in MUTATIONS {
             let mut history = correct.clone();
@@ -42,9 +42,12 @@ fn checker_detects_every_corruption_of_a_correct_history() {
             }
         }
     }
-    assert!(made.values().sum::<u64>() >= 200, "{made:?}");
+    assert!(made.values().sum::<u64>() >= thorough(50, 200), "{made:?}");
     assert_eq!(made.len(), MUTATIONS.len(), "{made:?}");
-    assert!(made.values().all(|count| *count >= 5), "{made:?}");
+    assert!(
+        made.values().all(|count| *count >= thorough(1, 5)),
+        "{made:?}"
+    );
 }
 
 /// Returns a random element of `choices`, or `None` if it is empty.

@@ -4,6 +4,7 @@ use super::super::{LinearizationResult, SearchOutcome, calls, find_order, solve}
 use super::agreement::AMPLE_BUDGET;
 use super::small_histories;
 use crate::random::Rng;
+use crate::random::thorough;
 use crate::record::{History, HistoryEventKind, Outcome};
 use crate::search::workload::{WorkloadParams, generate};
 use std::collections::BTreeSet;
@@ -37,7 +38,8 @@ fn mutated(seed: u64) -> Option<History> {
 #[test]
 fn counterexample_is_not_linearizable_and_is_minimal() {
     let (mut named_several, mut minimal) = (0, 0);
-    for history in (0..3_000).filter_map(mutated) {
+    let cases = thorough(1_000, 3_000);
+    for history in (0..u64::from(cases)).filter_map(mutated) {
         let SearchOutcome::Impossible(found) = find_order(&history, AMPLE_BUDGET) else {
             continue;
         };
@@ -55,7 +57,7 @@ fn counterexample_is_not_linearizable_and_is_minimal() {
         }
     }
     assert!(
-        named_several > 150 && minimal > 1000,
+        named_several > cases / 20 && minimal > cases / 3,
         "{named_several} sets of several calls, {minimal} that are minimal"
     );
 }

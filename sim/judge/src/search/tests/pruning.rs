@@ -7,6 +7,7 @@ use super::super::problem::{CallOrderConstraints, InferredCallOutcomes, Lineariz
 use super::super::slice::CallsOnOneUserOrRole;
 use super::super::state::CallsToLinearize;
 use super::super::{SearchOutcome, calls, find_order};
+use crate::random::thorough;
 use crate::search::workload::{WorkloadParams, generate, generate_with_order};
 
 const BUDGET: Budget = Budget {
@@ -105,7 +106,7 @@ fn randomising_the_search_order_does_not_change_the_verdict() {
 /// - the order of the revisions in the calls of one user.
 #[test]
 fn search_reaches_verdict_on_large_histories_with_many_lost_responses() {
-    for seed in [3, 10, 12] {
+    for seed in thorough(vec![3], vec![3, 10, 12]) {
         let mut params = WorkloadParams {
             clients: 16,
             calls: 2_000,

@@ -1,7 +1,7 @@
 //! Tests of the `RangeStream` RPC.
 
 use super::test_cluster::{TestClient, error_code_and_text, simulate};
-use crate::pb::etcdserverpb as pb;
+use gatehouse::pb::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::range_request::{SortOrder, SortTarget};
 use tonic::{Status, Streaming};

@@ -1,8 +1,12 @@
 //! Tests that minimisation makes a failing plan smaller and preserves its failure.
 
-use super::*;
 use gatehouse::planted::Bug;
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::plan::Plan;
+use gatehouse_sim::run::{FinishedRun, RunOptions};
+use gatehouse_sim::shrink::{LONGEST, MinimisedPlan, after, can_shrink, shrink};
 use std::cell::Cell;
+use std::sync::Arc;
 
 /// A plan for the minimiser to work on. Only one of its steps matters: a nested transaction that the server must deny
 /// for lack of permission. The many other steps are unrelated.
@@ -49,7 +53,7 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
         bug: Some(Bug::NestedTxnUncheckedA),
         ..RunOptions::default()
     };
-    let first = crate::run::run(&Arc::new(plan.clone()), 1, &options);
+    let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
     assert!(can_shrink(&first), "{}", first.verdict.sentence);
     let property = first.verdict.property.clone();
     let shrunk = shrink(&plan, first, &options, 2, &after(LONGEST));
@@ -76,7 +80,7 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     // The plan is self-contained: after a round trip through TOML, it reproduces the same run.
     let again: Plan = toml::from_str(&gatehouse_clients::plan::text(&plan)).unwrap();
     assert_eq!(again, plan);
-    let again = crate::run::run(&Arc::new(again), run.seed, &RunOptions::default());
+    let again = gatehouse_sim::run::run(&Arc::new(again), run.seed, &RunOptions::default());
     assert_eq!(again.trace_hash, run.trace_hash);
 }
 
@@ -87,7 +91,7 @@ fn minimiser_returns_its_best_plan_when_time_runs_out() {
         bug: Some(Bug::NestedTxnUncheckedA),
         ..RunOptions::default()
     };
-    let first = crate::run::run(&Arc::new(plan.clone()), 1, &options);
+    let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
     for (max_polls, is_smaller) in [(0, false), (12, true)] {
         let polls = Cell::new(0);
         let is_out_of_time = || {
@@ -105,7 +109,7 @@ fn minimiser_returns_its_best_plan_when_time_runs_out() {
 fn minimisation_returns_none_if_the_failure_is_not_reproducible() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
     let options = RunOptions::default();
-    let mut run = crate::run::run(&Arc::new(plan.clone()), 1, &options);
+    let mut run = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
     assert_eq!(run.verdict.kind, VerdictKind::Ok, "{:?}", run.verdict);
     run.verdict.kind = VerdictKind::Violation;
     assert!(shrink(&plan, run, &options, 1, &|| true).is_none());
@@ -151,14 +155,14 @@ steps = [
         bug: Some(Bug::RoleDeleteKeepsCache),
         ..RunOptions::default()
     };
-    let first = crate::run::run(&Arc::new(plan.clone()), 1, &options);
-    let signature = FailureSignature::of(&first);
+    let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
+    let failure_of = |run: &FinishedRun| {
+        let calls = gatehouse_judge::calls::read(&run.history);
+        let operation = std::mem::discriminant(calls[&run.verdict.calls[0]].op);
+        (run.verdict.kind, run.verdict.property.clone(), operation)
+    };
+    let signature = failure_of(&first);
     let shrunk = shrink(&plan, first, &options, 2, &after(LONGEST)).unwrap();
-    assert_eq!(
-        FailureSignature::of(&shrunk.run),
-        signature,
-        "{}",
-        shrunk.run.verdict
-    );
+    assert_eq!(failure_of(&shrunk.run), signature, "{}", shrunk.run.verdict);
     assert!(shrunk.plan.calls() < plan.calls());
 }

@@ -2,8 +2,8 @@
 
 use super::http::http_get;
 use super::test_cluster::{TestCluster, error_code_and_text, simulate};
-use crate::pb::etcdserverpb as pb;
-use crate::platform::Channel;
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::Channel;
 use pb::maintenance_client::MaintenanceClient;
 use std::time::Duration;
 use tokio::time::sleep;

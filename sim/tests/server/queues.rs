@@ -1,9 +1,9 @@
 //! Tests of the Lock service: long waits, cancellation, retries and loss of permission.
 
 use super::test_cluster::{TestClient, TestCluster, error_code_and_text, simulate, simulate_with};
-use crate::pb::authpb::{Permission, permission};
-use crate::pb::etcdserverpb as pb;
-use crate::pb::v3lockpb::{LockRequest, LockResponse, UnlockRequest, lock_client::LockClient};
+use gatehouse::pb::authpb::{Permission, permission};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::pb::v3lockpb::{LockRequest, LockResponse, UnlockRequest, lock_client::LockClient};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;

@@ -1,15 +1,15 @@
 //! Tests that the HTML report explains a failure, is self-contained, and escapes the data that it shows.
 
-use super::*;
-use crate::run::{RunOptions, run};
 use gatehouse::planted::Bug;
 use gatehouse_clients::plan::{Plan, scenarios};
 use gatehouse_judge::history_file::load_history_from;
 use gatehouse_judge::verdict_of;
+use gatehouse_sim::report::{page, story};
+use gatehouse_sim::run::{RunOptions, run};
 use std::path::Path;
 use std::sync::Arc;
 
-fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, crate::run::FinishedRun) {
+fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, gatehouse_sim::run::FinishedRun) {
     let options = RunOptions {
         bug: Some(bug),
         ..RunOptions::default()
@@ -17,6 +17,11 @@ fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, crate::run::FinishedRun) {
     let run = run(plan, 1, &options);
     let again = ["cargo run -- replay x".to_owned()];
     (page(&run.history, &run.verdict, &again), run)
+}
+
+pub(super) fn embedded_data(page: &str) -> serde_json::Value {
+    let (_, rest) = page.split_once("type=\"application/json\">").unwrap();
+    serde_json::from_str(rest.split_once('<').unwrap().0).unwrap()
 }
 
 #[test]
@@ -27,10 +32,7 @@ fn html_report_is_self_contained_and_embeds_the_run_data() {
     for external_reference in ["http://", "https://", "src=", "@import"] {
         assert!(!page.contains(external_reference), "{external_reference}");
     }
-    let start =
-        page.find("type=\"application/json\">").unwrap() + "type=\"application/json\">".len();
-    let data = &page[start..start + page[start..].find('<').unwrap()];
-    let data: serde_json::Value = serde_json::from_str(data).unwrap();
+    let data = embedded_data(&page);
     assert_eq!(data["property"], "P6");
     assert_eq!(data["sentence"], run.verdict.sentence);
     assert_eq!(data["calls"].as_array().unwrap().len() as u64, run.ops);

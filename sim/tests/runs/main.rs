@@ -4,9 +4,13 @@
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
+mod pages;
+mod races;
+mod shrinking;
+
 use gatehouse_judge::record::{HistoryEventKind, RaftMessageDeliveryOutcome, RaftMessageGroup};
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::plan::Plan;
+use gatehouse_sim::plan::{Plan, scenarios};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::sync::Arc;
 
@@ -392,4 +396,38 @@ client = [{ name = "alice", steps = [{ do = "login", user = "alice", password = 
     assert!(run.verdict.sentence.contains("tokens.total_max = 4"));
     let with_higher_limit = run_plan(&plan.replace("total_max = 4", "total_max = 6"), false);
     assert_eq!(verdict(&with_higher_limit), (VerdictKind::Ok, None));
+}
+
+#[test]
+fn scenario_exercises_the_properties_of_its_race_and_not_others() {
+    for (name, expected, absent) in [
+        ("revoke-in-flight", ["P1", "P2", "P3"], ["P5", "P19", "P20"]),
+        (
+            "login-vs-change-password",
+            ["P4", "P5", "P7"],
+            ["P2", "P6", "P25"],
+        ),
+        ("locks", ["P3", "P9", "P19"], ["P20", "P29", "P32"]),
+    ] {
+        let plan = scenarios::named(name).unwrap().plan;
+        let exercised = run(&plan, 1, &RunOptions::default()).notes.exercised;
+        assert!(
+            expected.iter().all(|id| exercised.contains(id)),
+            "{name}: {exercised:?}"
+        );
+        assert!(
+            !absent.iter().any(|id| exercised.contains(id)),
+            "{name}: {exercised:?}"
+        );
+    }
+}
+
+#[test]
+fn malformed_history_of_the_mirror_is_undecided() {
+    let plan = scenarios::named("mirror-moved-clients").unwrap().plan;
+    let mut history = run(&plan, plan.seeds[0], &RunOptions::default()).history;
+    history.events[0].at_us = u64::MAX;
+    let verdict = gatehouse_judge::verdict_of(&history);
+    assert_eq!(verdict.kind, VerdictKind::Undecided, "{verdict}");
+    assert!(verdict.sentence.contains("time goes back"), "{verdict}");
 }

@@ -1,14 +1,14 @@
 //! Test harness: a simulated cluster of three complete members, and a client on a separate machine.
 
-use crate::config::{
+use gatehouse::config::{
     COMPARISONS, Config, Member, OptionalMemberConfig, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES,
     TOKEN_LIMITS, TOKEN_TTL, WATCH_RULES, cluster_id,
 };
-use crate::observer::{ObservedEvent, Observer};
-use crate::pb::etcdserverpb as pb;
-use crate::planted::{Bug, plant};
-use crate::platform::{Channel, ChannelOptions, Clock, Disk, SimDisk, with_deadline};
-use crate::server::{self, MemberDependencies};
+use gatehouse::observer::{ObservedEvent, Observer};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::planted::{Bug, plant};
+use gatehouse::platform::{Channel, ChannelOptions, Clock, Disk, SimDisk, with_deadline};
+use gatehouse::server::{self, MemberDependencies};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use pb::auth_client::AuthClient;
@@ -51,7 +51,7 @@ where
 {
     let mut config = madsim::Config::default();
     config.net.send_latency = Duration::from_millis(1)..Duration::from_millis(5);
-    crate::platform::simulate(seed, config, Some(("client", "10.0.0.100")), move || {
+    super::simulate::simulate(seed, config, Some(("client", "10.0.0.100")), move || {
         plant(bug);
         test(TestCluster::start(seed, token_ttl))
     })
@@ -88,7 +88,7 @@ impl Observer for RequestIdRecorder {
     }
 }
 
-fn config(at: usize, members: &[Member], token_ttl: Duration) -> Config {
+pub(super) fn config(at: usize, members: &[Member], token_ttl: Duration) -> Config {
     Config {
         name: members[at].name.clone(),
         advertise_client: Vec::new(),
@@ -145,10 +145,8 @@ impl TestCluster {
                             jwt: None,
                             tls: server::MemberTlsConfig::default(),
                         };
-                        let extras = OptionalMemberConfig {
-                            yields_to_defragment: true,
-                            ..OptionalMemberConfig::default()
-                        };
+                        let mut extras = OptionalMemberConfig::default();
+                        extras.yields_to_defragment = true;
                         let run = server::run_with(config, extras, parts, stopped, None);
                         run.await.unwrap();
                     }

@@ -2,9 +2,9 @@
 
 use super::health::metric;
 use super::test_cluster::{TestClient, TestCluster, error_code_and_text, simulate};
-use crate::pb::authpb::{Permission, permission};
-use crate::pb::etcdserverpb as pb;
-use crate::pb::mvccpb::event::EventType;
+use gatehouse::pb::authpb::{Permission, permission};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::pb::mvccpb::event::EventType;
 use pb::kv_client::KvClient;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
@@ -416,9 +416,9 @@ fn unread_stream_holds_a_bounded_amount_of_previous_values() {
 #[test]
 fn busy_watch_does_not_starve_the_others_of_its_stream() {
     simulate(1, None, |cluster: TestCluster| async move {
-        crate::tuning::set("watch_stream_bytes", 4 << 20);
-        crate::tuning::set("watch_member_bytes", 128 << 20);
-        crate::tuning::set("watch_queue_changes", 1_024);
+        gatehouse::tuning::set("watch_stream_bytes", 4 << 20);
+        gatehouse::tuning::set("watch_member_bytes", 128 << 20);
+        gatehouse::tuning::set("watch_queue_changes", 1_024);
         let root = cluster.enable_auth().await;
         let mut watcher = WatchStreamClient::on_new_connection(&cluster).await;
         let busy = pb::WatchCreateRequest {

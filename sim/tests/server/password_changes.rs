@@ -1,7 +1,7 @@
 //! Tests of password changes that race with other changes of the same user.
 
 use super::test_cluster::{TestClient, simulate};
-use crate::pb::etcdserverpb as pb;
+use gatehouse::pb::etcdserverpb as pb;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -12,7 +12,7 @@ async fn add_user(client: &TestClient, name: &str, no_password: bool) -> bool {
     let request = pb::AuthUserAddRequest {
         name: name.to_owned(),
         password: PASSWORD.to_owned(),
-        options: Some(crate::pb::authpb::UserAddOptions { no_password }),
+        options: Some(gatehouse::pb::authpb::UserAddOptions { no_password }),
         ..Default::default()
     };
     let request = client.build_request(request);

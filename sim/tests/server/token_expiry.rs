@@ -1,7 +1,7 @@
 //! Tests of simple token expiry. Any call on any member counts as a use of the token.
 
 use super::test_cluster::{TestCluster, error_code_and_text, simulate_with};
-use crate::planted::Bug;
+use gatehouse::planted::Bug;
 use std::time::Duration;
 use tokio::time::sleep;
 

@@ -2,15 +2,15 @@
 
 use super::health::metric;
 use super::test_cluster::{TestClient, TestCluster, error_code_and_text, simulate};
-use crate::pb::etcdserverpb as pb;
 use futures_util::future::join_all;
+use gatehouse::pb::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use std::time::Duration;
 use tokio::time::sleep;
 
 impl TestClient {
-    fn lease(&self) -> LeaseClient<crate::platform::Channel> {
+    fn lease(&self) -> LeaseClient<gatehouse::platform::Channel> {
         LeaseClient::new(self.channel.clone())
     }
 
@@ -136,7 +136,7 @@ fn anonymous_writes_add_no_log_entries() {
 fn lease_is_renewed_while_its_user_is_at_the_limit_on_writes() {
     simulate(1, None, |cluster| async move {
         // The members have not started yet.
-        crate::platform::scale_limits(1_000);
+        gatehouse::platform::scale_limits(1_000);
         let root = cluster.enable_auth().await;
         root.grant(7, 60).await.unwrap();
         let flood = |_| async {

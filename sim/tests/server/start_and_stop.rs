@@ -1,29 +1,33 @@
 //! Tests of a complete member, from startup to shutdown.
 
-use super::*;
-use crate::config::Member as ConfigMember;
-use crate::observer::NoopObserver;
-use crate::pb::etcdserverpb::kv_client::KvClient;
-use crate::pb::etcdserverpb::maintenance_client::MaintenanceClient;
-use crate::pb::etcdserverpb::watch_client::WatchClient;
-use crate::pb::etcdserverpb::watch_request::RequestUnion;
-use crate::pb::etcdserverpb::{PutRequest, RangeRequest, StatusRequest};
-use crate::pb::etcdserverpb::{WatchCreateRequest, WatchRequest};
-use crate::pb::v3lockpb::LockRequest;
-use crate::pb::v3lockpb::lock_client::LockClient;
-use crate::platform::{Channel, ChannelOptions, Clock, Disk, SimDisk, bind};
-use crate::storage::StorageError;
+use super::test_cluster;
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
+use gatehouse::config::{Config, Member as ConfigMember, TOKEN_TTL};
+use gatehouse::node::MemberError;
+use gatehouse::observer::NoopObserver;
+use gatehouse::pb::etcdserverpb::kv_client::KvClient;
+use gatehouse::pb::etcdserverpb::maintenance_client::MaintenanceClient;
+use gatehouse::pb::etcdserverpb::watch_client::WatchClient;
+use gatehouse::pb::etcdserverpb::watch_request::RequestUnion;
+use gatehouse::pb::etcdserverpb::{PutRequest, RangeRequest, StatusRequest};
+use gatehouse::pb::etcdserverpb::{WatchCreateRequest, WatchRequest};
+use gatehouse::pb::v3lockpb::LockRequest;
+use gatehouse::pb::v3lockpb::lock_client::LockClient;
+use gatehouse::platform::{Channel, ChannelOptions, Clock, Disk, SimDisk, bind};
+use gatehouse::server::{MemberDependencies, MemberTlsConfig, ServerError, run};
+use gatehouse::storage::StorageError;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tonic::{Code, Status};
 
 const CLIENTS: &str = "10.0.0.1:2379";
 
 fn config() -> Config {
     let peer_address = "10.0.0.1:2380".to_owned();
-    let listen_peer = vec![peer_address.parse().unwrap()];
     let member = ConfigMember {
         id: 1,
         name: "m1".to_owned(),
@@ -31,8 +35,8 @@ fn config() -> Config {
     };
     Config {
         listen_client: vec![CLIENTS.parse().unwrap()],
-        listen_peer,
-        ..Config::for_test(1, vec![member])
+        cluster_id: 5,
+        ..test_cluster::config(0, &[member], TOKEN_TTL)
     }
 }
 
@@ -53,7 +57,7 @@ fn start(
 
 fn simulate<F: Future<Output = ()> + Send + 'static>(test: F) {
     let machine = Some(("m1", "10.0.0.1"));
-    crate::platform::simulate(1, madsim::Config::default(), machine, || test);
+    super::simulate::simulate(1, madsim::Config::default(), machine, || test);
 }
 
 async fn responds_to_status(address: &str) -> bool {
@@ -188,8 +192,11 @@ fn three_member_config(id: u64) -> Config {
     });
     Config {
         listen_client: vec![client_address(id).parse().unwrap()],
-        listen_peer: vec![format!("10.0.0.1:{}", 2380 + 10 * id).parse().unwrap()],
-        ..Config::for_test(id, members.collect())
+        ..test_cluster::config(
+            usize::try_from(id - 1).unwrap(),
+            &Vec::from_iter(members),
+            TOKEN_TTL,
+        )
     }
 }
 

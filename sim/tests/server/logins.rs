@@ -2,7 +2,7 @@
 //! login retries.
 
 use super::test_cluster::{error_code_and_text, simulate};
-use crate::planted::Bug;
+use gatehouse::planted::Bug;
 use std::time::Duration;
 use tokio::time::sleep;
 

@@ -1,10 +1,10 @@
 //! Tests that the lines of a race name its cause, for several kinds of failure.
 
-use crate::report::race;
-use crate::run::{FinishedRun, RunOptions, run};
 use gatehouse::planted::Bug;
 use gatehouse_clients::plan::scenarios;
 use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_sim::report::{page, race};
+use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 
 /// Runs the first scenario that shows `bug`, on the first of its seeds that does.
 fn failing_run(bug: Bug) -> FinishedRun {
@@ -30,6 +30,18 @@ fn failing_run(bug: Bug) -> FinishedRun {
         .map(|seed| run(&plan, *seed, &options))
         .find(FinishedRun::found_bug)
         .unwrap()
+}
+
+#[derive(Debug, serde::Deserialize)]
+struct DiagramStep {
+    at_us: u64,
+    text: String,
+    is_blamed: bool,
+}
+
+fn diagram(run: &FinishedRun) -> Vec<DiagramStep> {
+    let mut data = super::pages::embedded_data(&page(&run.history, &run.finding(), &[]));
+    serde_json::from_value(data["race"].take()).unwrap()
 }
 
 #[test]
@@ -130,7 +142,7 @@ fn race_shows_the_calls_if_the_history_has_no_events_of_members() {
 #[test]
 fn random_delay_is_shown_only_if_a_step_of_the_race_follows_its_end() {
     let run = failing_run(Bug::AuthRevisionIgnoredA);
-    let steps = super::steps(&run.history, &run.finding(), 24);
+    let steps = diagram(&run);
     let delays = Vec::from_iter(
         steps
             .iter()
@@ -138,9 +150,8 @@ fn random_delay_is_shown_only_if_a_step_of_the_race_follows_its_end() {
     );
     assert!(!delays.is_empty(), "{steps:#?}");
     for delay in delays {
-        let ms: u64 = super::subjects::numbers_after("by ", &delay.text)
-            .next()
-            .unwrap();
+        let (_, duration) = delay.text.split_once("by ").unwrap();
+        let ms: u64 = duration.split(' ').next().unwrap().parse().unwrap();
         let end_ms = delay.at_us / 1_000 + ms;
         assert!(
             steps
@@ -184,7 +195,7 @@ fn scheduled_run(scenario: &str, variation: &str, bug: &str) -> FinishedRun {
 #[test]
 fn login_with_an_old_password_is_marked_and_not_the_use_of_its_token() {
     let run = scheduled_run("race-login", "+7", "authn-changepw-toctou/a");
-    let mut steps = super::steps(&run.history, &run.finding(), 24);
+    let mut steps = diagram(&run);
     steps.retain(|step| step.is_blamed);
     assert!(!steps.is_empty());
     assert!(steps.iter().all(|step| step.text.contains("login alice")));
