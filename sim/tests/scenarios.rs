@@ -251,7 +251,8 @@ fn determinism_and_secrets_test(scenario: &Scenario, runs: Arc<CleanRuns>) -> Tr
         let written = lines.clone();
         let options = RunOptions {
             log: Some(log_lines::to(level, move || written.clone())),
-            brief: true,
+            // A brief run must have the same hash too. A full one adds the raft messages to the searched history.
+            brief: thorough(true, false),
             ..RunOptions::default()
         };
         let logged = run(&scenario.plan, seed, &options);

@@ -214,8 +214,7 @@ pub(crate) struct Args {
           action = clap::ArgAction::Set)]
     experimental_enable_lease_checkpoint: bool,
 
-    /// Behave like this earlier Gatehouse version, such as 0.1, so that the cluster version is not raised and members
-    /// of that version can still join.
+    /// Support only this cluster version, such as 0.4, so that members of that Gatehouse release can still join.
     #[arg(long, env = "ETCD_EMULATED_VERSION", value_name = "VERSION", value_parser = parse_emulated_version)]
     emulated_version: Option<Version>,
 

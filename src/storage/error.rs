@@ -34,7 +34,7 @@ pub enum StorageError {
     #[error(
         "the store has format {found} and was written by server version {writer}; this is version {}, which reads \
          formats up to {known}: install the version that wrote the store, or a later one",
-        env!("CARGO_PKG_VERSION")
+        Version::release()
     )]
     NewerVersion {
         /// Format version of the store.

@@ -9,7 +9,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The files of the workspace that affect every program.
-const COMMON_SOURCES: [&str; 3] = [".cargo/config.toml", "Cargo.lock", "Cargo.toml"];
+const COMMON_SOURCES: [&str; 4] = [
+    ".cargo/config.toml",
+    "Cargo.lock",
+    "Cargo.toml",
+    "packages/commit",
+];
 
 /// Sets `GATEHOUSE_VERSION`, such as `0.6.0 (1a2b3c4d)`, and also `GATEHOUSE_COMMIT` if the commit is known.
 ///
@@ -81,4 +86,28 @@ fn git(root: &str, arguments: &[&str]) -> Option<String> {
         .ok()?;
     let text = String::from_utf8(output.stdout).ok()?;
     output.status.success().then(|| text.trim().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn commit_is_dirty_only_if_the_programs_own_sources_have_changed() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().to_str().unwrap();
+        for path in [".git", "packages/commit", "a", "copy/packages/commit"] {
+            fs::create_dir_all(format!("{root}/{path}")).unwrap();
+        }
+        let run = |line: &str| git(root, &Vec::from_iter(line.split(' '))).unwrap();
+        run("init");
+        assert_eq!(commit(root, &["a"]), None);
+        run("-c user.name=t -c user.email=t@localhost commit --no-gpg-sign --allow-empty -m t");
+        let head = run("rev-parse --short HEAD");
+        fs::write(format!("{root}/a/build.rs"), "").unwrap();
+        assert_eq!(commit(root, &["a"]), Some(format!("{head}-dirty")));
+        assert_eq!(commit(root, &["b"]), Some(head));
+        assert_eq!(commit(&format!("{root}/copy"), &["a"]), None);
+    }
 }

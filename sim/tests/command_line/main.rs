@@ -10,6 +10,7 @@ mod reports;
 mod searches;
 #[path = "../size/mod.rs"]
 mod size;
+mod version;
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -586,17 +587,4 @@ fn unusable_report_directory_is_rejected_before_any_run() {
         1,
         "the write test of the report directory must leave no files: {left:?}"
     );
-}
-
-#[test]
-fn version_names_the_commit_of_a_git_checkout() {
-    let version = stdout(&simulate(Path::new(""), &["--version"]));
-    let mut git = Command::new("git");
-    git.args(["--git-dir=../.git", "rev-parse", "--short", "HEAD"]);
-    let commit = match git.output() {
-        Ok(head) if head.status.success() => format!(" ({})", stdout(&head).trim()),
-        _ => String::new(),
-    };
-    let expected = format!("gatehouse-sim {}{commit}\n", env!("CARGO_PKG_VERSION"));
-    assert_eq!(version.replace("-dirty", ""), expected);
 }

@@ -39,6 +39,12 @@ impl Version {
         Version { major, minor }
     }
 
+    /// Returns the release of this build, which can be higher than [`Version::CURRENT`].
+    pub(crate) fn release() -> Version {
+        let release = env!("CARGO_PKG_VERSION").parse();
+        release.expect("the package's version has three numbers")
+    }
+
     /// Returns the etcd release whose client protocol this version implements.
     pub fn etcd(self) -> &'static str {
         // All versions so far implement the same etcd release.
@@ -101,8 +107,7 @@ mod tests {
 
     #[test]
     fn current_version_is_not_above_the_release() {
-        let release = env!("CARGO_PKG_VERSION").parse().unwrap();
-        assert!(Version::CURRENT <= release);
+        assert!(Version::CURRENT <= Version::release());
     }
 
     #[test]

@@ -194,11 +194,10 @@ fn unsupported_store_format_is_reported_before_a_wrong_cluster_id() {
     let rejected = rejected.map(drop).unwrap_err();
     assert!(matches!(
         rejected,
-        StorageError::NewerVersion { found, known: FORMAT, writer: Version::CURRENT } if found == FORMAT + 1
+        StorageError::NewerVersion { found, known: FORMAT, .. } if found == FORMAT + 1
     ));
-    let (text, writer) = (rejected.to_string(), Version::CURRENT);
-    let versions = format!("{writer}; this is version {}", env!("CARGO_PKG_VERSION"));
-    assert!(text.contains(&versions), "{text}");
+    let (text, version) = (rejected.to_string(), Version::release().to_string());
+    assert_eq!(text.matches(&version).count(), 2, "{text}");
 }
 
 #[test]

@@ -281,10 +281,10 @@ impl<'t> TransactionTables<'t> {
         Ok(())
     }
 
-    /// Writes the current store format version and the version of this Gatehouse build to the `meta` table.
+    /// Writes the current store format version and the release of this Gatehouse build to the `meta` table.
     pub(super) fn put_format(&mut self) -> Result<(), StorageError> {
         self.put_meta_row(FORMAT_KEY, &FORMAT.to_be_bytes())?;
-        let version = Version::CURRENT.number();
+        let version = Version::release().number();
         self.put_meta_row(VERSION_KEY, &version.to_be_bytes())
     }
 
