@@ -82,6 +82,10 @@ pub(super) fn signing_key(key: PrivateKeyDer<'static>) -> Option<Arc<dyn Signing
             PrivateKeyDer::Sec1(_) => p521::SecretKey::from_sec1_der(key.secret_der()).ok()?,
             _ => p521::SecretKey::from_pkcs8_der(key.secret_der()).ok()?,
         };
+        // The SEC1 parser ignores the curve's name, and pads the shorter scalar of P-256 or P-384 with zeros.
+        if secret.to_bytes().starts_with(&[0; 66 - 48]) {
+            return None;
+        }
         let key = p521::ecdsa::SigningKey::from_bytes(&secret.to_bytes()).ok()?;
         Some(Arc::new(P521Key(key)) as Arc<dyn SigningKey>)
     })
@@ -207,5 +211,20 @@ impl Signer for P521Key {
 
     fn scheme(&self) -> SignatureScheme {
         SignatureScheme::ECDSA_NISTP521_SHA512
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_of_a_smaller_curve_is_not_taken_for_p521() {
+        let is_accepted = |length: u8| {
+            let mut der = vec![0x30, length + 5, 0x02, 1, 1, 0x04, length];
+            der.extend((0..length).map(|_| 1));
+            signing_key(PrivateKeyDer::Sec1(der.into())).is_some()
+        };
+        assert_eq!([32, 48, 66].map(is_accepted), [false, false, true]);
     }
 }
