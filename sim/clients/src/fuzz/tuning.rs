@@ -31,7 +31,8 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
             plan.tuning.insert(name.to_owned(), value);
         }
     }
-    // `scenarios/README.md`: "a low `inflight_appends` on slow links can miss the deadlines".
+    // `scenarios/README.md`: "On slow links, a low `inflight_appends` can delay replication so much that the run fails
+    // the timing checks".
     if plan.network.latency_ms.low >= SLOW_LINK_MS {
         plan.tuning.remove("inflight_appends");
     }

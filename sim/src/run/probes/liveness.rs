@@ -5,8 +5,8 @@
 //! learners must catch up with that index. The plan's simulated costs (latency, bandwidth, disk sync time and CPU time)
 //! still apply, and the time limits grow with them.
 //!
-//! A member that was removed must stop instead. One whose data is damaged or lost is exempt. `docs/running.md`: "A member
-//! that was removed stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its
+//! A member that was removed must stop instead. One whose data is damaged or lost is exempt. `docs/running.md`: "A removed
+//! member stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its
 //! data directory cannot start again under its old identity".
 
 use super::{auth_difference, no_progress};

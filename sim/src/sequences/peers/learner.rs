@@ -23,8 +23,8 @@ use tonic::codegen::tokio_stream::wrappers::UnboundedReceiverStream;
 const VOTER: u64 = 4;
 const LEARNER_PORT: u16 = 2381;
 
-/// `docs/design.md`: a member opens the heartbeat connection once it "has sent another one 1 KiB of entries within a
-/// tick, or a snapshot".
+/// `docs/design.md`: a member opens the heartbeat connection once it "has sent that peer either a snapshot or 1 KiB
+/// of entries within one tick".
 const BULK_BYTES: usize = 1 << 10;
 
 /// Maximum number of consecutive requests for the same part of a snapshot.
@@ -118,8 +118,8 @@ async fn start_voter(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked<Se
     Ok(session)
 }
 
-/// `docs/design.md`: the rejection of an older peer names the cluster and its version. "A removed peer, known by
-/// `gatehouse-member-id`, is told that instead."
+/// `docs/design.md`: the rejection of an older peer names the cluster and its version. "If the older peer has been
+/// removed, the member tells it about the removal instead of the version."
 async fn check_outdated_peers(voter: &mut PeerClient<Channel>, removed: u64) -> Checked {
     for id in [removed, removed ^ 1] {
         let mut request =

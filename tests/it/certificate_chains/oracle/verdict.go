@@ -24,7 +24,7 @@ const (
 	smallCurve      = "a P-224 key"
 	oddEncoding     = "an invalid or unusual encoding"
 	quotedEmail     = "a quoted or escaped e-mail address under name constraints"
-	mappedAddress   = "an IPv4-mapped address in or under IP ones"
+	mappedAddress   = "an IPv4-mapped address"
 	hostBits        = "an address in an excluded range with host bits"
 	finalDot        = "only with a final dot"
 )

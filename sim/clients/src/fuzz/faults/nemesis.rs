@@ -140,7 +140,8 @@ fn upgrade(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
 }
 
 /// Begins an upgrade at version 0.3 if an older compaction could hide more than deletions. `docs/running.md`: "It also misses
-/// a put that its transaction deleted again, and an observer that is just opening can miss a resignation."
+/// a put whose key was deleted in the same transaction. An election's Observe call that is just starting can miss a
+/// resignation."
 pub(in crate::fuzz) fn respect_old_compactions(plan: &mut Plan) {
     let steps = plan.clients.iter().flat_map(|client| &client.steps);
     let has = |test: fn(&Op) -> bool| steps.clone().any(|step| test(&step.op));
