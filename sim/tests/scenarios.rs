@@ -239,7 +239,9 @@ fn determinism_and_secrets_test(scenario: &Scenario, runs: Arc<CleanRuns>) -> Tr
         let seed = first_seed(&scenario)?;
         let first = runs.get(seed).trace_hash;
         let other = scenario.plan.seeds.iter().copied().find(|it| *it != seed);
-        if runs.get(other.unwrap_or(seed.wrapping_add(1))).trace_hash == first {
+        // The scenarios with a single seed are the slow ones.
+        let other = other.or(thorough(None, Some(seed.wrapping_add(1))));
+        if other.is_some_and(|other| runs.get(other).trace_hash == first) {
             return Err("two different seeds produced the same trace hash".into());
         }
         // These two libraries log every frame and every poll, which takes several times as long as the run.
