@@ -86,6 +86,7 @@ impl PlanRunner {
         let members = Arc::clone(&self.members);
         let site =
             LiveClusterEnvironment::new((Arc::clone(&plan), seed), members, names.clone(), before);
+        site.record_jwt_of_setup();
         let site = Arc::new(site);
         let mut outcome = self.execute(&site).await;
         let recorded = site.take_recorded();

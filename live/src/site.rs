@@ -8,7 +8,7 @@ use gatehouse_clients::environment::ClientEnvironment;
 use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector as Chosen, Plan};
 use gatehouse_clients::rng::Rng;
-use gatehouse_judge::record::{AuthStatus, Event, HistoryEventKind, IssuedJwt, Op, Reply};
+use gatehouse_judge::record::{AuthStatus, Event, HistoryEventKind, IssuedJwt, Op, Outcome, Reply};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -78,6 +78,23 @@ impl LiveClusterEnvironment {
             start: Instant::now(),
             recorded: Mutex::default(),
         }
+    }
+
+    /// Records root's login before the plan, if it returned a JWT. The set-up sends that token, and the checker would
+    /// otherwise judge its calls by the rules for simple tokens.
+    pub(crate) fn record_jwt_of_setup(&self) {
+        let token = self.members.token();
+        let Some(jwt) = token.and_then(|token| self.signed(0, token.to_str().ok()?, false)) else {
+            return;
+        };
+        let (user, password) = (ROOT.into(), "root-1".into());
+        let call = self.invoke("setup", 1, None, &Op::Login { user, password });
+        let outcome = Outcome::Ok(Box::default());
+        self.event(HistoryEventKind::Return { call, outcome });
+        self.event(HistoryEventKind::Signed(Box::new(IssuedJwt {
+            call,
+            ..jwt
+        })));
     }
 
     /// Records that the set-up has finished. During the set-up, calls without a token are sent as root; from now on

@@ -179,7 +179,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             _ if findings.tolerate(ToleratedServerBehaviour::OldAuthRevision) => return,
             _ => (
                 causes::OLD_AUTH_REVISION,
-                "a server may return that error only for a JWT, but the call had a simple token",
+                "a server may return that error only for a JWT, and the call had a simple token",
             ),
         };
         findings.add_call(self.in_context(cause.into()), call, objection, &[]);
