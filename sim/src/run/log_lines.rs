@@ -9,7 +9,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
-/// Validates the value of `--log-level` or `RUST_LOG`: a level, or directives such as `gatehouse=debug,raft=info`.
+/// Validates the value of `--log-level` or `RUST_LOG`: a level, or directives such as `gatehouse=debug`.
 ///
 /// # Errors
 /// Returns the parser's message if `directives` is malformed.

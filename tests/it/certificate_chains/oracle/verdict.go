@@ -25,7 +25,7 @@ const (
 	oddEncoding     = "an invalid or unusual encoding"
 	quotedEmail     = "a quoted or escaped e-mail address under name constraints"
 	mappedAddress   = "an IPv4-mapped address"
-	hostBits        = "an address in an excluded range with host bits"
+	hostBits        = "an address in an excluded range, if the CA wrote that range with host bits"
 	finalDot        = "only with a final dot"
 )
 
