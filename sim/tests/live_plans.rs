@@ -54,7 +54,7 @@ fn etcds_rules_detect_that_a_server_accepts_expired_jwts() {
             .contains(&"token/invalid-accepted/kv/jwt/expired")
     };
     // The first seed currently exposes the bug.
-    let report = check((40..=140).find(is_detected).unwrap(), None);
+    let report = check((40..=50).chain(1..40).find(is_detected).unwrap(), None);
     assert_eq!(report.verdict.kind, VerdictKind::Ok, "{report:#?}");
 }
 

@@ -1,6 +1,7 @@
 //! Tests that minimisation makes a failing plan smaller and preserves its failure.
 
 use gatehouse::planted::Bug;
+use gatehouse_judge::record::Outcome;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{FinishedRun, RunOptions};
@@ -158,8 +159,13 @@ steps = [
     let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
     let failure_of = |run: &FinishedRun| {
         let calls = gatehouse_judge::calls::read(&run.history);
-        let operation = std::mem::discriminant(calls[&run.verdict.calls[0]].op);
-        (run.verdict.kind, run.verdict.property.clone(), operation)
+        let call = &calls[&run.verdict.calls[0]];
+        let refusal = match call.outcome {
+            Some(Outcome::Refused { message, .. }) => Some(message.to_string()),
+            _ => None,
+        };
+        let subject = (std::mem::discriminant(call.op), refusal);
+        (run.verdict.kind, run.verdict.property.clone(), subject)
     };
     let signature = failure_of(&first);
     let shrunk = shrink(&plan, first, &options, 2, &after(LONGEST)).unwrap();
