@@ -3,13 +3,14 @@
 use super::public_keys::{
     ELLIPTIC, JwtKeyType, P256, P384, VerificationKey, describe_unused_blocks, pem_blocks,
 };
+use crate::platform::parse_p521_key;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::{EncodingKey, Header};
 use p521::ecdsa::signature::Signer as _;
 use p521::elliptic_curve::sec1::ToEncodedPoint as _;
 use p521::pkcs8::der::asn1::AnyRef;
-use p521::pkcs8::{AlgorithmIdentifierRef, DecodePrivateKey as _, PrivateKeyInfo};
+use p521::pkcs8::{AlgorithmIdentifierRef, PrivateKeyInfo};
 use pem::Pem;
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair,
@@ -144,9 +145,9 @@ fn read_rsa(block: &Pem) -> Result<KeyPair, String> {
 }
 
 fn read_ecdsa(kind: JwtKeyType, block: &Pem) -> Result<KeyPair, String> {
-    let (curve, signing) = match kind {
-        JwtKeyType::P256 => (P256, &ECDSA_P256_SHA256_FIXED_SIGNING),
-        _ => (P384, &ECDSA_P384_SHA384_FIXED_SIGNING),
+    let (name, curve, signing) = match kind {
+        JwtKeyType::P256 => ("P-256", P256, &ECDSA_P256_SHA256_FIXED_SIGNING),
+        _ => ("P-384", P384, &ECDSA_P384_SHA384_FIXED_SIGNING),
     };
     let mut der = block.contents().to_vec();
     // `ring` reads only PKCS#8.
@@ -158,16 +159,14 @@ fn read_ecdsa(kind: JwtKeyType, block: &Pem) -> Result<KeyPair, String> {
         let wrapped = PrivateKeyInfo::new(algorithm, block.contents());
         der = wrapped.to_der().map_err(message)?;
     }
-    let pair = EcdsaKeyPair::from_pkcs8(signing, &der, &ring::rand::SystemRandom::new());
-    let public = pair.map_err(message)?.public_key().as_ref().to_vec();
+    let pair = EcdsaKeyPair::from_pkcs8(signing, &der, &ring::rand::SystemRandom::new())
+        .map_err(|cause| format!("expected a {name} key with its public point ({cause})"))?;
+    let public = pair.public_key().as_ref().to_vec();
     Ok((PrivateKey::Other(EncodingKey::from_ec_der(&der)), public))
 }
 
 fn read_p521(block: &Pem) -> Result<KeyPair, String> {
-    let secret = match block.tag() {
-        SEC1 => p521::SecretKey::from_sec1_der(block.contents()).map_err(message)?,
-        _ => p521::SecretKey::from_pkcs8_der(block.contents()).map_err(message)?,
-    };
+    let secret = parse_p521_key(block.contents()).ok_or("expected a P-521 key")?;
     let key = p521::ecdsa::SigningKey::from_bytes(&secret.to_bytes()).map_err(message)?;
     let public = secret.public_key().to_encoded_point(false);
     Ok((PrivateKey::P521(key), public.as_bytes().to_vec()))
@@ -267,6 +266,20 @@ mod tests {
         );
         let reason = small.unwrap_err().to_string();
         assert!(reason.starts_with("priv-key: "), "{reason}");
+    }
+
+    /// The keys are from `openssl ec -no_public`.
+    #[test]
+    fn only_a_p521_key_may_lack_its_public_point() {
+        check("ES512", key!("p521-no-point.key"), &[]);
+        for (method, key, expected) in [
+            ("ES512", key!("p256-no-point.key"), "a P-521 key"),
+            ("ES512", key!("brainpool512-no-point.key"), "a P-521 key"),
+            ("ES256", key!("p256-no-point.key"), "with its public point"),
+        ] {
+            let error = Jwt::new(method, key, None, Duration::from_secs(60)).unwrap_err();
+            assert!(error.to_string().contains(expected), "{error}");
+        }
     }
 
     #[test]

@@ -15,6 +15,7 @@ mod hangup;
 mod key_file;
 mod memory;
 mod net;
+mod p521_key;
 #[cfg(not(simulated))]
 mod process;
 mod random;
@@ -100,6 +101,7 @@ pub(crate) use hangup::HangupSignal;
 pub(crate) use memory::{drop_in_background, release_memory};
 pub(crate) use net::{ClientAddress, ConnectionId, ConnectionLimit, ExtraCall};
 pub(crate) use net::{bind_unix, within_deadline};
+pub(crate) use p521_key::parse_p521_key;
 pub(crate) use shared_limit::{OwnerSemaphores, Share, SharedLimit};
 #[cfg(all(test, simulated))]
 pub(crate) use tests::simulate;

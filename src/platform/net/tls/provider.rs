@@ -1,9 +1,9 @@
 //! The cryptography of TLS. It comes from `ring`, which is deterministic under simulation. The RustCrypto crates add
 //! the ECDSA variants that `ring` lacks: the curve P-521, and SHA-512 on every curve.
 
+use crate::platform::parse_p521_key;
 use p521::ecdsa::signature::hazmat::PrehashVerifier as _;
 use p521::ecdsa::signature::{self, Signer as _};
-use p521::pkcs8::DecodePrivateKey as _;
 use ring::digest::{self, SHA256, SHA384, SHA512};
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::alg_id::{
@@ -78,14 +78,7 @@ pub(super) fn signing_key(key: PrivateKeyDer<'static>) -> Option<Arc<dyn Signing
         .key_provider
         .load_private_key(key.clone_key());
     loaded.ok().or_else(|| {
-        let secret = match &key {
-            PrivateKeyDer::Sec1(_) => p521::SecretKey::from_sec1_der(key.secret_der()).ok()?,
-            _ => p521::SecretKey::from_pkcs8_der(key.secret_der()).ok()?,
-        };
-        // The SEC1 parser ignores the curve's name, and pads the shorter scalar of P-256 or P-384 with zeros.
-        if secret.to_bytes().starts_with(&[0; 66 - 48]) {
-            return None;
-        }
+        let secret = parse_p521_key(key.secret_der())?;
         let key = p521::ecdsa::SigningKey::from_bytes(&secret.to_bytes()).ok()?;
         Some(Arc::new(P521Key(key)) as Arc<dyn SigningKey>)
     })
