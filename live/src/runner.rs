@@ -86,9 +86,13 @@ impl PlanRunner {
         let members = Arc::clone(&self.members);
         let site =
             LiveClusterEnvironment::new((Arc::clone(&plan), seed), members, names.clone(), before);
-        site.record_jwt_of_setup();
+        let uses_jwts = site.record_jwt_of_setup();
         let site = Arc::new(site);
         let mut outcome = self.execute(&site).await;
+        if uses_jwts && let Ok(Some(failure)) = &mut outcome {
+            failure.verdict.sentence +=
+                "; the cluster issues JWTs, but only simple tokens can be checked";
+        }
         let recorded = site.take_recorded();
         if let Ok(None) = outcome {
             outcome = Ok(self.compare_members(&names, &recorded.events).await);

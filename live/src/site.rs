@@ -81,11 +81,11 @@ impl LiveClusterEnvironment {
     }
 
     /// Records root's login before the plan, if it returned a JWT. The set-up sends that token, and the checker would
-    /// otherwise judge its calls by the rules for simple tokens.
-    pub(crate) fn record_jwt_of_setup(&self) {
+    /// otherwise judge its calls by the rules for simple tokens. Returns whether there is such a JWT.
+    pub(crate) fn record_jwt_of_setup(&self) -> bool {
         let token = self.members.token();
         let Some(jwt) = token.and_then(|token| self.signed(0, token.to_str().ok()?, false)) else {
-            return;
+            return false;
         };
         let (user, password) = (ROOT.into(), "root-1".into());
         let call = self.invoke("setup", 1, None, &Op::Login { user, password });
@@ -95,6 +95,7 @@ impl LiveClusterEnvironment {
             call,
             ..jwt
         })));
+        true
     }
 
     /// Records that the set-up has finished. During the set-up, calls without a token are sent as root; from now on
