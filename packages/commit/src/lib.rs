@@ -81,6 +81,10 @@ fn git(root: &str, arguments: &[&str]) -> Option<String> {
     }
     let output = Command::new("git")
         .current_dir(root)
+        // A git hook that runs cargo sets these for its own repository.
+        .env_remove("GIT_DIR")
+        .env_remove("GIT_INDEX_FILE")
+        .env_remove("GIT_WORK_TREE")
         .args(arguments)
         .output()
         .ok()?;
