@@ -212,7 +212,7 @@ pub enum FaultKind {
         /// The member that restarts with `--force-new-cluster`.
         member: MemberSelector,
     },
-    /// Undoes all other faults, except disk corruption.
+    /// Undoes all other faults, except a slow link, a corrupted or lost disk, and a forced new cluster.
     Heal {},
 }
 
