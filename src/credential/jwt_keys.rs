@@ -159,14 +159,17 @@ fn read_ecdsa(kind: JwtKeyType, block: &Pem) -> Result<KeyPair, String> {
         let wrapped = PrivateKeyInfo::new(algorithm, block.contents());
         der = wrapped.to_der().map_err(message)?;
     }
-    let pair = EcdsaKeyPair::from_pkcs8(signing, &der, &ring::rand::SystemRandom::new())
-        .map_err(|cause| format!("expected a {name} key with its public point ({cause})"))?;
+    let pair = EcdsaKeyPair::from_pkcs8(signing, &der, &ring::rand::SystemRandom::new());
+    let pair = pair.map_err(|cause| {
+        format!("expected an unencrypted key on the named curve {name}, with its uncompressed public point ({cause})")
+    })?;
     let public = pair.public_key().as_ref().to_vec();
     Ok((PrivateKey::Other(EncodingKey::from_ec_der(&der)), public))
 }
 
 fn read_p521(block: &Pem) -> Result<KeyPair, String> {
-    let secret = parse_p521_key(block.contents()).ok_or("expected a P-521 key")?;
+    let secret = parse_p521_key(block.contents())
+        .ok_or("expected an unencrypted key on the named curve P-521")?;
     let key = p521::ecdsa::SigningKey::from_bytes(&secret.to_bytes()).map_err(message)?;
     let public = secret.public_key().to_encoded_point(false);
     Ok((PrivateKey::P521(key), public.as_bytes().to_vec()))
@@ -273,9 +276,9 @@ mod tests {
     fn only_a_p521_key_may_lack_its_public_point() {
         check("ES512", key!("p521-no-point.key"), &[]);
         for (method, key, expected) in [
-            ("ES512", key!("p256-no-point.key"), "a P-521 key"),
-            ("ES512", key!("brainpool512-no-point.key"), "a P-521 key"),
-            ("ES256", key!("p256-no-point.key"), "with its public point"),
+            ("ES512", key!("p256-no-point.key"), "curve P-521"),
+            ("ES512", key!("brainpool512-no-point.key"), "curve P-521"),
+            ("ES256", key!("p256-no-point.key"), "public point"),
         ] {
             let error = Jwt::new(method, key, None, Duration::from_secs(60)).unwrap_err();
             assert!(error.to_string().contains(expected), "{error}");

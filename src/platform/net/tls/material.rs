@@ -260,7 +260,7 @@ fn identity(
         return Err(invalid(Rejection::ShortKey(bits)));
     }
     let unsupported = "the private key is malformed or unsupported; use RSA with 2048, 3072 or 4096 bits, Ed25519, or \
-                       ECDSA with P-256, P-384 or P-521 and its public point";
+                       ECDSA with P-256, P-384 or P-521 and its uncompressed public point";
     let key = signing_key(key).ok_or_else(|| file_error(key_path, unsupported))?;
     if key
         .public_key()
