@@ -89,7 +89,10 @@ impl PlanRunner {
         let uses_jwts = site.record_jwt_of_setup();
         let site = Arc::new(site);
         let mut outcome = self.execute(&site).await;
-        if uses_jwts && let Ok(Some(failure)) = &mut outcome {
+        if uses_jwts
+            && let Ok(Some(failure)) = &mut outcome
+            && failure.verdict.kind == VerdictKind::Undecided
+        {
             failure.verdict.sentence +=
                 "; the cluster issues JWTs, but only simple tokens can be checked";
         }
