@@ -144,8 +144,8 @@ fn remove_field(object: &mut Value, name: &str) {
     object.as_object_mut().map(|fields| fields.remove(name));
 }
 
-/// `docs/differences.md`: the pattern `/app/*` allows a read of `/app/` "only if `/app` neither is nor becomes a plain
-/// key. It always allows a watch".
+/// `docs/differences.md`: the pattern `/app/*` allows a read of `/app/` "unless `/app` is a plain key, or the write
+/// would make it a plain key. It always allows a watch".
 async fn read_directory_or_plain_key(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
     let mode = rng.one_of(&[
         V2PermissionCheckMode::Apply,

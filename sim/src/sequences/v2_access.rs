@@ -118,7 +118,8 @@ impl AccessSequence<'_> {
         let mut write = random_write(random_path(rng), self.model, rng);
         write.ttl = write.ttl.map(|_| 1_000_000);
         let (method, mut target) = (write.method, query(&write));
-        // `docs/differences.md`: the pattern allows `/app/` "only if `/app` neither is nor becomes a plain key".
+        // `docs/differences.md`: the pattern allows `/app/` "unless `/app` is a plain key, or the write would make it a
+        // plain key".
         let is_of_user = write.path == "/a" && self.has_role && rng.chance(0.6);
         let is_plain_key = self.model.is_plain_key("/a");
         if is_of_user {

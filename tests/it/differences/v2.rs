@@ -88,7 +88,7 @@ pub(super) static ROWS: &[EtcdDifferenceTest] = &[
         let made = at.send_as_root("PUT /v2/auth/roles/g", role).json();
         match &made["grant"] {
             Value::Null => "no grant",
-            _ => "a grant of nothing",
+            _ => "an empty grant",
         }
         .to_owned()
     }),

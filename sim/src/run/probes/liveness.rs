@@ -569,8 +569,8 @@ fn probe_event(member: u64, hashes: &HashKvResponse) -> HistoryEventKind {
     }
 }
 
-/// Reports that the liveness check cannot log in. `docs/auth.md`: "At that limit, a login that does not end one of
-/// its own user's tokens is refused with `too many requests`."
+/// Reports that the liveness check cannot log in. `docs/auth.md`: "At that limit, a login is refused with `too many
+/// requests`, unless it replaces one of the user's tokens."
 fn token_limit_reached(plan: &Plan) -> RunFinding {
     let limit = plan.tokens.total_max;
     let sentence = format!(

@@ -113,7 +113,8 @@ async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Che
         member.spawn();
     }
     let votes = |number: &u8| variants.iter().filter(|it| *it == number).count();
-    // `docs/design.md`: "a starting member serves once a majority agrees with it, and exits if no majority can".
+    // `docs/design.md`: "a starting member serves once a majority has the same digest, and exits if too many voters
+    // disagree".
     let errors: &[&str] = match votes(&variants[0]) {
         1 if checks_at_start && running == 3 => &["the data of this member is corrupt"],
         1 if checks_at_start => &["does not become ready"],
@@ -132,8 +133,9 @@ async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Che
     for check in 1..=3 {
         cluster.step(format_args!("wait for corruption check {check}"));
         sleep_until(start + CHECK_INTERVAL * check + CHECK_INTERVAL / 2).await;
-        // `docs/design.md`: "If no digest has a majority of the voters, it raises the CORRUPT alarm for all members that
-        // answered; if some did not answer, it first waits for the next comparison."
+        // `docs/design.md`: "If the digests differ and none has a majority of the voters, the leader raises the CORRUPT
+        // alarm for all members that answered. If a voter did not answer, the leader first waits for the next
+        // comparison."
         let suspects = (1..)
             .zip(variants)
             .filter(|(_, number)| votes(number) == 1 && (running == 3 || check > 1));

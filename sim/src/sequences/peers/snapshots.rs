@@ -240,7 +240,8 @@ impl PeerSequence<'_> {
                 }
                 sleep(TICK).await;
             }
-            // `docs/design.md`: "The receiver discards a former leader's transfer after 100 idle ticks." A silent
+            // `docs/design.md`: "The receiver discards a partial snapshot if its sender has lost the leadership and
+            // sent nothing for 100 ticks." A silent
             // sender counts as the leader for up to 20 ticks.
             _ => sleep(125 * self.follower().config.heartbeat).await,
         }

@@ -229,8 +229,8 @@ impl RestartSequence<'_> {
         Ok(())
     }
 
-    /// `docs/running.md`: a member that was stopped by SIGTERM "needs no quorum" to serve from its own log, "unless its log
-    /// ends in entries that it did not know to be committed".
+    /// `docs/running.md`: a member that was stopped by SIGTERM "needs no quorum" to serve from its own log, "if the
+    /// member knew that all its entries were committed".
     async fn stop_all(&mut self, at: usize, rng: &mut Rng) -> Checked {
         self.cluster.step(format_args!(
             "stop all members by a signal, and start n{}",
