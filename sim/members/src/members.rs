@@ -173,7 +173,7 @@ impl Members {
         })
     }
 
-    /// Cuts a member's power. Data that was not synced is lost. Does nothing if the member is already down.
+    /// Cuts a member's power. Data that was not synced may be lost or torn. Does nothing if the member is already down.
     pub fn kill(&self, member: u64) {
         let machine = self.machine_of(member);
         if machine.condition() == MachineRunState::Down {

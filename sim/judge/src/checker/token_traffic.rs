@@ -101,8 +101,8 @@ fn check_refresh_rate(
 }
 
 /// Whether a call that was applied in `period_us` had waited at least `wait_us` since its proposal. A report in such a
-/// backlog can wait longer still. `docs/design.md`: "If a report is still not applied after an eighth of the lifetime,
-/// the member replaces it, provided that the report may be lost or that further uses are waiting to be reported."
+/// backlog can wait longer still. `docs/design.md`: "The member waits an eighth of the lifetime for a report to be
+/// applied. It then sends a new one if the first may be lost, or if it has more uses to report."
 fn was_slow_to_commit(
     pass: &RaftLogReplayState<'_>,
     period_us: RangeInclusive<u64>,

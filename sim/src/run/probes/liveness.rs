@@ -260,8 +260,7 @@ impl LivenessCheckClient {
     /// client per member, all as the same user. These clients then evict each other's tokens, even on a correct
     /// cluster.
     ///
-    /// `docs/auth.md` describes the eviction: "The next login ends the token of this user that has been unused
-    /// for longest".
+    /// `docs/auth.md` describes the eviction: "A further login invalidates the user's least recently used token".
     fn relogin_timeout(&self) -> Duration {
         if self.context.plan.tokens.per_user_max < self.context.cluster.size() {
             self.limits.same_index
@@ -442,7 +441,7 @@ async fn record_hashes(
 /// Waits until every learner has applied the log entry at `index`.
 ///
 /// The liveness check requires nothing else of a learner, because a learner does not serve writes before it is
-/// promoted. `docs/running.md` says: "Until then it answers only Status, Snapshot and serializable reads".
+/// promoted. `docs/running.md` says: "A learner answers only Status, Snapshot and serializable reads".
 async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Result<(), String> {
     let start = Instant::now();
     let lags = |member: &u64| {
