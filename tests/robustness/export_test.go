@@ -40,6 +40,10 @@ func TestWrongResponsesToRewrittenRequestsAreRejected(t *testing.T) {
 		{"lost event of a filtered watch", `{"revision":3,"key":"b","value":"2"},`, ``, watch},
 		{"event that the filter excludes", `{"revision":4,"key":"a","value":"1"}]`, `{"revision":4,"key":"a","value":"1"},{"revision":6,"key":"a"}]`, watch},
 		{"event outside the range", `{"revision":4,"key":"a","value":"1"}]`, `{"revision":4,"key":"a","value":"1"},{"revision":5,"key":"c","value":"3"}]`, watch},
+		{"lost event before a put and its deletion", `{"revision":7,"key":"c"},`, ``, watch},
+		{"lost deletion of a put", `{"revision":8,"key":"e"},`, ``, watch},
+		{"repeated deletion of a put", `{"revision":8,"key":"e"},`, `{"revision":8,"key":"e"},{"revision":8,"key":"e"},`, watch},
+		{"wrong event after a put and its deletion", `{"revision":9,"key":"f","value":"6"}`, `{"revision":9,"key":"f","value":"0"}`, watch},
 		{"progress ahead of an event", `"responses":[{"revision":2,"count":1}`, `"responses":[{"revision":3,"count":1}`, watch},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -59,8 +63,8 @@ func TestUnknownCallThatWritesKeysIsUnsupported(t *testing.T) {
 
 func TestDamagedHistoryIsAnError(t *testing.T) {
 	for _, row := range []struct{ right, wrong, message string }{
-		{`{"end":42}`, ``, "truncated"},
-		{`"index":9,`, `"index":10,`, "no member applied log entry 9"},
+		{`{"end":52}`, ``, "truncated"},
+		{`"index":9,`, `"index":12,`, "no member applied log entry 9"},
 		{`"index":9,`, `"index":8,`, "members disagree on log entry 8"},
 	} {
 		if _, err := convertEdited(t, row.right, row.wrong); !strings.Contains(fmt.Sprint(err), row.message) {

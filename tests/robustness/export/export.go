@@ -18,6 +18,8 @@
 //     log. Not checked: order; which pairs a filter or limit selects.
 //   - watch with a filter, or on a range that is no prefix: a watch of all keys. Events that it must not receive come
 //     from the log.
+//   - watch of a transaction that puts a key and then deletes it: one watch before that revision and one after it. The
+//     revision's events must equal the log's. Not checked: their previous values.
 //   - response of Lock or Election: a read of the header's revision; for Leader, of the returned key. Not checked:
 //     which key leads.
 //

@@ -53,10 +53,45 @@ func (e *exporter) addWatch(call *history.Call, replay *model.EtcdReplay) {
 	for _, notification := range progress {
 		b.addProgress(notification.Revision)
 	}
-	e.report.Watch = append(e.report.Watch, b.watch)
+	e.report.Watch = append(e.report.Watch, e.splitWatch(b.watch, replay)...)
 	e.counts["exported: watches"]++
 	e.counts["exported: watch events"] += len(reply.Watched.Changes)
 	e.counts["exported: progress notifications"] += len(reply.Responses)
+}
+
+// splitWatch splits a watch around each revision that changes one key twice, because the validators take the second change for
+// a repeated event. It does so only if the watch received exactly the log's events of that revision.
+func (e *exporter) splitWatch(watch model.WatchOperation, replay *model.EtcdReplay) []model.WatchOperation {
+	for position, response := range watch.Responses {
+		if !changesKeyTwice(response) || !equalsLog(response, replay.EventsForWatch(watch.Request)) {
+			continue
+		}
+		e.counts["rewritten: watched revisions that change a key twice"]++
+		before, after := watch, watch
+		// The notification makes the validators require all earlier events, and reject later ones.
+		end := model.WatchResponse{IsProgressNotify: true, Revision: response.Revision - 1}
+		before.Responses = append(slices.Clone(watch.Responses[:position]), end)
+		after.Request.Revision = response.Revision + 1
+		start := model.WatchResponse{IsProgressNotify: true, Revision: response.Revision}
+		after.Responses = append([]model.WatchResponse{start}, watch.Responses[position+1:]...)
+		return append(e.splitWatch(after, replay), before)
+	}
+	return []model.WatchOperation{watch}
+}
+
+func changesKeyTwice(response model.WatchResponse) bool {
+	keys := map[string]bool{}
+	for _, event := range response.Events {
+		keys[event.Key] = true
+	}
+	return len(keys) < len(response.Events)
+}
+
+func equalsLog(response model.WatchResponse, log []model.PersistedEvent) bool {
+	logged := slices.DeleteFunc(slices.Clone(log), func(event model.PersistedEvent) bool { return event.Revision != response.Revision })
+	return slices.EqualFunc(response.Events, logged, func(got model.WatchEvent, want model.PersistedEvent) bool {
+		return got.PersistedEvent == want
+	})
 }
 
 // watchEvent converts an event. Histories do not say whether it created its key, so that comes from the log.
