@@ -101,8 +101,9 @@ fn check_refresh_rate(
 }
 
 /// Whether a call that was applied in `period_us` had waited at least `wait_us` since its proposal. A report in such a
-/// backlog can wait longer still. `docs/design.md`: "The member waits an eighth of the lifetime for a report to be
-/// applied. It then sends a new one if the first may be lost, or if it has more uses to report."
+/// backlog can wait longer still. `docs/design.md`: "If a report is still not applied after an eighth of the lifetime,
+/// the member sends another in three cases: forwarding to the leader failed, the raft term has changed, or there are
+/// new uses to report."
 fn was_slow_to_commit(
     pass: &RaftLogReplayState<'_>,
     period_us: RangeInclusive<u64>,
