@@ -238,7 +238,7 @@ impl ElectionSequence {
         .map(drop)
     }
 
-    /// `docs/auth.md`: Lock and Campaign "fail with the reason if the permission on the queue is revoked".
+    /// `docs/auth.md`: Lock and Campaign "fail if the permission on the queue is revoked".
     async fn revoke_role(&mut self, cluster: &mut SequenceCluster, place: usize) -> Checked {
         let mut waiter = self.queue.remove(place);
         let user = USERS[waiter.user];

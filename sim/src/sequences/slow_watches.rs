@@ -279,7 +279,7 @@ impl SlowStream {
     }
 
     /// Compares `responses` with the model. `docs/running.md`: a watch whose queue is full "reads its events from the
-    /// store, and is cancelled if they are compacted first".
+    /// store instead of from the queue. It is cancelled if a compaction discards them before it has read them".
     fn check_responses(&mut self, responses: Vec<pb::WatchResponse>) -> Checked {
         let (model, compacted) = (&self.model, self.model.compacted);
         let mut sent = items_by_watch(responses, compacted);

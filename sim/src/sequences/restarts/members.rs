@@ -234,8 +234,8 @@ impl RestartSequence<'_> {
         self.stop_one(leader, rng).await
     }
 
-    /// `docs/recovery.md`: `--force-new-cluster` is ignored "If the previous start had it too", and "Before you force
-    /// the new cluster, you may move the data directory to a machine with another name and address".
+    /// `docs/recovery.md`: of several starts in a row with the flag, "only the first start forces a new cluster", and
+    /// "Before you force the new cluster, you may move the data directory to a machine with another name and address".
     pub(super) async fn force_new_cluster(&mut self, at: usize, rng: &mut Rng) -> Checked {
         let starts_without_flag = rng.chance(0.5);
         self.cluster.step(format_args!(
