@@ -44,6 +44,7 @@ func TestWrongResponsesToRewrittenRequestsAreRejected(t *testing.T) {
 		{"lost deletion of a put", `{"revision":8,"key":"e"},`, ``, watch},
 		{"repeated deletion of a put", `{"revision":8,"key":"e"},`, `{"revision":8,"key":"e"},{"revision":8,"key":"e"},`, watch},
 		{"wrong event after a put and its deletion", `{"revision":9,"key":"f","value":"6"}`, `{"revision":9,"key":"f","value":"0"}`, watch},
+		{"progress that goes back before a put and its deletion", `"revision":9,"watched"`, `"revision":9,"responses":[{"revision":7,"count":3}],"watched"`, watch},
 		{"progress ahead of an event", `"responses":[{"revision":2,"count":1}`, `"responses":[{"revision":3,"count":1}`, watch},
 	} {
 		t.Run(row.name, func(t *testing.T) {

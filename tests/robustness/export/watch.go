@@ -72,6 +72,7 @@ func (e *exporter) splitWatch(watch model.WatchOperation, replay *model.EtcdRepl
 		end := model.WatchResponse{IsProgressNotify: true, Revision: response.Revision - 1}
 		before.Responses = append(slices.Clone(watch.Responses[:position]), end)
 		after.Request.Revision = response.Revision + 1
+		// This one makes them reject events and notifications that go back before the revision.
 		start := model.WatchResponse{IsProgressNotify: true, Revision: response.Revision}
 		after.Responses = append([]model.WatchResponse{start}, watch.Responses[position+1:]...)
 		return append(e.splitWatch(after, replay), before)
