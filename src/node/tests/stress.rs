@@ -1,14 +1,15 @@
 //! Stress test that combines crashes during commits, partitions and pauses under write load.
 
+#[path = "../../../sim/tests/size/mod.rs"]
+mod size;
+
 use super::cluster::{HEARTBEAT, NodeTestCluster, TIMEOUT, read, simulate, write};
 use crate::config::TOKEN_TTL;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-const SEEDS: u64 = 50;
 const FAULTS: u64 = 8;
 const WRITERS: u64 = 4;
 /// Number of applied entries after which the log is truncated. It is so low that a member usually needs a snapshot to
@@ -36,28 +37,20 @@ impl SplitMix64Rng {
 
 #[test]
 fn members_agree_and_keep_acknowledged_writes_under_random_faults() {
-    let (acknowledged, installed) = (AtomicU64::new(0), AtomicU64::new(0));
-    // This is by far the longest test, so it runs on two threads.
-    std::thread::scope(|scope| {
-        for first in [0, 1] {
-            let (acknowledged, installed) = (&acknowledged, &installed);
-            scope.spawn(move || {
-                for seed in (first..SEEDS).step_by(2) {
-                    let (acked, snapshots) = simulate(seed, 0.01, move || run_seed(seed));
-                    acknowledged.fetch_add(acked, Ordering::Relaxed);
-                    installed.fetch_add(snapshots, Ordering::Relaxed);
-                }
-            });
-        }
-    });
-    let (acknowledged, installed) = (acknowledged.into_inner(), installed.into_inner());
+    let seeds = size::thorough(10, 50);
+    let (mut acknowledged, mut installed) = (0, 0);
+    for seed in 0..seeds {
+        let (writes, snapshots) = simulate(seed, 0.01, move || run_seed(seed));
+        acknowledged += writes;
+        installed += snapshots;
+    }
     // The test proves nothing unless enough writes were acknowledged.
     assert!(
-        acknowledged > 100 * SEEDS,
+        acknowledged > 100 * seeds,
         "only {acknowledged} writes were acknowledged"
     );
     assert!(
-        installed > SEEDS,
+        installed > seeds,
         "only {installed} snapshots were installed"
     );
 }

@@ -8,10 +8,15 @@ use std::collections::BTreeSet;
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=2_000;
 
+/// Returns the number of seeds for a slow test: `few`, or all of [`SEEDS`] if `GATEHOUSE_THOROUGH` is set.
+fn seed_count(few: u64) -> u64 {
+    std::env::var_os("GATEHOUSE_THOROUGH").map_or(few, |_| *SEEDS.end())
+}
+
 #[test]
 fn generated_plans_are_valid_and_round_trip_through_toml() {
     for profile in FuzzProfile::ALL {
-        for seed in SEEDS {
+        for seed in 1..=seed_count(500) {
             let plan = plan(profile, seed);
             assert_eq!(plan.check(), Ok(()), "{} {seed}", profile.name());
             // TOML is slow in a development build.
@@ -37,8 +42,9 @@ fn generated_jwt_plan_expects_successful_calls_if_several_members_can_sign_token
 
 #[test]
 fn same_seed_gives_same_plan_and_different_seeds_give_different_plans() {
+    let count = seed_count(200);
     for profile in FuzzProfile::ALL {
-        let texts: BTreeSet<String> = SEEDS
+        let texts: BTreeSet<String> = (1..=count)
             .map(|seed| {
                 let mut generated = plan(profile, seed);
                 assert_eq!(generated, plan(profile, seed));
@@ -46,7 +52,7 @@ fn same_seed_gives_same_plan_and_different_seeds_give_different_plans() {
                 format!("{generated:?}")
             })
             .collect();
-        assert_eq!(texts.len() as u64, *SEEDS.end());
+        assert_eq!(texts.len() as u64, count);
     }
 }
 
