@@ -120,7 +120,7 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "LinkDirection::is_both")]
         direction: LinkDirection,
     },
-    /// Drops a fraction of all network messages.
+    /// Loses a fraction of all network messages. On a connection, a lost message arrives late.
     Loss {
         /// Fraction of the messages to drop, from 0 to 0.9.
         rate: f64,

@@ -471,7 +471,7 @@ pub enum MemberRole {
 }
 
 /// A delay that the simulator injects at a named point in the server's code, so that other events can overtake the
-/// server's next step. Delays are injected only while the clients are running.
+/// server's next step. Delays are injected during the setup and while the clients are running.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DelayWindow {

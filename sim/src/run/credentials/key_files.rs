@@ -100,7 +100,7 @@ impl JwtKeyState {
     }
 
     /// Returns the number of the cluster's key that signed `token`, which the login `call` returned. Also checks the
-    /// token's key id: "A login's token has a `kid` if `jwks` lists the signing key" (`docs/auth.md`).
+    /// token's key id: "A login's token has a `kid` if `jwks` gives the signing key an id" (`docs/auth.md`).
     fn login_signer(&mut self, call: u64, token: &str) -> Option<u64> {
         let (message, signature) = token.rsplit_once('.')?;
         let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;

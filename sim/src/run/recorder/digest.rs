@@ -33,7 +33,7 @@ impl DigestCheck {
         };
         let before = before.filter(is_new)?;
         self.checked_index = entry.index;
-        // `ARCHITECTURE.md`: the generation "increases with the auth revision and also with every AuthEnable".
+        // `ARCHITECTURE.md`: the generation "increases with the auth revision and when auth is switched on".
         let changes = meta.auth_revision.wrapping_sub(before.auth_revision)
             + u64::from(meta.auth_enabled && !before.auth_enabled);
         if meta.generation != before.generation.wrapping_add(changes) {
