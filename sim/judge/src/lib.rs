@@ -47,8 +47,6 @@
 //! assert!(verdict.sentence.contains("put k"), "auth was off all the time: {}", verdict.sentence);
 //! assert_eq!(verdict.calls, [1]);
 //! ```
-//!
-//! The modules are declared in dependency order: each one uses only those declared above it.
 
 // Utilities: files, maps, random numbers and strings.
 #[doc(hidden)]

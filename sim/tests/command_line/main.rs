@@ -6,6 +6,7 @@
 mod batch;
 mod fuzzing;
 mod histories;
+mod plan_results;
 mod reports;
 mod searches;
 #[path = "../size/mod.rs"]

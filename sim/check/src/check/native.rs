@@ -5,6 +5,7 @@ use crate::options::OutputFormat;
 use crate::output::{json_line, print_explanation, print_wrapped};
 use crate::{CheckError, ExitStatus};
 use gatehouse_judge::history_file::HistoryError;
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::History;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
@@ -117,9 +118,10 @@ pub(super) fn check(
             }
         }
     }
-    // For a history with a planted bug, a violation is the expected result.
+    // For a history with a planted bug, a violation is the expected result. A panic does not show the bug.
+    let is_panic = verdict.property.as_deref() == Some(Property::Panic.id());
     let exit = match (&header.bug, verdict.kind) {
-        (Some(_), VerdictKind::Violation) => ExitStatus::Success,
+        (Some(_), VerdictKind::Violation) if !is_panic => ExitStatus::Success,
         (Some(_), VerdictKind::Ok) => ExitStatus::Violation,
         (_, kind) => ExitStatus::of(kind),
     };

@@ -77,7 +77,7 @@ fn name(
         _ if are_only_values(wrong) => ("LIN", "a read returned a wrong value"),
         _ if has_wrong_value => (
             "P12",
-            "a value leaked, because its reader had no access while it existed",
+            "a value leaked, because its reader had no access to it during the read",
         ),
         _ if has_wrong_token && !has_removal => {
             ("P6", "a token that no login had issued was accepted")

@@ -32,8 +32,8 @@ pub(crate) struct RunReporter<'r, W: Write> {
     /// The most severe status of the warnings.
     exit: ExitStatus,
     status: BatchStatus,
-    pub(super) found_bugs: Vec<&'static str>,
-    pub(super) with_bug: bool,
+    /// Whether some run has found it, for each bug that `--bug` or a plan has planted.
+    pub(super) found_bugs: BTreeMap<&'static str, bool>,
     /// The failures of the runs on etcd, by cause.
     pub(super) findings: FindingTable,
     /// The failures of the last run that are better examples of their cause than those in `findings` were.
@@ -69,8 +69,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
             jobs,
             exit: ExitStatus::Success,
             status: BatchStatus::default(),
-            found_bugs: Vec::new(),
-            with_bug: false,
+            found_bugs: args.bugs.iter().map(|bug| (bug.slug(), false)).collect(),
             findings,
             new_examples: Vec::new(),
             runs: 0,
@@ -88,11 +87,8 @@ impl<'r, W: Write> RunReporter<'r, W> {
         replay_args: &str,
     ) -> Result<Option<PathBuf>, CommandError> {
         let history = self.directory.store_if_needed(run)?;
-        if run.bug.is_some() {
-            self.with_bug = true;
-            if run.found_bug() {
-                self.found_bugs.extend(run.bug);
-            }
+        if let Some(bug) = run.bug {
+            *self.found_bugs.entry(bug).or_default() |= run.found_bug();
         } else {
             self.status.add(&RunSummary::of(run));
         }
@@ -232,32 +228,17 @@ impl<'r, W: Write> RunReporter<'r, W> {
                 writeln!(self.out, "commit: {commit}")?;
             }
         }
-        if !self.with_bug {
-            return Ok(self.exit.worse(self.status.exit_status()));
-        }
-        // A slug that selects several variants counts as found only if every variant was found.
-        let all_found = self
-            .args
-            .bugs
-            .iter()
-            .all(|bug| self.found_bugs.contains(&bug.slug()));
-        if all_found && !self.found_bugs.is_empty() {
-            return Ok(ExitStatus::Success);
+        let exit = self.exit.worse(self.status.exit_status());
+        let missed = self.found_bugs.iter().filter(|(_, is_found)| !**is_found);
+        let missed: Vec<&str> = missed.map(|(slug, _)| *slug).collect();
+        if missed.is_empty() {
+            return Ok(exit);
         }
         if self.args.format == OutputFormat::Text {
-            let missed = self.args.bugs.iter().map(|bug| bug.slug());
-            let missed: Vec<&str> = missed
-                .filter(|slug| !self.found_bugs.contains(slug))
-                .collect();
-            // The list is empty if the bug came from the plan instead of `--bug`.
-            let suffix = if missed.is_empty() {
-                String::new()
-            } else {
-                format!(": {}", missed.join(", "))
-            };
-            writeln!(self.out, "no run found the planted bug{suffix}")?;
+            let slugs = missed.join(", ");
+            writeln!(self.out, "no run found the planted bug: {slugs}")?;
         }
-        Ok(ExitStatus::Violation)
+        Ok(exit.worse(ExitStatus::Violation))
     }
 }
 

@@ -132,7 +132,7 @@ pub(crate) fn execute(
         report.finish()?;
         return Ok(outcome.print(args, out)?);
     }
-    let has_missed_bug = report.with_bug && report.found_bugs.is_empty();
+    let has_missed_bug = !report.found_bugs.values().any(|is_found| *is_found);
     let exit = report.finish()?;
     if let ([scenario], [bug, ..]) = (&scenarios[..], &args.bugs[..])
         && has_missed_bug

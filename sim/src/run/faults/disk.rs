@@ -15,11 +15,13 @@ pub(super) async fn inject(
     member: u64,
     duration: Option<Duration>,
     rng: &mut Rng,
+    on_power_cut: impl FnOnce(),
 ) {
     match kind {
         FaultKind::PowerCut { operations, .. } => {
             let operations = rng.between(operations.low, operations.high);
             cluster.cut_power_after(member, operations).await;
+            on_power_cut();
             if wait_for_end(duration).await {
                 cluster.restart(member);
             }

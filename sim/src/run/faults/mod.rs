@@ -14,7 +14,7 @@ use crate::run::recorder::RunDiagnostics;
 use duration::{on_member, wait_for_end};
 use futures_util::future::poll_immediate;
 use gatehouse_clients::plan::{
-    Fault, FaultKind, LinkDirection, MemberSelector, MessageFaultRates, Plan, RandomRange,
+    FaultKind, LinkDirection, MemberSelector, MessageFaultRates, Plan, RandomRange,
 };
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::pin::pin;
@@ -72,7 +72,7 @@ async fn run_fault(context: Arc<RunContext>, number: usize, seed: u64, pending: 
     }
     sleep(at).await;
     let (events, _) = context.recorder.progress();
-    let mut injection = pin!(inject(&context, fault, duration, &mut rng));
+    let mut injection = pin!(inject(&context, number, duration, &mut rng));
     let first = poll_immediate(&mut injection).await;
     // These faults do nothing to a member in the wrong state, such as a pause of one that is down.
     let needs_state = matches!(
@@ -82,8 +82,11 @@ async fn run_fault(context: Arc<RunContext>, number: usize, seed: u64, pending: 
             | FaultKind::Join { .. }
             | FaultKind::Pause { .. }
             | FaultKind::Resume { .. }
+            | FaultKind::ForceNewCluster { .. }
     );
-    if !needs_state || context.recorder.progress().0 > events {
+    // `inject` notes a power cut once the member has lost power.
+    let is_scheduled = matches!(fault.kind, FaultKind::PowerCut { .. });
+    if !is_scheduled && (!needs_state || context.recorder.progress().0 > events) {
         context.recorder.note_fault(number);
     }
     if first.is_none() {
@@ -119,9 +122,9 @@ fn random_duration(rng: &mut Rng, span: RandomRange) -> Duration {
     Duration::from_millis(rng.between(span.low, span.high))
 }
 
-/// Injects `fault`, waits for `duration`, then undoes the fault. Without a duration, the fault stays in effect.
-async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>, rng: &mut Rng) {
-    let cluster = &context.cluster;
+/// Injects the plan's fault `number`, waits for `duration`, then undoes it. Without a duration, it stays in effect.
+async fn inject(context: &RunContext, number: usize, duration: Option<Duration>, rng: &mut Rng) {
+    let (cluster, fault) = (&context.cluster, &context.plan.faults[number]);
     let mut pick = |members: &MemberSelector| match members {
         // A client rotates through a list of members. A fault happens only once, so it picks one of them at random.
         MemberSelector::Rotate(list) => *rng
@@ -190,7 +193,8 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
         | FaultKind::DiskStall { member }
         | FaultKind::DiskSlow { member, .. } => {
             let member = pick(member);
-            disk::inject(cluster, &fault.kind, member, duration, rng).await;
+            let on_power_cut = || context.recorder.note_fault(number);
+            disk::inject(cluster, &fault.kind, member, duration, rng, on_power_cut).await;
         }
         FaultKind::ForceNewCluster { member } => {
             cluster.force_new_cluster(pick(member), duration).await;

@@ -1,0 +1,79 @@
+//! Tests that the simulator reports every plan that failed, missed its planted bug or lacked a fault.
+
+use super::{json_lines, simulate, stdout};
+use std::path::Path;
+
+/// Writes a plan of one put that is expected to end as `expect`, with the further `fields`. Returns its path.
+fn write_put_plan(directory: &Path, name: &str, expect: &str, fields: &str) -> String {
+    let put =
+        format!("{{ do = 'put', key = 'a', value = '1', after_ms = 100, expect = '{expect}' }}");
+    let plan = format!(
+        "version = 1\nname = '{name}'\nwhy = 'A test.'\nclient = [{{ name = 'a', steps = [{put}] }}]\n{fields}"
+    );
+    let path = directory.join(format!("{name}.toml"));
+    std::fs::write(&path, plan).unwrap();
+    path.to_str().unwrap().to_owned()
+}
+
+#[test]
+fn plan_that_finds_its_planted_bug_does_not_hide_the_failure_of_another_plan() {
+    let report = tempfile::tempdir().unwrap();
+    let plan = |name, expect, fields| write_put_plan(report.path(), name, expect, fields);
+    // Any violation counts as finding the bug.
+    let found = plan("found", "denied", "bug = 'token-activation-lag'");
+    for (other, code) in [
+        (plan("passes", "ok", ""), 0),
+        (plan("fails", "denied", ""), 1),
+        (plan("missed", "ok", "bug = 'authn-changepw-toctou/b'"), 1),
+    ] {
+        let output = simulate(report.path(), &["run", &found, &other]);
+        assert_eq!(output.status.code(), Some(code), "{other}: {output:?}");
+    }
+}
+
+#[test]
+fn panic_in_a_history_does_not_count_as_its_planted_bug() {
+    let report = tempfile::tempdir().unwrap();
+    let plan = write_put_plan(
+        report.path(),
+        "found",
+        "denied",
+        "bug = 'token-activation-lag'",
+    );
+    let run = &json_lines(&simulate(
+        report.path(),
+        &["run", &plan, "--format", "json"],
+    ))[0];
+    let path = run["history"].as_str().unwrap();
+    let check = || simulate(report.path(), &["check", path]).status.code();
+    assert_eq!(check(), Some(0));
+    let property = format!(r#""property":{}"#, run["property"]);
+    let history = std::fs::read_to_string(path).unwrap();
+    std::fs::write(path, history.replace(&property, r#""property":"panic""#)).unwrap();
+    assert_eq!(check(), Some(1));
+}
+
+#[test]
+fn fault_is_named_if_it_never_happened() {
+    let report = tempfile::tempdir().unwrap();
+    // The setup makes the faults wait for a leader.
+    let cluster = "cluster.spares = 1\nsetup = [{ do = 'put', key = 'a', value = '0' }]";
+    for (kind, fields, is_named) in [
+        (
+            "power-cut",
+            "member = 'last-follower', operations = 0",
+            false,
+        ),
+        ("power-cut", "member = 1, operations = 90000", true),
+        ("force-new-cluster", "member = 'leader'", false),
+        // This spare has not been started.
+        ("force-new-cluster", "member = 4", true),
+    ] {
+        let fault = format!("{cluster}\nfault = [{{ kind = '{kind}', {fields} }}]");
+        let plan = write_put_plan(report.path(), "fault", "ok", &fault);
+        let output = simulate(report.path(), &["run", &plan]);
+        assert_eq!(output.status.code(), Some(0), "{output:?}");
+        let line = format!("fault 1 ({kind}), which never happened");
+        assert_eq!(stdout(&output).contains(&line), is_named, "{output:?}");
+    }
+}
