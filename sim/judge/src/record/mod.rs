@@ -9,6 +9,7 @@
 
 mod annotation;
 mod compare;
+mod fault;
 mod jwt;
 mod message;
 mod normalised;
@@ -27,6 +28,8 @@ pub mod workload;
 
 pub use annotation::{Annotation, AnnotationKind};
 pub use compare::{Compare, CompareOperatorKind, CompareTargetValue, RangeOrInequalityCompare};
+#[doc(hidden)]
+pub use fault::FaultEvent;
 pub use jwt::IssuedJwt;
 pub use message::{RaftMessageDeliveryOutcome, RaftMessageGroup};
 pub use normalised::{NormalisedGet, NormalisedPut, NormalisedWatch};

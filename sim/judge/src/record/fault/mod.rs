@@ -1,0 +1,220 @@
+//! The fault events of a history as data. A history stores them as text, which only this module writes and parses.
+//!
+//! The texts are part of the file format. If one changes, its old wording must stay in the table.
+
+mod template;
+#[cfg(test)]
+mod tests;
+
+use super::{HistoryEventKind, StallFault};
+use std::fmt::{self, Display, Formatter};
+use template::{Field, captures};
+
+/// Defines [`FaultEvent`] from rows of the form `Variant { fields } = "text" | "earlier text", if condition;`. Each text
+/// names the fields in their order. The first row whose text and condition match a description decides its variant.
+macro_rules! fault_events {
+    ($(
+        $(#[$doc:meta])*
+        $name:ident $({ $($field:ident: $type:ty),* })? = $text:literal $(| $earlier:literal)* $(, if $condition:expr)?;
+    )*) => {
+        /// The content of a [`HistoryEventKind::Fault`]: the start, the end or a consequence of a fault.
+        #[derive(Clone, Copy, Debug, PartialEq)]
+        pub enum FaultEvent<'t> {
+            $($(#[$doc])* $name $({ $($field: $type),* })?,)*
+            /// A goroutine of etcd sleeps.
+            Stall(StallFault<'t>),
+            /// A description that this version does not know.
+            Unknown(&'t str),
+        }
+
+        impl Display for FaultEvent<'_> {
+            fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+                match self {
+                    $(Self::$name $({ $($field),* })? => write!(f, $text),)*
+                    Self::Stall(stall) => stall.fmt(f),
+                    Self::Unknown(text) => f.write_str(text),
+                }
+            }
+        }
+
+        fn parse_row(text: &str) -> Option<FaultEvent<'_>> {
+            None$(.or_else(|| [$text $(, $earlier)*].into_iter().find_map(|template| {
+                let [$($($field),*)?] = captures(template, text)?;
+                $($condition.then_some(())?;)?
+                Some(FaultEvent::$name $({ $($field: Field::read($field)?),* })?)
+            })))*
+        }
+    };
+}
+
+fault_events! {
+    // Processes. `Kill`, `Crash` and `Restart` also end a pause.
+    /// The machine loses power. In a live cluster, the process is killed.
+    Kill { member: u64 } = "kill n{member}";
+    /// The process dies, and its unsynced writes survive.
+    Crash { member: u64 } = "crash n{member}";
+    /// The member boots, whether it was down, running or never started.
+    Restart { member: u64 } = "restart n{member}";
+    RestartWithoutData { member: u64 } = "restart n{member}, without data";
+    Pause { member: u64 } = "pause n{member}";
+    Resume { member: u64 } = "resume n{member}";
+    /// The version takes effect at the next restart.
+    Install { version: &'t str, member: u64 } = "install version {version} at n{member}";
+    /// A delay at a named point in the member's code. It has no end event.
+    Hold { member: u64, window: &'t str, ms: u64 } = "hold n{member} in {window} for {ms} ms";
+    /// All members are down, and `survivor` is about to restart with `--force-new-cluster`.
+    ForceNewCluster { survivor: u64 } = "force a new cluster from n{survivor}";
+    /// Ends all faults except slow links.
+    Heal = "heal";
+
+    // The simulated network. Faults overlap, and each has its own end event. `links` is like `n1 <-> n2+n3`.
+    Isolate { member: u64 } = "isolate n{member}";
+    Rejoin { member: u64 } = "rejoin n{member}";
+    Cut { links: &'t str } = "cut {links}", if is_links(links);
+    Join { links: &'t str } = "join {links}", if is_links(links);
+    Slow { links: &'t str, low_ms: u64, high_ms: u64 } = "slow {links}, bursts of {low_ms} to {high_ms} ms";
+    SlowEnded { links: &'t str } = "as fast as before: {links}";
+    Latency { low_ms: u64, high_ms: u64 } = "latency {low_ms} to {high_ms} ms";
+    LatencyEnded = "latency as before";
+    Loss { rate: f64 } = "lose {rate} of all messages";
+    LossEnded = "loss as before";
+    Garble { lost: f64, twice: f64, late: f64, low_ms: u64, high_ms: u64 } =
+        "garble messages: {lost} lost, {twice} twice, {late} late, by {low_ms} to {high_ms} ms";
+    GarbleEnded = "messages as before";
+
+    // Clocks and disks. An event states the value in force, so one end event can follow several start events.
+    ClockDrift { member: u64, ppm: i64 } = "clock of n{member} runs {ppm} ppm fast";
+    ClockOffset { member: u64, ms: i64 } = "clock of n{member} is {ms} ms ahead";
+    /// `operations` is `writes` or `syncs`.
+    DiskFails { member: u64, operations: &'t str } = "disk of n{member} fails: {operations}, all";
+    DiskFailsNext { member: u64, operations: &'t str, count: u64 } =
+        "disk of n{member} fails: {operations}, the next {count}";
+    DiskMended { member: u64 } = "disk of n{member} mended";
+    DiskFull { member: u64, free_bytes: u64 } = "disk of n{member} full but for {free_bytes} bytes";
+    DiskFullEnded { member: u64 } = "disk of n{member} has room again";
+    DiskStall { member: u64 } = "disk of n{member} stalls";
+    DiskStallEnded { member: u64 } = "disk of n{member} goes on";
+    DiskSlow { member: u64, ms: u64 } = "disk of n{member} syncs in {ms} ms and more";
+    DiskSlowEnded { member: u64 } = "disk of n{member} as fast as before";
+    DiskRot { bytes: u64, member: u64 } =
+        "bit rot corrupts {bytes} bytes on the disk of n{member}" | "{bytes} bytes on the disk of n{member} rot";
+    DiskWiped { member: u64 } = "the disk of n{member} is wiped" | "n{member} has an empty disk in the place of its own";
+    /// The power may never fail. If it does, one of the next two events follows, and then a `Kill`.
+    PowerCutScheduled { member: u64, operations: u64 } =
+        "power cut scheduled on n{member} after {operations} more disk operations"
+        | "n{member} has power for {operations} more operations of its disk";
+    PowerFailedInCommit { member: u64 } = "power of n{member} failed inside a commit";
+    PowerFailedBetweenCommits { member: u64 } = "power of n{member} failed between two commits";
+
+    // Actions of a member.
+    Left { member: u64 } = "n{member} has left the cluster";
+    DidNotStart { member: u64, cause: &'t str } = "n{member} did not start: {cause}" | "n{member} stays away: {cause}";
+    StoreRotted { member: u64, cause: &'t str } = "n{member} is lost, its store has rotted: {cause}";
+    StoppedForDisk { member: u64, cause: &'t str } = "n{member} stopped for its disk: {cause}";
+    StoppedByItself { member: u64, cause: &'t str } = "n{member} stopped by itself: {cause}";
+    EtcdExited { member: u64, how: &'t str } = "n{member} {how}", if is_etcd_exit(how);
+    /// The member has truncated conflicting entries, which is normal in raft.
+    TailRemoved { member: u64, first: u64, last: u64 } = "n{member} removed the log's entries {first} to {last}";
+    /// The member has finished a large deletion.
+    Deleted { member: u64, keys: u64, ms: u64 } = "n{member} deleted {keys} keys in {ms} ms";
+
+    // The mirror and greedy clients. `what` is like `pause of the mirror`.
+    MirrorReport { text: &'t str } = "mirror: {text}";
+    MirrorFault { what: &'t str } = "{what} begins", if is_mirror_fault(what);
+    MirrorFaultEnded { what: &'t str } = "{what} ends", if is_mirror_fault(what);
+    MirrorCompaction { side: &'t str, revision: i64 } = "compact the {side} at revision {revision}";
+    HeavyUser { load: &'t str } = "a heavy user starts {load}";
+    GreedyClient { credential: &'t str, count: u64, requests: &'t str, connections: u64, member: u64 } =
+        "a greedy client with {credential} starts {count} {requests} on each of {connections} connections to n{member}";
+
+    // The network of a live cluster. `links` is like `n1→n2, n2→n1`, or `n1` for a user's command.
+    LivePartition { links: &'t str } = "partition {links}", if is_links(links);
+    LiveDelay { links: &'t str, ms: u64 } = "delay {links} by {ms} ms";
+    LiveHeal { links: &'t str } = "heal {links}", if is_links(links);
+    LiveHealAll = "heal all faults";
+}
+
+impl<'t> FaultEvent<'t> {
+    /// Parses a description that this version or an earlier one has written.
+    pub fn parse(text: &'t str) -> FaultEvent<'t> {
+        let stall = StallFault::parse(text).map(Self::Stall);
+        stall
+            .or_else(|| parse_row(text))
+            .unwrap_or(Self::Unknown(text))
+    }
+
+    /// Returns `None` if `event` is not a fault event.
+    pub fn of(event: &'t HistoryEventKind) -> Option<FaultEvent<'t>> {
+        match event {
+            HistoryEventKind::Fault { what } => Some(Self::parse(what)),
+            _ => None,
+        }
+    }
+
+    /// Returns the member whose process is killed, with or without a loss of power.
+    pub fn killed_member(self) -> Option<u64> {
+        match self {
+            Self::Kill { member } | Self::Crash { member } => Some(member),
+            _ => None,
+        }
+    }
+
+    /// Returns the member whose running server has stopped by itself.
+    pub fn exited_member(self) -> Option<u64> {
+        match self {
+            Self::Left { member }
+            | Self::StoreRotted { member, .. }
+            | Self::StoppedForDisk { member, .. }
+            | Self::StoppedByItself { member, .. }
+            | Self::EtcdExited { member, .. } => Some(member),
+            _ => None,
+        }
+    }
+
+    /// Returns the member whose disk begins to fail or delay operations.
+    pub fn member_with_disk_fault(self) -> Option<u64> {
+        match self {
+            Self::DiskFails { member, .. }
+            | Self::DiskFailsNext { member, .. }
+            | Self::DiskFull { member, .. }
+            | Self::DiskStall { member }
+            | Self::DiskSlow { member, .. } => Some(member),
+            _ => None,
+        }
+    }
+
+    /// Returns the member that is restarted with `--force-new-cluster`.
+    pub fn survivor(self) -> Option<u64> {
+        match self {
+            Self::ForceNewCluster { survivor } => Some(survivor),
+            _ => None,
+        }
+    }
+}
+
+impl From<FaultEvent<'_>> for HistoryEventKind {
+    fn from(fault: FaultEvent<'_>) -> HistoryEventKind {
+        let what = fault.to_string();
+        HistoryEventKind::Fault { what }
+    }
+}
+
+fn is_links(text: &str) -> bool {
+    text.chars().all(|it| "n0123456789+<->→, ".contains(it))
+}
+
+fn is_etcd_exit(text: &str) -> bool {
+    let starts = [
+        "crashed with ",
+        "ended by itself",
+        "exceeded the ",
+        "was in an endless loop",
+        "was blocked in ",
+    ];
+    starts.iter().any(|start| text.starts_with(start))
+}
+
+fn is_mirror_fault(text: &str) -> bool {
+    let ends = [" the mirror", " the source", " the destination"];
+    ends.iter().any(|end| text.ends_with(end))
+}
