@@ -3,7 +3,7 @@
 //! The checks of the v3 and the v2 API say which records a call needs. A record has no call number, so any record with
 //! the right contents will do, but each record counts for one call only.
 
-use crate::record::{History, HistoryEventKind, Outcome};
+use crate::record::{FaultEvent, History, HistoryEventKind, Outcome};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -194,7 +194,7 @@ impl<'h> CallRecords<'h> {
                 }
                 HistoryEventKind::Fault { what } => {
                     faults_us.push(event.at_us);
-                    if let Some(member) = member_with_disk_fault(what) {
+                    if let Some(member) = FaultEvent::parse(what).member_with_disk_fault() {
                         members.entry(member).or_default().has_had_disk_fault = true;
                     }
                 }
@@ -342,13 +342,6 @@ impl RecordMatching {
         }
         false
     }
-}
-
-/// Parses the member number from the description of a disk fault, such as 1 from `disk of n1 stalls`. Returns `None` if
-/// the description is not that of a disk fault.
-pub(crate) fn member_with_disk_fault(description: &str) -> Option<u64> {
-    let (member, _) = description.strip_prefix("disk of n")?.split_once(' ')?;
-    member.parse().ok()
 }
 
 /// Returns a name or key as an audit record shows it.

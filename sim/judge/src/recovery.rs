@@ -10,8 +10,8 @@
 use crate::finding::{RunFinding, Subjects};
 use crate::property::Property;
 use crate::record::{
-    EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, History,
-    HistoryEventKind, IssuedJwt, Outcome,
+    EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_KIND, FaultEvent, History, HistoryEventKind,
+    IssuedJwt, Outcome,
 };
 use crate::v2;
 use crate::words::{describe_op, seconds};
@@ -46,13 +46,10 @@ impl<'h> ForceNewClusterRecovery<'h> {
     pub(crate) fn find(history: &'h History) -> Option<ForceNewClusterRecovery<'h>> {
         let mut events = history.events.iter().enumerate();
         events.find_map(|(stopped_at, event)| {
-            let HistoryEventKind::Fault { what } = &event.what else {
-                return None;
-            };
             Some(ForceNewClusterRecovery {
                 history,
                 stopped_at,
-                survivor: what.strip_prefix(FORCE_NEW_CLUSTER_FAULT)?.parse().ok()?,
+                survivor: FaultEvent::of(&event.what)?.survivor()?,
             })
         })
     }
@@ -291,8 +288,8 @@ impl<'h> ForceNewClusterRecovery<'h> {
         let fork = fork.unwrap_or(self.stopped_at);
         let (all, former) = (&self.history.events, self.former_members());
         let mut events = all[..fork].to_vec();
-        // Copy the fault event to the point where the two logs diverge. The checker's time limits do not apply during a
-        // fault, so they do not apply to the period whose entries are dropped.
+        // Copy the fault event to the point where the two logs diverge. It suspends the checker's time limits until the
+        // new cluster has a leader, so they do not apply to the period whose entries are dropped.
         events.push(Event {
             at_us: all[fork].at_us,
             what: all[self.stopped_at].what.clone(),

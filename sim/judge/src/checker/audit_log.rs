@@ -9,10 +9,10 @@
 
 use super::evidence::{AgreedLogEntry, IndexedHistory};
 use super::findings::CheckFindings;
-use crate::audit_records::{WRITE_DELAY_US, member_with_disk_fault};
+use crate::audit_records::WRITE_DELAY_US;
 use crate::finding::Subjects;
 use crate::property::Property;
-use crate::record::{Event, FORCE_NEW_CLUSTER_FAULT, HistoryEventKind, Op, V2Ask};
+use crate::record::{Event, FaultEvent, HistoryEventKind, Op, V2Ask};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -142,14 +142,14 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
                 member.advance(installed.index, true, *at_us);
             }
             HistoryEventKind::Fault { what } => {
+                let fault = FaultEvent::parse(what);
                 // After `--force-new-cluster`, the history omits what the member applied once the old cluster's log had
                 // diverged. A higher applied index at its next start therefore does not prove that it installed a
                 // snapshot.
-                let survivor = what.strip_prefix(FORCE_NEW_CLUSTER_FAULT);
-                if let Some(member) = survivor.and_then(|member| member.parse().ok()) {
+                if let Some(member) = fault.survivor() {
                     members.entry(member).or_default().applied = None;
                 }
-                if let Some(member) = member_with_disk_fault(what) {
+                if let Some(member) = fault.member_with_disk_fault() {
                     members.entry(member).or_default().has_had_disk_fault = true;
                 }
             }

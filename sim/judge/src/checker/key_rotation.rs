@@ -176,9 +176,9 @@ fn check_watch_ends(
         return None;
     }
     let since_us = removed_us.saturating_sub(SLACK_US);
-    let due_us =
-        ClusterInstabilityPeriods::of(evidence.history).first_stable_for(since_us, 2 * SLACK_US)?;
-    (due_us <= end.at_us).then(|| PropertyViolation {
+    let disturbances = ClusterInstabilityPeriods::of(evidence.history);
+    let due_us = disturbances.first_stable_for(since_us, 2 * SLACK_US)?;
+    (due_us <= end.at_us && disturbances.is_present(call.member, removed_us, due_us)).then(|| PropertyViolation {
         event: end.event,
         property: Property::P13,
         sentence: format!(

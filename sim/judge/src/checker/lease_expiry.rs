@@ -195,9 +195,11 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
                 && due_us <= expiry.first_applied.at_us
                 && call.returned.is_none_or(|(end, _)| end.at_us >= due_us)
                 && decided.is_none_or(|entry| entry.applied.index > expiry.applied.index)
-                && self
-                    .disturbances
-                    .is_stable_between(call.invoked.at_us, expiry.first_applied.at_us)
+                && self.disturbances.is_stable_at(
+                    call.member,
+                    call.invoked.at_us,
+                    expiry.first_applied.at_us,
+                )
         };
         let Some(renewal) = evidence.run.calls.values().find(was_in_time) else {
             return;

@@ -60,7 +60,7 @@ pub(crate) mod watches;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use disturbances::{ClusterInstabilityPeriods, SLACK_US};
+pub(crate) use disturbances::{ClusterInstabilityPeriods, SLACK_US, check_faults_are_known};
 pub use staleness::RevokedAccessStats;
 #[cfg(test)]
 pub(crate) use statistics::{CallCounts, count};
@@ -164,6 +164,7 @@ impl<'h> ParsedHistory<'h> {
             let users = BTreeSet::from_iter(users.filter(|user| !user.is_empty()));
             subjects.users = users.into_iter().map(str::to_owned).collect();
         }
-        (finding, staleness)
+        let unknown_fault = check_faults_are_known(self.history).unwrap_or_default();
+        (unknown_fault.or(finding), staleness)
     }
 }

@@ -122,8 +122,11 @@ impl<'e> RunningCall<'e> {
         let has_restarted = events.any(|event| matches!(event.what, HistoryEventKind::Started { member, .. } if member == call.member));
         let began_us = call.invoked.at_us.max(self.accepted.first_applied.at_us);
         let is_stable = || {
-            ClusterInstabilityPeriods::of(self.evidence.history)
-                .is_stable_between(since_us.saturating_sub(SLACK_US), self.end_us)
+            ClusterInstabilityPeriods::of(self.evidence.history).is_stable_at(
+                call.member,
+                since_us.saturating_sub(SLACK_US),
+                self.end_us,
+            )
         };
         (self.is_identified && began_us <= since_us && !has_restarted && is_stable()).then(|| {
             format!(

@@ -188,6 +188,7 @@ impl TokenTimeline {
             due_us = self.disturbances.first_stable_for(end.at_us, repeat_us)?;
             let mut starts = self.starts.iter();
             if starts.any(|(member, at)| *member == call.member && (since_us..=due_us).contains(at))
+                || !self.disturbances.is_present(call.member, end.at_us, due_us)
             {
                 return None;
             }

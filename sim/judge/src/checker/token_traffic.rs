@@ -137,7 +137,7 @@ fn check_forgery_is_answered(
     if is_forged
         && call.op.is_data()
         && end.at_us > due_us
-        && disturbances.is_stable_between(since_us, due_us)
+        && disturbances.is_stable_at(call.member, since_us, due_us)
     {
         let sentence = format!(
             "{} presented a token that no login had issued, and got no response for {} ms; a member must reject such a \

@@ -9,7 +9,7 @@ use super::writes::DefiniteAndIndeterminateWrites;
 use crate::calls::{self, Call, NEVER};
 use crate::clocks::MemberClocks;
 use crate::model::{AuthAccounts, KeyRange};
-use crate::record::{History, HistoryEventKind, IssuedJwt, Op, RuleSet};
+use crate::record::{FaultEvent, History, HistoryEventKind, IssuedJwt, Op, RuleSet};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A history together with the lookup tables that the checks derive from it: its calls, writes, possible auth states,
@@ -267,11 +267,10 @@ fn leased_in(log: &ReplayedLog<'_>, states: &[ClusterState], call: &Call<'_>) ->
 fn outages(history: &History) -> Vec<(u64, HistoryEventInterval)> {
     let mut outages: Vec<(u64, HistoryEventInterval)> = Vec::new();
     for (index, event) in history.events.iter().enumerate() {
-        let HistoryEventKind::Fault { what } = &event.what else {
+        let Some(fault) = FaultEvent::of(&event.what) else {
             continue;
         };
-        let member_after = |prefix| what.strip_prefix(prefix)?.parse::<u64>().ok();
-        if let Some(member) = member_after("kill n") {
+        if let Some(member) = fault.killed_member() {
             outages.push((
                 member,
                 HistoryEventInterval {
@@ -279,7 +278,7 @@ fn outages(history: &History) -> Vec<(u64, HistoryEventInterval)> {
                     to: NEVER,
                 },
             ));
-        } else if let Some(member) = member_after("restart n") {
+        } else if let FaultEvent::Restart { member } = fault {
             if outages.iter().all(|(killed, _)| *killed != member) {
                 outages.push((member, HistoryEventInterval { from: 0, to: index }));
             }

@@ -81,6 +81,9 @@ pub fn check(history: &History, rules: RuleSet) -> Report {
         });
     } else {
         check_calls(&IndexedHistory::of(history, rules), &mut findings);
+        if let Some(finding) = crate::checker::check_faults_are_known(history) {
+            findings.add_undecided(finding.verdict);
+        }
         if let Some(verdict) = crate::search::check_unanswered(history) {
             findings.add_undecided(verdict);
         }

@@ -5,7 +5,8 @@ use crate::clocks::MemberClocks;
 use crate::model::{AuthAccounts, Refusal};
 use crate::operations::is_auth_change;
 use crate::record::{
-    EntryAppliedEvent, Event, Header, HistoryEventKind, IssuedJwt, LeaseExpiryDetails, Op, Outcome,
+    EntryAppliedEvent, Event, FaultEvent, Header, HistoryEventKind, IssuedJwt, LeaseExpiryDetails,
+    Op, Outcome,
 };
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,7 +144,7 @@ impl<'h> CoverageCounter<'h> {
                 self.signed.insert(signed.call, signed);
             }
             HistoryEventKind::Clock { .. } => self.clocks.observe(event),
-            HistoryEventKind::Fault { what } => self.fault(what),
+            HistoryEventKind::Fault { what } => self.fault(FaultEvent::parse(what)),
             _ => {}
         }
     }
@@ -246,22 +247,13 @@ impl<'h> CoverageCounter<'h> {
         ]
     }
 
-    fn fault(&mut self, what: &str) {
-        if let Some(member) = what.strip_prefix("kill n").and_then(|n| n.parse().ok()) {
-            self.down.insert(member);
-        }
-        // These texts come from the simulator's `run/cluster/` and `run/recorder/`.
-        for (words, mark) in [
-            (
-                " removed the log's entries ",
-                CoveragePoint::ConflictingTailRemoved,
-            ),
-            (" failed inside a commit", CoveragePoint::PowerCutInCommit),
-            (" stopped for its disk: ", CoveragePoint::StoppedForDisk),
-        ] {
-            if what.contains(words) {
-                self.hit(mark);
-            }
+    fn fault(&mut self, fault: FaultEvent<'_>) {
+        self.down.extend(fault.killed_member());
+        match fault {
+            FaultEvent::TailRemoved { .. } => self.hit(CoveragePoint::ConflictingTailRemoved),
+            FaultEvent::PowerFailedInCommit { .. } => self.hit(CoveragePoint::PowerCutInCommit),
+            FaultEvent::StoppedForDisk { .. } => self.hit(CoveragePoint::StoppedForDisk),
+            _ => {}
         }
     }
 

@@ -8,7 +8,7 @@ use super::run::{ClientCallTable, HistoryEventNumberAndTime};
 use crate::checker::findings::CheckFindings;
 use crate::finding::Subjects;
 use crate::property::Property;
-use crate::record::{Event, History, HistoryEventKind, Op};
+use crate::record::{Event, FaultEvent, History, HistoryEventKind, Op};
 use crate::words::seconds;
 use std::collections::BTreeSet;
 
@@ -77,24 +77,15 @@ fn running_members(events: &[Event]) -> BTreeSet<u64> {
                 running.insert(*member);
             }
             HistoryEventKind::Fault { what } => {
-                running.retain(|member| !stops_member(what, *member))
+                let fault = FaultEvent::parse(what);
+                if let Some(member) = fault.killed_member().or(fault.exited_member()) {
+                    running.remove(&member);
+                }
             }
             _ => {}
         }
     }
     running
-}
-
-/// Whether the fault description `what` says that `member` has stopped. A stopped member is down until it is started
-/// again. The descriptions come from `sim/src/run/cluster/`.
-fn stops_member(what: &str, member: u64) -> bool {
-    let name = format!("n{member}");
-    if what.strip_prefix("kill ") == Some(&name) {
-        return true;
-    }
-    let rest = what.strip_prefix(&name);
-    let ends = [" stopped ", " has left ", " is lost"];
-    rest.is_some_and(|rest| ends.iter().any(|end| rest.starts_with(end)))
 }
 
 /// Returns the members that a MemberRemove call removed from the cluster. They receive no more log entries.

@@ -77,7 +77,7 @@ impl LockQueueChecker {
                 checker.add_if_unanswered(evidence, &disturbances, call);
                 // Check only in a stable cluster: a disturbed member may clean up late, and a crashed one never does.
                 let deadline_us = end.at_us.saturating_add(SLACK_US);
-                if disturbances.is_stable_between(call.invoked.at_us, deadline_us) {
+                if disturbances.is_stable_at(call.member, call.invoked.at_us, deadline_us) {
                     let entries = evidence.log.entries();
                     let before =
                         entries.take_while(|entry| entry.first_applied.at_us <= deadline_us);
@@ -106,7 +106,7 @@ impl LockQueueChecker {
         };
         let since_us = end.at_us.saturating_sub(SLACK_US);
         if since_us >= call.invoked.at_us
-            && disturbances.is_stable_between(since_us.saturating_sub(SLACK_US), end.at_us)
+            && disturbances.is_stable_at(call.member, since_us.saturating_sub(SLACK_US), end.at_us)
             && let Some((earlier, last)) = last_applied(since_us).zip(last_applied(end.at_us))
         {
             let calls = self.unanswered.entry(last.applied.index).or_default();

@@ -3,6 +3,7 @@
 use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::record::{HistoryEventKind, Op};
+use crate::verdict::VerdictKind;
 
 /// Builds a history in which member 3 lags although no fault is active. The member applies no log entries for `ms`
 /// milliseconds. The function calls `prepare` at the start of this period, so that a test can add its own events.
@@ -49,6 +50,7 @@ fn running_member_that_stops_applying_log_entries_is_a_violation() {
 fn stopped_or_removed_member_is_not_reported_as_stalled() {
     for end in [
         "kill n3",
+        "crash n3",
         "n3 stopped for its disk: it is full",
         "n3 has left the cluster",
         "n3 is lost, its store has rotted: a row",
@@ -59,4 +61,17 @@ fn stopped_or_removed_member_is_not_reported_as_stalled() {
         script.execute("a", 1, None, Op::MemberRemove { old: 3 });
     });
     assert_passes(&removed.history());
+}
+
+#[test]
+fn unknown_fault_leaves_the_run_undecided_but_hides_no_violation() {
+    for (ms, kind) in [(0, VerdictKind::Undecided), (7_000, VerdictKind::Violation)] {
+        let mut script = script_with_lagging_member(ms, fault("n3 is on fire"));
+        script.push(HistoryEventKind::Role {
+            member: 1,
+            term: 1,
+            leader: true,
+        });
+        assert_eq!(crate::verdict_of(&script.history()).kind, kind);
+    }
 }

@@ -254,6 +254,9 @@ impl WatchChecker {
                 .unwrap_or(u64::MAX);
             let is_long = known.at_us.saturating_add(SLACK_US) <= end.at_us;
             (due_us <= end.at_us
+                && self
+                    .disturbances
+                    .is_present(call.member, known.at_us, due_us)
                 || is_long && self.disturbances.is_stable_between(since_us, end.at_us))
             .then_some(known)
         };

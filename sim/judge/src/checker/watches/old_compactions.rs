@@ -2,7 +2,7 @@
 //! `docs/running.md`: "A watch that starts at exactly that revision misses them."
 
 use crate::checker::evidence::{AgreedLogEntry, ClientCall, IndexedHistory};
-use crate::record::{History, HistoryEventKind, Op};
+use crate::record::{FaultEvent, History, Op};
 use std::collections::BTreeSet;
 
 /// Whether such a compaction at `revision` was applied before the watch `call` was created.
@@ -51,17 +51,15 @@ fn upgrade_index(evidence: &IndexedHistory<'_>) -> u64 {
 /// Returns the number of the first event from which no member has a version before 0.3, or `usize::MAX`.
 fn last_upgrade(history: &History) -> usize {
     let members = (1_u64..).zip(&history.header.versions);
-    let mut old: BTreeSet<String> = members
+    let mut old: BTreeSet<u64> = members
         .filter(|(_, version)| is_old(version))
-        .map(|(member, _)| format!("n{member}"))
+        .map(|(member, _)| member)
         .collect();
     let position = history.events.iter().position(|event| {
-        if let HistoryEventKind::Fault { what } = &event.what
-            && let ["install", "version", version, "at", member] =
-                what.split(' ').collect::<Vec<_>>()[..]
+        if let Some(FaultEvent::Install { version, member }) = FaultEvent::of(&event.what)
             && !is_old(version)
         {
-            old.remove(member);
+            old.remove(&member);
         }
         old.is_empty()
     });

@@ -1,7 +1,7 @@
 //! The progress of each member: its applied index, the snapshots that it installed, its starts and its leadership.
 
 use crate::live::calls::HistoryEventInterval;
-use crate::record::{History, HistoryEventKind};
+use crate::record::{FaultEvent, History, HistoryEventKind};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -50,7 +50,7 @@ impl MemberProgress {
                     roles.push((event, *leader));
                 }
                 HistoryEventKind::Fault { what } => {
-                    if let Some(Ok(member)) = what.strip_prefix("restart n").map(str::parse) {
+                    if let FaultEvent::Restart { member } = FaultEvent::parse(what) {
                         let member = members.entry(member).or_default();
                         member.starts.push((event, timed.at_us));
                         member.roles.push((event, false));

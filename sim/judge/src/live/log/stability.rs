@@ -3,7 +3,7 @@
 use crate::calls::Call;
 use crate::checker::ClusterInstabilityPeriods;
 use crate::operations::is_membership_change;
-use crate::record::{AnnotationKind, ClusterTiming, History, HistoryEventKind, Op};
+use crate::record::{AnnotationKind, ClusterTiming, FaultEvent, History, HistoryEventKind, Op};
 use std::collections::BTreeMap;
 
 /// Longest pause before the simulated network repeats a blocked message, in microseconds. The pause doubles, so it is
@@ -63,9 +63,12 @@ impl Stability {
                     elections > 1
                 }
                 // A restart without a kill is the first start of a new member.
-                HistoryEventKind::Fault { what } => {
-                    !what.starts_with("clock of ") && !what.starts_with("restart ")
-                }
+                HistoryEventKind::Fault { what } => !matches!(
+                    FaultEvent::parse(what),
+                    FaultEvent::ClockDrift { .. }
+                        | FaultEvent::ClockOffset { .. }
+                        | FaultEvent::Restart { .. }
+                ),
                 _ => false,
             };
             if is_fault {
@@ -88,7 +91,7 @@ impl Stability {
     /// Returns whether the cluster had to serve from `from_us` until `call` ended.
     pub(in crate::live) fn had_to_serve(&self, from_us: u64, call: &Call<'_>) -> bool {
         let to_us = call.ended_us - u64::from(self.healed_us == Some(call.ended_us));
-        self.service.is_stable_between(from_us, to_us)
+        self.service.is_stable_at(call.member, from_us, to_us)
     }
 
     /// Returns the time by which something that began at `from_us` must have reached its receiver. Returns `None` if the

@@ -216,6 +216,8 @@ impl<'l, 'h> Watch<'l, 'h> {
         let pauses_us = BATCH_PAUSE_US * self.stream.map_or(0, watch_streams::batches);
         let since_us = since_us.max(call.sent_us).saturating_add(pauses_us);
         let due_us = log.stability.delivered_by(since_us);
+        let network = &log.stability.network;
+        let due_us = due_us.filter(|due_us| network.is_present(call.member, since_us, *due_us));
         self.watched.left && !has_restarted && due_us.is_some_and(|due_us| due_us <= call.ended_us)
     }
 

@@ -1,8 +1,12 @@
 //! Finds the periods in which the cluster was stable: no fault was active, there was a leader, and no member had just
 //! restarted or changed its role. Timing guarantees apply only in these periods.
 
-use crate::record::{Event, History, HistoryEventKind, StallFault};
-use std::collections::{BTreeMap, BTreeSet};
+mod tracker;
+
+use crate::finding::RunFinding;
+use crate::property::Property;
+use crate::record::{Event, FaultEvent, History, HistoryEventKind};
+use tracker::{Absence, ClusterStabilityTracker, EventEffect};
 
 /// Time limit for one action of a fault-free cluster, in microseconds. An action is, for example, committing a log
 /// entry, noticing that a deadline has passed, or notifying a client.
@@ -10,51 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The limit is far longer than a network round trip plus a raft tick. A cluster that exceeds it is therefore stuck,
 /// and not just slow.
 pub(crate) const SLACK_US: u64 = 2_000_000;
-
-/// For each kind of fault, the two prefixes that identify its events in a history. An event whose description begins
-/// with the first prefix starts the fault, as in `kill n2`. The second prefix ends the fault, as in `restart n2`. The
-/// rest of the description names the affected members. The descriptions are written in `sim/src/run/faults/mod.rs` and
-/// `run/cluster/mod.rs`.
-///
-/// A `restart` event makes the cluster briefly unstable even if no `kill` event came before it.
-const FAULT_PREFIXES: [(&str, &str); 8] = [
-    ("kill ", "restart "),
-    ("pause ", "resume "),
-    ("isolate ", "rejoin "),
-    ("cut ", "join "),
-    ("slow ", "as fast as before: "),
-    ("latency ", "latency as before"),
-    ("lose ", "loss as before"),
-    ("garble ", "messages as before"),
-];
-
-/// For each kind of disk fault, the text that reports its start and the text that reports its end. In the description
-/// of a history event, the text follows a prefix that names the member, as in `disk of n1 stalls`. The descriptions are
-/// written in `sim/src/run/faults/disk.rs`.
-const DISK_FAULT_TEXTS: [(&str, &str); 4] = [
-    ("stalls", "goes on"),
-    ("syncs in ", "as fast as before"),
-    ("full but for ", "has room again"),
-    ("fails: ", "mended"),
-];
-
-/// Text that identifies the history event in which a member truncates conflicting log entries. Such a truncation is
-/// normal in raft, so the event does not make the cluster unstable.
-const TAIL_REMOVED: &str = " removed the log's entries ";
-
-/// Prefix of the description of a history event that reports a clock fault. A clock fault does not make the cluster
-/// unstable, for two reasons. Every time limit of the checker allows for clock drift, and TTLs are not measured on the
-/// wall clock.
-const CLOCK_FAULT_PREFIX: &str = "clock of ";
-
-/// Prefix that marks a fault event as the installation of another server version on a member. Such an event does not
-/// make the cluster unstable. The new version takes effect only when the member restarts, and the restart is a separate
-/// event.
-const VERSION_CHANGE_PREFIX: &str = "install ";
-
-/// Description text of the history event that ends all active faults at once. The event does not end a slow network
-/// link, because that fault has its own end event.
-const HEAL: &str = "heal";
 
 /// The time intervals of a run in which the cluster was unstable because of a fault, a restart, a leader change or a
 /// missing leader.
@@ -66,6 +25,7 @@ pub(crate) struct ClusterInstabilityPeriods {
     /// The intervals in which a member applied a large deletion, as `(start, end)` in microseconds, sorted by start.
     /// The cluster counts as stable during them.
     deletions: Vec<(u64, u64)>,
+    absences: Vec<Absence>,
     /// Time of the history's last event, in microseconds.
     end_us: u64,
 }
@@ -79,17 +39,17 @@ impl ClusterInstabilityPeriods {
         let mut disturbed_since = Some(0);
         for Event { at_us, what } in &history.events {
             disturbances.end_us = *at_us;
-            if let Some(length_us) = finished_deletion_us(what) {
-                let interval = (at_us.saturating_sub(length_us), *at_us);
-                disturbances.deletions.push(interval);
-                continue;
-            }
-            let held_us = injected_delay_us(what);
-            if held_us.is_none() && !state.observe(what) {
-                continue;
-            }
+            let held_us = match state.observe(*at_us, what) {
+                EventEffect::None => continue,
+                EventEffect::Disturbance { ms } => ms.saturating_mul(1_000),
+                EventEffect::Deletion { ms } => {
+                    let start_us = at_us.saturating_sub(ms.saturating_mul(1_000));
+                    disturbances.deletions.push((start_us, *at_us));
+                    continue;
+                }
+            };
             let since = disturbed_since.take().unwrap_or(*at_us);
-            disturbances.add(since, at_us.saturating_add(held_us.unwrap_or(0)));
+            disturbances.add(since, at_us.saturating_add(held_us));
             if !state.is_stable() {
                 disturbed_since = Some(*at_us);
             }
@@ -98,6 +58,7 @@ impl ClusterInstabilityPeriods {
             disturbances.add(since, u64::MAX);
         }
         disturbances.deletions.sort_unstable();
+        disturbances.absences = state.absences;
         disturbances
     }
 
@@ -122,6 +83,7 @@ impl ClusterInstabilityPeriods {
         let mut prolonged = ClusterInstabilityPeriods {
             intervals: Vec::new(),
             deletions: self.deletions.clone(),
+            absences: self.absences.clone(),
             end_us: self.end_us,
         };
         for &(from, to) in &self.intervals {
@@ -141,6 +103,18 @@ impl ClusterInstabilityPeriods {
     /// Whether the cluster was stable from `from_us` to `to_us`. Returns `false` if the history ends before `to_us`.
     pub(crate) fn is_stable_between(&self, from_us: u64, to_us: u64) -> bool {
         to_us <= self.end_us && self.last_disturbed_at(to_us) < from_us
+    }
+
+    /// Whether `member` had no [`Absence`] from `from_us` to `to_us`. A time limit for one member needs this too, because
+    /// the cluster can be stable without that member.
+    pub(crate) fn is_present(&self, member: u64, from_us: u64, to_us: u64) -> bool {
+        let mut absences = self.absences.iter().filter(|it| it.member == member);
+        absences.all(|it| to_us < it.from_us || it.to_us.is_some_and(|end_us| end_us < from_us))
+    }
+
+    /// Whether the cluster was stable, and `member` was present, from `from_us` to `to_us`.
+    pub(crate) fn is_stable_at(&self, member: u64, from_us: u64, to_us: u64) -> bool {
+        self.is_stable_between(from_us, to_us) && self.is_present(member, from_us, to_us)
     }
 
     /// Finds the first period of `length_us` microseconds in which the cluster was stable without interruption, and
@@ -176,152 +150,30 @@ impl ClusterInstabilityPeriods {
     }
 }
 
-/// Tracks the current leaders and the active faults during a scan of a history's events.
-#[derive(Debug, Default)]
-struct ClusterStabilityTracker {
-    leaders: BTreeSet<u64>,
-    /// Number of active faults for each pair `(kind of fault, affected members)`. The kinds are numbered from 0: first
-    /// the elements of [`FAULT_PREFIXES`], then those of [`DISK_FAULT_TEXTS`].
-    faults: BTreeMap<(usize, String), u64>,
-    /// Whether the history has reported a fault whose description the checker does not recognise. Such a fault counts
-    /// as active until an event reports that all faults have been healed.
-    unknown: bool,
-}
-
-impl ClusterStabilityTracker {
-    fn is_stable(&self) -> bool {
-        !self.leaders.is_empty() && self.faults.is_empty() && !self.unknown
-    }
-
-    /// Updates the set of current leaders and the set of active faults from the event `what`. Returns whether the event
-    /// affects the cluster's stability.
-    fn observe(&mut self, what: &HistoryEventKind) -> bool {
-        match what {
-            HistoryEventKind::Role { member, leader, .. } => {
-                if *leader {
-                    self.leaders.insert(*member);
-                } else {
-                    self.leaders.remove(member);
-                }
-            }
-            HistoryEventKind::Started { member, .. } => {
-                self.leaders.remove(member);
-            }
-            HistoryEventKind::Fault { what } => self.observe_fault(what),
-            HistoryEventKind::Healed => {
-                self.faults.clear();
-                self.unknown = false;
-            }
-            _ => return false,
-        }
-        true
-    }
-
-    fn observe_fault(&mut self, what: &str) {
-        if what == HEAL {
-            self.faults.retain(|(kind, _), _| {
-                FAULT_PREFIXES
-                    .get(*kind)
-                    .is_some_and(|(verb, _)| *verb == "slow ")
-            });
-            self.unknown = false;
-            return;
-        }
-        if what.starts_with(CLOCK_FAULT_PREFIX)
-            || what.starts_with(VERSION_CHANGE_PREFIX)
-            || what.contains(TAIL_REMOVED)
-        {
-            return;
-        }
-        if let Some((member, state)) = what
-            .strip_prefix("disk of ")
-            .and_then(|rest| rest.split_once(' '))
-        {
-            for (kind, (begins, ends)) in (FAULT_PREFIXES.len()..).zip(DISK_FAULT_TEXTS) {
-                // Disk faults of one kind do not stack, so the first end event clears the fault.
-                if state.starts_with(begins) {
-                    self.faults.insert((kind, member.to_owned()), 1);
-                    return;
-                }
-                if state == ends {
-                    self.faults.remove(&(kind, member.to_owned()));
-                    return;
-                }
-            }
-        }
-        for (kind, (begins, ends)) in FAULT_PREFIXES.iter().enumerate() {
-            // Match the end event first, because it may have the same prefix as the start event.
-            if let Some(subject) = what.strip_prefix(ends) {
-                let subject = (kind, target(subject));
-                match self.faults.get_mut(&subject) {
-                    Some(count) if *count > 1 => *count -= 1,
-                    _ => {
-                        self.faults.remove(&subject);
-                    }
-                }
-                return;
-            }
-            if let Some(subject) = what.strip_prefix(begins) {
-                // The end events of these faults do not repeat the latency or the rate. Leave that text out of the key,
-                // so that the end event finds the fault.
-                let is_general = matches!(*begins, "latency " | "lose " | "garble ");
-                let subject = if is_general {
-                    String::new()
-                } else {
-                    target(subject)
-                };
-                *self.faults.entry((kind, subject)).or_default() += 1;
-                return;
-            }
-        }
-        self.unknown = true;
-    }
-}
-
-/// Returns the length of an injected delay in microseconds, or `None` if the event does not report such a delay. The
-/// simulator injects these delays at named points in a member's code (see `sim/src/run/delay_windows.rs`). No separate
-/// event reports the end of the delay.
-fn injected_delay_us(what: &HistoryEventKind) -> Option<u64> {
-    let HistoryEventKind::Fault { what } = what else {
-        return None;
-    };
-    if let Some(stall) = StallFault::parse(what) {
-        return Some(stall.ms.saturating_mul(1_000));
-    }
-    let (_, length) = what.strip_prefix("hold ")?.rsplit_once(" for ")?;
-    let ms: u64 = length.strip_suffix(" ms")?.parse().ok()?;
-    Some(ms.saturating_mul(1_000))
-}
-
-/// Returns how long a large deletion took in microseconds, or `None` if the event does not report the end of one (see
-/// `sim/src/run/recorder/deletions.rs`).
-fn finished_deletion_us(what: &HistoryEventKind) -> Option<u64> {
-    let HistoryEventKind::Fault { what } = what else {
-        return None;
-    };
-    let (_, length) = what.split_once(" deleted ")?.1.split_once(" keys in ")?;
-    let ms: u64 = length.strip_suffix(" ms")?.parse().ok()?;
-    Some(ms.saturating_mul(1_000))
-}
-
-/// Returns the part of a fault's description that names the affected members or network link. The description of a slow
-/// link ends with a range of delays, such as `, bursts of 5 to 9 ms`, which is removed.
-fn target(description: &str) -> String {
-    description
-        .split(", bursts")
-        .next()
-        .unwrap_or(description)
-        .to_owned()
+/// Returns an `Undecided` finding if an unknown fault suspends the time limits. A history that records no leaders has no
+/// time limits, so it may describe its faults freely.
+pub(crate) fn check_faults_are_known(history: &History) -> Option<RunFinding> {
+    let mut events = history.events.iter().map(|event| &event.what);
+    let text = events
+        .clone()
+        .find_map(|what| match FaultEvent::of(what)? {
+            FaultEvent::Unknown(text) => Some(text),
+            _ => None,
+        })?;
+    let sentence = format!("cannot check time limits after the unknown fault {text:?}");
+    let has_leaders = events.any(|what| matches!(what, HistoryEventKind::Role { .. }));
+    has_leaders.then(|| RunFinding::undecided(Property::History, sentence))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::{Op, Outcome, StallFault};
 
     /// Builds a history from `events` and asserts when the cluster is unstable. `expected[i]` is `true` if the cluster
     /// must be unstable just after `events[i]`, and `false` if it must be stable. The events are one second apart, and
     /// member 1 is the leader from the start.
-    fn check(events: &[HistoryEventKind], expected: &[bool]) {
+    fn check(events: &[HistoryEventKind], expected: &[bool]) -> ClusterInstabilityPeriods {
         let leads = HistoryEventKind::Role {
             member: 1,
             term: 1,
@@ -344,7 +196,8 @@ mod tests {
                 disturbances.last_disturbed_at(just_after) == just_after
             })
             .collect();
-        assert_eq!(actual, expected);
+        assert_eq!(actual, expected, "{:?}", history.events);
+        disturbances
     }
 
     fn fault(what: &str) -> HistoryEventKind {
@@ -387,6 +240,65 @@ mod tests {
             &[fault(slow), fault("heal"), HistoryEventKind::Healed],
             &[true, true, false],
         );
+    }
+
+    #[test]
+    fn faults_suspend_time_limits_only_while_they_have_an_effect() {
+        // The cluster is stable after the last event of each row, and no earlier.
+        for row in [
+            "power cut scheduled on n2 after 3 more disk operations",
+            "power of n2 failed inside a commit",
+            "bit rot corrupts 7 bytes on the disk of n2",
+            "pause n2; crash n2; kill n2; restart n2",
+            "pause n2; restart n2",
+            "disk of n2 fails: syncs, the next 1; n2 stopped for its disk: error; restart n2",
+            "disk of n2 fails: syncs, all; n2 stopped for its disk: error; restart n2; disk of n2 mended",
+            "disk of n2 stalls; disk of n2 stalls; disk of n2 goes on",
+            "isolate n2; isolate n2; rejoin n2; rejoin n2",
+            "kill n2; the disk of n2 is wiped",
+            "disk of n2 stalls; n2 has left the cluster",
+        ] {
+            let events = Vec::from_iter(row.split("; ").map(fault));
+            let expected = Vec::from_iter((1..=events.len()).map(|it| it < events.len()));
+            check(&events, &expected);
+        }
+    }
+
+    #[test]
+    fn time_limits_apply_to_the_remaining_members() {
+        let leads = HistoryEventKind::Role {
+            member: 3,
+            term: 2,
+            leader: true,
+        };
+        let remove = HistoryEventKind::Invoke {
+            call: 1,
+            client: "a".into(),
+            member: 1,
+            token: None,
+            op: Box::new(Op::MemberRemove { old: 2 }),
+        };
+        let removed = HistoryEventKind::Return {
+            call: 1,
+            outcome: Outcome::Ok(Box::default()),
+        };
+        for events in [
+            [fault("kill n2"), remove, removed],
+            [
+                fault("kill n2"),
+                fault("force a new cluster from n3"),
+                leads.clone(),
+            ],
+            [
+                fault("n1 has left the cluster"),
+                fault("n2 did not start: no peer"),
+                leads,
+            ],
+        ] {
+            let periods = check(&events, &[true, true, false]);
+            assert!(periods.is_present(3, 0, u64::MAX) && periods.is_present(2, 0, 1));
+            assert!(!periods.is_present(2, 4_000_000, 5_000_000));
+        }
     }
 
     #[test]
