@@ -3,12 +3,8 @@
 //! A killed member restarts from the state on its disk, which may be older than the test plan. Until the member has
 //! caught up, it can return data that none of the plan's calls wrote.
 
-use gatehouse_judge::record::{Event, HistoryEventKind, Outcome};
+use gatehouse_judge::record::{Event, FaultEvent, HistoryEventKind, Outcome};
 use std::collections::BTreeMap;
-
-/// Prefix of the description of a history event that reports a killed member. The member's number follows the prefix,
-/// as in `kill n2`.
-const KILL_PREFIX: &str = "kill n";
 
 /// Two counts of how often a member has been killed. `killed` is the current count. `caught_up` is the count at the
 /// time when the member last served a linearizable call. If the two differ, the member may still be catching up after a
@@ -37,8 +33,7 @@ pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
     for event in events {
         match &mut event.what {
             HistoryEventKind::Fault { what } => {
-                let killed = what.strip_prefix(KILL_PREFIX);
-                if let Some(killed) = killed.and_then(|member| member.parse().ok()) {
+                if let Some(killed) = FaultEvent::parse(what).killed_member() {
                     members.entry(killed).or_default().killed += 1;
                 }
             }
@@ -114,12 +109,11 @@ mod tests {
             call,
             outcome: Outcome::Ok(Box::default()),
         };
-        let what = KILL_PREFIX.to_owned() + "1";
         let events = [
             invoke(1, 1, true),
             response(1),
             invoke(2, 1, true),
-            HistoryEventKind::Fault { what },
+            FaultEvent::Kill { member: 1 }.into(),
             response(2),
             invoke(3, 1, true),
             invoke(4, 2, true),

@@ -8,7 +8,7 @@ use gatehouse_clients::plan::{
     Fault, FaultKind, FaultTime, MemberRole, MemberSelector as Chosen, RandomRange,
 };
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_judge::record::FaultEvent;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -148,9 +148,17 @@ impl FaultCommands {
         let Some(command) = self.commands.get(what) else {
             return Ok(());
         };
-        site.event(HistoryEventKind::Fault {
-            what: format!("{what} n{member}"),
-        });
+        let links = &format!("n{member}");
+        let fault = match what {
+            "kill" => FaultEvent::Kill { member },
+            "restart" => FaultEvent::Restart { member },
+            "pause" => FaultEvent::Pause { member },
+            "resume" => FaultEvent::Resume { member },
+            "partition" => FaultEvent::LivePartition { links },
+            "heal" => FaultEvent::LiveHeal { links },
+            _ => unreachable!("`{what}` is not an action of FAULT_KINDS"),
+        };
+        site.event(fault.into());
         let mut shell = Command::new("sh");
         shell.arg("-c").arg(command);
         shell.env("MEMBER", member.to_string());

@@ -8,7 +8,7 @@ use gatehouse_clients::plan::{
     Fault, FaultKind, FaultTime, LinkDirection, MemberRole, MemberSelector, RandomRange,
 };
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_judge::record::FaultEvent;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -123,26 +123,26 @@ impl LocalClusterFaultContext<'_> {
         match kind {
             FaultKind::Kill { member } | FaultKind::Restart { member, .. } => {
                 let member = self.choose(member);
-                self.record(format!("kill n{member}"));
+                self.record(FaultEvent::Kill { member });
                 cluster.kill(member).await;
                 if kind.lasts() {
                     self.wait_for_end().await;
                 }
-                self.record(format!("restart n{member}"));
+                self.record(FaultEvent::Restart { member });
                 cluster.start_member(member)?;
             }
             FaultKind::Pause { member } | FaultKind::Resume { member } => {
                 let member = self.choose(member);
                 if kind.lasts() {
-                    self.record(format!("pause n{member}"));
+                    self.record(FaultEvent::Pause { member });
                     cluster.pause(member);
                     self.wait_for_end().await;
                 }
-                self.record(format!("resume n{member}"));
+                self.record(FaultEvent::Resume { member });
                 cluster.resume(member);
             }
             FaultKind::Heal {} => {
-                self.record("heal all faults".to_owned());
+                self.record(FaultEvent::LiveHealAll);
                 cluster.heal()?;
             }
             _ => self.inject_link_fault(kind).await,
@@ -185,18 +185,18 @@ impl LocalClusterFaultContext<'_> {
         let names = names.collect::<Vec<_>>().join(", ");
         let effect = match delay_ms.map(|ms| self.rng.between(ms.low, ms.high)) {
             Some(ms) => {
-                self.record(format!("delay {names} by {ms} ms"));
+                self.record(FaultEvent::LiveDelay { links: &names, ms });
                 LinkFaultEffect::Delay(Duration::from_millis(ms))
             }
             None => {
-                self.record(format!("partition {names}"));
+                self.record(FaultEvent::LivePartition { links: &names });
                 LinkFaultEffect::Block
             }
         };
         self.cluster
             .add_link_fault(self.number, LinkFault { links, effect });
         self.wait_for_end().await;
-        self.record(format!("heal {names}"));
+        self.record(FaultEvent::LiveHeal { links: &names });
         self.cluster.remove_link_fault(self.number);
     }
 
@@ -208,8 +208,8 @@ impl LocalClusterFaultContext<'_> {
         self.site.choose(member, &mut 0, &mut self.rng)
     }
 
-    fn record(&self, what: String) {
-        self.site.event(HistoryEventKind::Fault { what });
+    fn record(&self, fault: FaultEvent<'_>) {
+        self.site.event(fault.into());
     }
 }
 

@@ -3,8 +3,8 @@
 use gatehouse_clients::findings::{PlanFailure, Triage};
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{
-    AnnotationKind, EntryAppliedEvent, History, HistoryEventKind, Op, Outcome, RaftMessageGroup,
-    RuleSet,
+    AnnotationKind, EntryAppliedEvent, FaultEvent, History, HistoryEventKind, Op, Outcome,
+    RaftMessageGroup, RuleSet,
 };
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -295,9 +295,7 @@ impl HtmlReportDataBuilder {
 
     fn add_fault(&mut self, at: u64, description: &str) {
         // A killed member cannot report that it lost its leadership, so the loss is recorded here.
-        let killed = description
-            .strip_prefix("kill n")
-            .and_then(|number| number.parse().ok());
+        let killed = FaultEvent::parse(description).killed_member();
         if let Some(member) = killed.and_then(|number| self.member(number)) {
             member.leads.push((at, false, 0));
         }

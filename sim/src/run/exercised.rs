@@ -5,9 +5,7 @@ use gatehouse_clients::plan::{ExtraCheck, Plan, may_delete_many_keys};
 use gatehouse_judge::marks::{CoverageCounts, CoveragePoint};
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::{
-    FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind, IssuedJwt, Op, Outcome,
-};
+use gatehouse_judge::record::{FaultEvent, History, HistoryEventKind, IssuedJwt, Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each property, and the situation in which a run counts as having exercised it.
@@ -209,7 +207,7 @@ impl<'h> Scan<'h> {
             HistoryEventKind::Installed(_) => self.note(Property::P10, true),
             HistoryEventKind::Fault { what } => {
                 self.has_fault = true;
-                self.note(Property::P25, what.starts_with(FORCE_NEW_CLUSTER_FAULT));
+                self.note(Property::P25, FaultEvent::parse(what).survivor().is_some());
             }
             HistoryEventKind::Probe { .. } => self.note(Property::P17, self.has_fault),
             HistoryEventKind::AuditLog { lines, .. } => self.note(Property::P24, !lines.is_empty()),

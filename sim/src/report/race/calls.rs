@@ -4,7 +4,7 @@ use super::step::{Importance, Participant, RaceStep};
 use super::subjects::RaceSubjects;
 use gatehouse_judge::calls::Call;
 use gatehouse_judge::record::{
-    EntryAppliedEvent, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind, IssuedJwt, Op, Outcome,
+    EntryAppliedEvent, FaultEvent, History, HistoryEventKind, IssuedJwt, Op, Outcome,
 };
 use gatehouse_judge::words;
 use std::collections::BTreeMap;
@@ -77,7 +77,7 @@ impl<'h> CallScan<'_, 'h> {
             HistoryEventKind::Installed(snapshot) => {
                 self.set_applied(snapshot.member, snapshot.index)
             }
-            HistoryEventKind::Fault { what } if what.starts_with(FORCE_NEW_CLUSTER_FAULT) => {
+            HistoryEventKind::Fault { what } if FaultEvent::parse(what).survivor().is_some() => {
                 self.entries.clear();
                 None
             }

@@ -3,8 +3,7 @@
 use super::step::{Importance, Participant, RaceStep};
 use super::subjects::{RaceSubjects, annotations, numbers_after};
 use gatehouse_judge::record::{
-    Annotation, AnnotationKind, FORCE_NEW_CLUSTER_FAULT, History, HistoryEventKind,
-    RaftMessageDeliveryOutcome, StallFault,
+    Annotation, AnnotationKind, FaultEvent, History, HistoryEventKind, RaftMessageDeliveryOutcome,
 };
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -231,9 +230,7 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
                 (role, text, Importance::Disturbance)
             }
             // The member's own event follows.
-            HistoryEventKind::Fault { what }
-                if what.starts_with("restart n") && !started.is_empty() =>
-            {
+            HistoryEventKind::Fault { what } if is_restart(what) && !started.is_empty() => {
                 continue;
             }
             HistoryEventKind::Fault { what } => {
@@ -263,14 +260,24 @@ fn member_events(history: &History, preferred: &[u64]) -> Vec<RaceStep> {
     steps
 }
 
+fn is_restart(what: &str) -> bool {
+    matches!(
+        FaultEvent::parse(what),
+        FaultEvent::Restart { .. } | FaultEvent::RestartWithoutData { .. }
+    )
+}
+
 fn classify_fault(what: &str) -> (&'static str, Importance) {
-    match StallFault::parse(what) {
-        Some(stall) if stall.crashes => ("crashes", Importance::Cause),
-        Some(_) => ("stalls", Importance::Cause),
-        None if what.starts_with(FORCE_NEW_CLUSTER_FAULT) => ("new cluster", Importance::Decision),
+    match FaultEvent::parse(what) {
+        FaultEvent::Stall(stall) if stall.crashes => ("crashes", Importance::Cause),
+        FaultEvent::Stall(_) => ("stalls", Importance::Cause),
+        FaultEvent::ForceNewCluster { .. } => ("new cluster", Importance::Decision),
         // The recorder notes what a member itself has done in the same kind of event.
-        None if is_action_of_member(what) => ("event", Importance::Disturbance),
-        None => ("fault", Importance::Disturbance),
+        FaultEvent::DidNotStart { .. }
+        | FaultEvent::TailRemoved { .. }
+        | FaultEvent::Deleted { .. } => ("event", Importance::Disturbance),
+        fault if fault.exited_member().is_some() => ("event", Importance::Disturbance),
+        _ => ("fault", Importance::Disturbance),
     }
 }
 
@@ -296,14 +303,6 @@ fn describe_start(
             format!("n{member} restarts from its disk, at index {index}"),
         ),
     })
-}
-
-fn is_action_of_member(text: &str) -> bool {
-    let subject = text
-        .split(' ')
-        .next()
-        .and_then(|word| word.strip_prefix('n'));
-    subject.is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
 /// Returns a member that `text` names, if possible one of `preferred`.

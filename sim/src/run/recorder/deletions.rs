@@ -2,7 +2,7 @@
 
 use gatehouse::state::{AppliedEntry, StoreWrite};
 use gatehouse::tuning;
-use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_judge::record::{FaultEvent, HistoryEventKind};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -34,15 +34,15 @@ impl DeletionTimer {
         self.0.remove(&member);
     }
 
-    /// Returns the event that reports the deletion which `member` has just published, if it was large and slow. The
-    /// checker parses its text.
+    /// Returns the event that reports the deletion which `member` has just published, if it was large and slow.
     pub(super) fn published(&mut self, member: u64, now: Duration) -> Option<HistoryEventKind> {
         let UnpublishedDeletion { started, keys } = self.0.remove(&member)?;
         let time = now.saturating_sub(started);
         let is_large = keys >= tuning::get("large_deletion_keys");
         (is_large && time >= RECORDED_TIME_MIN).then(|| {
-            let what = format!("n{member} deleted {keys} keys in {} ms", time.as_millis());
-            HistoryEventKind::Fault { what }
+            let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+            let keys = keys as u64;
+            FaultEvent::Deleted { member, keys, ms }.into()
         })
     }
 }

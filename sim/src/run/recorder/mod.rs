@@ -43,7 +43,7 @@ use gatehouse_judge::history_file::event_json;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::workload::WorkloadRecord;
 use gatehouse_judge::record::{
-    AnnotationKind, Event, History, HistoryEventKind, Op, SnapshotInstalledEvent,
+    AnnotationKind, Event, FaultEvent, History, HistoryEventKind, Op, SnapshotInstalledEvent,
 };
 use gatehouse_judge::text::Text;
 use madsim::net::NetSim;
@@ -212,8 +212,8 @@ impl HistoryRecorder {
     }
 
     /// Logs a fault and records its description in the history.
-    pub(crate) fn fault(&self, what: impl Into<String>) {
-        let what = what.into();
+    pub(crate) fn fault(&self, fault: impl std::fmt::Display) {
+        let what = fault.to_string();
         // Users filter the log by this target, so it must not depend on the module's path.
         tracing::info!(target: "gatehouse_sim::recorder", fault = %what);
         self.event(HistoryEventKind::Fault { what });
@@ -226,7 +226,10 @@ impl HistoryRecorder {
     }
 
     pub(crate) fn unexpected_stop(&self, member: u64, stop: MemberStopReason, cause: String) {
-        self.fault(format!("n{member} stopped by itself: {cause}"));
+        self.fault(FaultEvent::StoppedByItself {
+            member,
+            cause: &cause,
+        });
         let sentence = format!("n{member} stopped unexpectedly: {cause}");
         let finding = match stop {
             // The disk suffered nothing but delays and power losses, so its store must be consistent.
@@ -570,9 +573,12 @@ fn storage_event(
     members: &MembershipTracker,
 ) -> Option<HistoryEventKind> {
     Some(match *event {
-        ObservedEvent::TailRemoved { first, last } => HistoryEventKind::Fault {
-            what: format!("n{member} removed the log's entries {first} to {last}"),
-        },
+        ObservedEvent::TailRemoved { first, last } => FaultEvent::TailRemoved {
+            member,
+            first,
+            last,
+        }
+        .into(),
         ObservedEvent::Truncated { first_index } => HistoryEventKind::Truncated {
             member,
             first_index,

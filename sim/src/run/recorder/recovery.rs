@@ -3,13 +3,13 @@
 
 use super::{HistoryRecorder, RecordedRun, applied_entry};
 use gatehouse::state::{AppliedEntry, ApplyResponse, StateMeta};
-use gatehouse_judge::record::{FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, HistoryEventKind};
+use gatehouse_judge::record::{FORCE_NEW_CLUSTER_KIND, FaultEvent, HistoryEventKind};
 
 impl HistoryRecorder {
     /// Records that the machine `survivor` is about to restart with `--force-new-cluster`. `former` lists the other
     /// machines of the old cluster, which are not members of the new one.
     pub(crate) fn begin_recovery(&self, survivor: u64, former: &[u64]) {
-        self.fault(format!("{FORCE_NEW_CLUSTER_FAULT}{survivor}"));
+        self.fault(FaultEvent::ForceNewCluster { survivor });
         let mut record = self.record();
         record.leader = None;
         record.members.survivor = Some(survivor);

@@ -9,6 +9,7 @@ use futures_util::stream::{self, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::speed_up_passwords;
 use gatehouse_clients::plan::{GreedyClient, GreedyKind};
+use gatehouse_judge::record::FaultEvent;
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use pb::lease_client::LeaseClient;
@@ -101,8 +102,9 @@ impl GreedyRun {
         };
         let size = (bytes > 0).then(|| format!(", with values of {bytes} bytes"));
         let size = size.unwrap_or_default();
-        self.recorder
-            .fault(format!("a heavy user starts {load}{size}"));
+        self.recorder.fault(FaultEvent::HeavyUser {
+            load: &format!("{load}{size}"),
+        });
         let count = usize::try_from(count).expect("a validated plan has a small count");
         let sessions = Vec::from_iter((0..connections).map(|_| self.connect(member, token)));
         let mut timer = self.timer(ADMIN_TIMEOUT);

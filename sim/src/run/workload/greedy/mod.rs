@@ -22,6 +22,7 @@ use gatehouse_clients::calls::fetch_metrics;
 use gatehouse_clients::plan::{GreedyClient, GreedyKind, GreedySpec, GreedyToken};
 use gatehouse_judge::finding::{RunFinding, Subjects};
 use gatehouse_judge::property::Property;
+use gatehouse_judge::record::FaultEvent;
 use ordinary::{OrdinaryUser, WATCHED_VALUE_BYTES};
 use std::sync::Arc;
 use std::time::Duration;
@@ -164,10 +165,14 @@ impl GreedyRun {
             GreedyToken::Forged => (Some("aaaaaaaaaaaaaaaa.1000000000"), "a forged token"),
             _ => (None, "no token"),
         };
-        let requests = serde_json::json!(kind);
-        self.recorder.fault(format!(
-            "a greedy client with {credential} starts {count} {requests} on each of {connections} connections to n{member}"
-        ));
+        let requests = &serde_json::json!(kind).to_string();
+        self.recorder.fault(FaultEvent::GreedyClient {
+            credential,
+            count,
+            requests,
+            connections,
+            member,
+        });
         let count = usize::try_from(count).expect("a validated plan has a small count");
         join_all((0..connections).map(|_| clients::run(self.connect(member, token), kind, count)))
             .await;

@@ -6,6 +6,7 @@ use gatehouse::mirror::{
     Mirror, MirrorConnectionSettings, MirrorPhase, MirrorReport, MirrorSettings,
 };
 use gatehouse_clients::plan::MirrorSide;
+use gatehouse_judge::record::FaultEvent;
 use gatehouse_judge::record::workload::ZeroLagReport;
 use gatehouse_judge::workloads::mirror_evidence::{POSITION_KEY, PREFIX};
 use madsim::runtime::{Handle, NodeHandle};
@@ -90,7 +91,9 @@ fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
         MirrorReport::Write { position, keys } => return note_write(context, position, keys),
         _ => return,
     };
-    context.recorder.fault(format!("mirror: {text}"));
+    context
+        .recorder
+        .fault(FaultEvent::MirrorReport { text: &text });
     let MirrorReport::Progress(progress) = report else {
         return;
     };
