@@ -160,7 +160,10 @@ pub(crate) fn check_faults_are_known(history: &History) -> Option<RunFinding> {
             FaultEvent::Unknown(text) => Some(text),
             _ => None,
         })?;
-    let sentence = format!("cannot check time limits after the unknown fault {text:?}");
+    let sentence = format!(
+        "cannot check time limits after the unknown fault `{}`",
+        text.escape_debug()
+    );
     let has_leaders = events.any(|what| matches!(what, HistoryEventKind::Role { .. }));
     has_leaders.then(|| RunFinding::undecided(Property::History, sentence))
 }
