@@ -54,7 +54,7 @@ fn etcds_rules_detect_that_a_server_accepts_expired_jwts() {
             .contains(&"token/invalid-accepted/kv/jwt/expired")
     };
     // The first seed currently exposes the bug.
-    let report = check((40..=50).chain(1..40).find(is_detected).unwrap(), None);
+    let report = check((86..=150).find(is_detected).unwrap(), None);
     assert_eq!(report.verdict.kind, VerdictKind::Ok, "{report:#?}");
 }
 
@@ -98,15 +98,15 @@ fn generated_plans_expose_each_planted_bug_with_the_expected_violations() {
         ("token-activation-lag", 43, &["token/valid-rejected"]),
     ];
     for (bug, first_seed, expected) in rows {
-        // `first_seed` currently exposes the bug. The later seeds keep the test valid when the server's timing changes.
-        let mut reports = (first_seed..first_seed + 200).map(|seed| {
+        // The plan of `first_seed` can expose the bug. Further runs and plans keep the test valid when the server's timing changes.
+        let mut reports = (0..200).map(|turn| {
             run_and_check(
-                generate_live_plan(seed, SharedOrDisposableCluster::Disposable),
-                seed,
+                generate_live_plan(first_seed + turn / 4, SharedOrDisposableCluster::Disposable),
+                first_seed + turn,
                 Some(bug),
             )
         });
-        let report = reports.find(|report| !report.findings.is_empty());
+        let report = reports.find(|report| report.findings.len() >= expected.len());
         assert_eq!(
             report.as_ref().map(signatures).as_deref(),
             Some(expected),

@@ -55,6 +55,7 @@ fn trials() -> Result<Vec<Trial>, Box<dyn Error>> {
             &found.plan.seeds,
             &CleanRuns::of(&found),
         ));
+        trials.extend(bug_detection_tests(&found));
     }
     Ok(trials)
 }

@@ -1,6 +1,6 @@
 //! Generates raft ticks from the member's own clock, which may run fast or slow.
 
-use crate::platform::{Clock, SingleTimerSleep, random_bytes};
+use crate::platform::{Clock, SingleTimerSleep, timing_bytes};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -16,8 +16,8 @@ impl RaftTicker {
     pub(super) fn new(clock: Clock, period: Duration) -> RaftTicker {
         // Start at a random offset within the period. Otherwise members that boot together would tick together, and two
         // with the same randomised election timeout would campaign at the same instant.
-        let first =
-            period.mul_f64(f64::from(u32::from_be_bytes(random_bytes())) / f64::from(u32::MAX));
+        let offset = u32::from_be_bytes(timing_bytes(format_args!("first tick")));
+        let first = period.mul_f64(f64::from(offset) / f64::from(u32::MAX));
         let next = clock.mono() + first;
         RaftTicker {
             clock,

@@ -13,12 +13,17 @@ mod dedicated_thread;
 mod disk;
 mod hangup;
 mod key_file;
+#[cfg(simulated)]
+#[doc(hidden)]
+pub mod links;
 mod memory;
 mod net;
 mod p521_key;
 #[cfg(not(simulated))]
 mod process;
 mod random;
+#[cfg(simulated)]
+mod random_streams;
 mod read_ahead;
 #[cfg(simulated)]
 mod seeded_rng;
@@ -52,7 +57,7 @@ pub use self::{
         limit_bandwidth, scale_limits, set_connect_time, set_read_cost, set_row_costs,
         speed_up_passwords,
     },
-    disk::SimDataFile,
+    disk::{DiskActivity, SimDataFile},
     net::TlsPemData,
     seeded_rng::rekey_generators,
 };
@@ -83,7 +88,7 @@ pub use net::{
 #[doc(hidden)]
 pub use process::ProcessUsage;
 #[doc(hidden)]
-pub use random::{random_bytes, random_u64};
+pub use random::{random_bytes, random_u64, timing_bytes};
 #[doc(hidden)]
 pub use read_ahead::read_ahead;
 #[doc(hidden)]
@@ -102,6 +107,8 @@ pub(crate) use memory::{drop_in_background, release_memory};
 pub(crate) use net::{ClientAddress, ConnectionId, ConnectionLimit, ExtraCall};
 pub(crate) use net::{bind_unix, within_deadline};
 pub(crate) use p521_key::parse_p521_key;
+#[cfg(simulated)]
+pub(crate) use random_streams::{election_timeout, simulate_wake_up};
 pub(crate) use shared_limit::{OwnerSemaphores, Share, SharedLimit};
 #[cfg(all(test, simulated))]
 pub(crate) use tests::simulate;

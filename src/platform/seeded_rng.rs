@@ -1,12 +1,14 @@
 //! A small RNG for the simulated hardware. It has its own seed, so using it does not affect any other random sequence.
 
 use std::cell::Cell;
+use std::ops::Range;
+use std::time::Duration;
 
 thread_local! {
     static BRANCH_KEY: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Mixes `key` into all further random numbers that the simulated disks on the current thread generate. The simulator
+/// Mixes `key` into all further random numbers that the simulated hardware on the current thread generates. The simulator
 /// calls this in the middle of a run, to make the rest of the run differ from other runs with the same seed.
 pub fn rekey_generators(key: u64) {
     BRANCH_KEY.set(key);
@@ -33,6 +35,18 @@ impl SeededRng {
     /// simulation.
     pub(super) fn below(&mut self, limit: u64) -> u64 {
         self.next() % limit
+    }
+
+    /// Returns a duration in `range`, or its start if it is empty.
+    pub(super) fn duration(&mut self, range: &Range<Duration>) -> Duration {
+        match u64::try_from(range.end.saturating_sub(range.start).as_nanos()) {
+            Ok(0) | Err(_) => range.start,
+            Ok(width) => range.start + Duration::from_nanos(self.below(width)),
+        }
+    }
+
+    pub(super) fn chance(&mut self, probability: f64) -> bool {
+        (self.next() as f64) < probability * u64::MAX as f64
     }
 
     pub(super) fn coin_flip(&mut self) -> bool {

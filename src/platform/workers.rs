@@ -226,7 +226,7 @@ mod imp {
 mod imp {
     use super::{ThreadPriority, WorkerPoolError};
     use crate::platform::cost::password_speedup;
-    use crate::platform::random_bytes;
+    use crate::platform::timing_bytes;
     use std::time::Duration;
 
     /// Runs jobs inline, because a simulation has only one thread.
@@ -244,7 +244,7 @@ mod imp {
 
     /// Occupies a worker for 80 to 120 ms of virtual time, the time that bcrypt takes at its default cost.
     pub(super) async fn simulate_job_time() {
-        let random = u64::from(u16::from_le_bytes(random_bytes::<2>()));
+        let random = u64::from(u16::from_le_bytes(timing_bytes(format_args!("hashing"))));
         let jitter = Duration::from_micros(random * 40_000 / 65_536);
         tokio::time::sleep((Duration::from_millis(80) + jitter) / password_speedup()).await;
     }

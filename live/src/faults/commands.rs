@@ -183,7 +183,9 @@ impl FaultCommands {
 fn fault_actions(kind: &FaultKind) -> Option<(&'static str, Option<&'static str>, Chosen)> {
     let one_of = |list: &Vec<u64>| Chosen::Rotate(list.clone());
     Some(match kind {
-        FaultKind::Kill { member } => ("kill", Some("restart"), member.clone()),
+        FaultKind::Kill { member } | FaultKind::Crash { member } => {
+            ("kill", Some("restart"), member.clone())
+        }
         FaultKind::Restart {
             member,
             version: None,

@@ -90,6 +90,7 @@ pub(super) fn supports(kind: &FaultKind) -> bool {
     matches!(
         kind,
         FaultKind::Kill { .. }
+            | FaultKind::Crash { .. }
             | FaultKind::Restart { version: None, .. }
             | FaultKind::Pause { .. }
             | FaultKind::Resume { .. }
@@ -121,7 +122,9 @@ impl LocalClusterFaultContext<'_> {
     pub(super) async fn inject(mut self, kind: &FaultKind) -> Result<(), LiveError> {
         let cluster = self.cluster;
         match kind {
-            FaultKind::Kill { member } | FaultKind::Restart { member, .. } => {
+            FaultKind::Kill { member }
+            | FaultKind::Crash { member }
+            | FaultKind::Restart { member, .. } => {
                 let member = self.choose(member);
                 self.record(FaultEvent::Kill { member });
                 cluster.kill(member).await;

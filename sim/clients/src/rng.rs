@@ -1,8 +1,8 @@
 //! Seeded random number generators, one for each purpose. Because each purpose has its own sequence, a change in one
 //! place (one more fault, one step fewer) does not shift the random numbers used elsewhere.
 //!
-//! Task scheduling and network latency use the simulated runtime's own generator, which is seeded with the run's seed.
-//! All other random choices of a run come from the generators in this module.
+//! Task scheduling and secrets use the simulated runtime's own generator, which is seeded with the run's seed. Links and
+//! the members' timers have streams in `gatehouse::platform`. All other choices come from the generators in this module.
 
 use std::cell::Cell;
 
@@ -28,7 +28,7 @@ pub enum RngPurpose {
     /// Random numbers that decide the lengths of the delays that the simulator injects at named points in the server's
     /// code.
     Windows,
-    /// Random numbers that decide how long a slow network link delays messages.
+    /// Unused: each connection has its own stream.
     Links,
     /// Random numbers that decide which messages between members are lost, duplicated or delayed.
     Messages,
@@ -81,6 +81,14 @@ impl Rng {
     /// Creates the generator for `purpose` from `seed`.
     pub fn new(seed: u64, purpose: RngPurpose) -> Rng {
         Rng(mix(seed) ^ mix(purpose.salt()))
+    }
+
+    /// Returns an independent generator for the part of this one's purpose that `name` identifies.
+    #[must_use]
+    pub fn named(self, name: &str) -> Rng {
+        Rng(name
+            .bytes()
+            .fold(self.0, |state, byte| mix(state ^ u64::from(byte))))
     }
 
     /// Returns the next 64 random bits.

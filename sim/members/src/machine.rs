@@ -13,7 +13,7 @@ pub enum MachineRunState {
     Up,
     /// The machine is paused. Its clock keeps running.
     Paused,
-    /// The machine is powered off.
+    /// The machine is powered off, or its program was killed.
     Down,
 }
 
@@ -81,10 +81,15 @@ impl Machine {
 
     /// Cuts the machine's power. Writes that were not synced to disk are lost, or survive only in part.
     pub fn cut_power(&self) {
-        // Cut the disk's power first, so that destructors that run when the node is killed cannot write.
+        self.kill_process();
+        self.disk.crash();
+    }
+
+    /// Kills the machine's program, as `SIGKILL` does. Its unsynced writes survive until the next power cut.
+    pub fn kill_process(&self) {
+        // Close the files first, so that destructors that run when the node is killed cannot write.
         self.disk.cut_power();
         self.handle.kill(self.node);
-        self.disk.crash();
         self.set(MachineRunState::Down);
     }
 
@@ -95,7 +100,7 @@ impl Machine {
         self.set(MachineRunState::Down);
     }
 
-    /// Boots the machine from the data on its disk. The machine must be powered off.
+    /// Boots the machine from the data on its disk. The machine must be down.
     pub fn start(&self) {
         self.handle.restart(self.node);
         self.set(MachineRunState::Up);

@@ -4,7 +4,7 @@
 //! place in the server's code). Only the part of the run that the plan's `[race]` section selects has delay points.
 
 use super::recorder::{DelaySubject, HistoryRecorder};
-use gatehouse::message_hooks::{MessageDeliveryDecision, MessageDeliveryFn, decide};
+use gatehouse::message_hooks::{MessageDeliveryDecision, decide};
 use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::Plan;
 use std::cell::RefCell;
@@ -26,7 +26,6 @@ thread_local! {
 /// Starts numbering the delay points of the simulation on the current thread.
 pub(super) fn start(context: DelayInjectionContext) {
     POINTS.set(Some(context));
-    set_message_faults(None);
 }
 
 /// Stops numbering and delaying the delay points (opportunities for a delay, such as raft messages) of the simulation
@@ -81,17 +80,12 @@ fn pass_in(
     delay
 }
 
-/// Sets the function that injects faults into raft messages. `faults` is called for each message, and decides whether
-/// to drop, duplicate or delay it. `None` turns these faults off.
-///
-/// Each message that gets no fault is numbered, for the `explore` command. If the test plan lists that number in
-/// `variation.delays`, the message is delayed.
-pub(super) fn set_message_faults(mut faults: Option<MessageDeliveryFn>) {
+/// Makes each raft message a delay point, unless `fault` decides its fate.
+pub(super) fn intercept_messages(
+    fault: impl Fn(u64, u64) -> Option<MessageDeliveryDecision> + 'static,
+) {
     decide(Some(Box::new(move |from, to| {
-        let fate = faults
-            .as_mut()
-            .map_or(MessageDeliveryDecision::Sent, |fate| fate(from, to));
-        if fate != MessageDeliveryDecision::Sent {
+        if let Some(fate) = fault(from, to) {
             return fate;
         }
         let subject = |recorder: &HistoryRecorder| {

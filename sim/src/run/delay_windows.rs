@@ -7,7 +7,8 @@ use gatehouse::window::{ServerDelayPoint, set_delay_fn};
 use gatehouse_clients::plan::Plan;
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::marks::CoverageCounts;
-use std::collections::VecDeque;
+use gatehouse_judge::record::FaultEvent;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -15,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 /// Threshold above which an injected delay is recorded as a fault in the history, in milliseconds.
 ///
 /// Shorter delays need no record. The checker allows a fault-free cluster two extra seconds in its time limits (see
-/// `sim/judge/src/checker/disturbances.rs`), which is enough to absorb them.
+/// `sim/judge/src/checker/disturbances/`), which is enough to absorb them.
 const UNRECORDED_DELAY_MS_MAX: u64 = 1_000;
 
 /// Period within which the stalls of members add up. It equals the checker's margin.
@@ -66,16 +67,16 @@ impl InjectedDelayTracker {
     ) -> InjectedDelayTracker {
         let tracker = InjectedDelayTracker(Arc::default());
         let counter = tracker.clone();
-        let mut rng = Rng::new(seed, RngPurpose::Windows);
+        let mut rngs = BTreeMap::new();
         let held: Vec<_> = plan.windows.clone();
         // Delays can overload a member for as long as clients retry, so the cluster needs time to recover from them.
         let (duration, mut end) = (Duration::from_millis(plan.limit_ms / 2), None);
         let mut stalls = RecentStalls::default();
-        set_delay_fn(Some(Box::new(move |window, member| {
+        set_delay_fn(Some(Box::new(move |window, raft_id| {
             counter.count(window);
-            let subject =
-                |recorder: &HistoryRecorder| DelaySubject::Window(recorder.machine(member), window);
-            let scheduled = delay_points::pass(subject);
+            let member = recorder.machine(raft_id);
+            let subject = DelaySubject::Window(member, window);
+            let scheduled = delay_points::pass(|_| subject);
             let applies = |held: &&gatehouse_clients::plan::DelayWindow| {
                 held.name == window.name() && held.member.is_none_or(|only| only == member)
             };
@@ -85,6 +86,9 @@ impl InjectedDelayTracker {
             if Instant::now() > *end.get_or_insert_with(|| Instant::now() + duration) {
                 return scheduled;
             }
+            let name = window.name();
+            let new = || Rng::new(seed, RngPurpose::Windows).named(&format!("{name} {member}"));
+            let rng = rngs.entry((name, member)).or_insert_with(new);
             // Always generate both random values, so that the decision for this visit to the window does not change the
             // random values of later visits.
             let (hold, ms) = (
@@ -93,7 +97,7 @@ impl InjectedDelayTracker {
             );
             let delay = Duration::from_millis(if hold { ms } else { 0 });
             if !delay.is_zero() {
-                recorder.note_delay(subject(&recorder), delay, false);
+                recorder.note_delay(subject, delay, false);
             }
             // The other windows delay only a single request, which the liveness check need not wait for.
             let is_stall = matches!(
@@ -106,7 +110,11 @@ impl InjectedDelayTracker {
                 _ => delay,
             };
             if length > Duration::from_millis(UNRECORDED_DELAY_MS_MAX) {
-                recorder.fault(format!("hold n{member} in {} for {ms} ms", window.name()));
+                recorder.fault(FaultEvent::Hold {
+                    member,
+                    window: name,
+                    ms,
+                });
                 if is_stall {
                     let mut stats = counter.stats();
                     stats.stalled_until = stats.stalled_until.max(Some(Instant::now() + delay));

@@ -35,6 +35,7 @@ pub use options::RunOptions;
 pub use recorder::{InjectedDelay, MemberState, RunDiagnostics};
 
 use gatehouse::planted::Bug;
+use gatehouse::platform::links;
 use gatehouse_clients::plan::Plan;
 use simulation::Simulation;
 use std::sync::Arc;
@@ -94,6 +95,8 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
 }
 
 async fn phases<W: Workload>(environment: WorkloadEnvironment) {
+    let network = &environment.plan.network;
+    links::install(cluster::latency_range(network.latency_ms), network.loss);
     environment.recorder.branch_at_start();
     let mut workload = W::boot(environment).await;
     workload.work().await;

@@ -1,6 +1,6 @@
 //! Provides the threads and the simulated runtimes on which a run and its sequences execute.
 
-use super::cluster::{EtcdMembers, latency_range};
+use super::cluster::EtcdMembers;
 use super::delay_windows::InjectedDelayTracker;
 use super::log_lines::{DEADLOCK_PANIC, TIME_LIMIT_PANIC};
 use super::options::RunOptions;
@@ -71,9 +71,7 @@ impl<'r> Simulation<'r> {
             // The send cannot fail, because the receiver outlives the thread.
             let _ = tracker_sender.send(delays.clone());
             recorder.observe_messages();
-            let mut config = madsim::Config::default();
-            config.net.send_latency = latency_range(plan.network.latency_ms);
-            config.net.packet_loss_rate = plan.network.loss;
+            let config = madsim::Config::default();
             // The runtime is created with the subscriber installed, because it opens the parent spans of later spans.
             let _guard = tracing::dispatcher::set_default(&output);
             let mut runtime = madsim::runtime::Runtime::with_seed_and_config(seed, config);

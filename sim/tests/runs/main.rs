@@ -297,7 +297,7 @@ fn lost_raft_message_is_recorded_with_the_reason_for_its_loss() {
             "receiver unavailable",
         ),
         (
-            "kind = \"messages\"\nfates = { lost = 0.3, twice = 0.2, late = 0.2, ms = [0, 100] }\nfor_ms = 500",
+            "kind = \"messages\"\nfates = { lost = 0.3, twice = 0.2, late = 0.2, ms = [0, 100] }\nfor_ms = 3000",
             "message loss",
         ),
     ];

@@ -168,6 +168,8 @@ impl EventLoop {
                     && (deferred.defragmentation.is_idle() || deferred.defragmentation.has_task()),
             "the event loop must not sleep while it has work"
         );
+        #[cfg(simulated)]
+        let sleeps = !busy && self.queue.is_empty();
         tokio::select! {
             biased;
             // A dropped sender counts as a stop, because no stop signal could ever arrive.
@@ -190,6 +192,11 @@ impl EventLoop {
                 || self.queue.is_empty(),
             "ticks must not starve the queue"
         );
+        #[cfg(simulated)]
+        if sleeps && crate::platform::simulate_wake_up().await {
+            let room = tuning::events_per_wake().saturating_sub(events.len());
+            events.extend(std::iter::from_fn(|| self.queue.try_recv().ok()).take(room));
+        }
     }
 
     fn handle_event(&mut self, event: EventLoopInput) -> Result<(), MemberError> {

@@ -25,6 +25,16 @@ impl EventLoop {
             self.raft.raft.bcast_append();
         }
         let before = self.timers();
+        #[cfg(simulated)]
+        {
+            // raft-rs draws the timeouts of all members on a thread from one generator.
+            let raft = &mut self.raft.raft;
+            if let Some(ticks) =
+                crate::platform::election_timeout(raft.term, raft.election_timeout())
+            {
+                raft.set_randomized_election_timeout(ticks);
+            }
+        }
         self.raft.tick();
         self.peers.tick();
         self.stop_if_removed()?;

@@ -273,6 +273,7 @@ impl PeerTransport {
     ) -> PeerOutbox {
         let peer_name = format!("{id:x} ({})", addresses.join(", "));
         let channel = self.timeouts.channel(addresses.to_vec(), self.tls.clone());
+        let channel = channel.named(lane as u8);
         let (mailbox, outgoing) = mpsc::channel(SEND_QUEUE_MESSAGES_MAX);
         let version = Arc::new(AtomicU32::new(NO_VERSION));
         let probe = Arc::new(Notify::new());

@@ -10,7 +10,7 @@ use crate::node::event::EventLoopInput;
 use crate::node::versions::handshake::{self, CLUSTER_ID_KEY, MEMBER_ID_KEY};
 use crate::pb::gatehousepb::RaftFrame;
 use crate::pb::gatehousepb::peer_client::PeerClient;
-use crate::platform::{Channel, WatchChannelReceiver, random_u64};
+use crate::platform::{Channel, WatchChannelReceiver, timing_bytes};
 use crate::state::Version;
 use crate::tuning;
 use bytes::Bytes;
@@ -101,7 +101,9 @@ impl PeerStreamSender {
             if is_main && self.events.send(unreachable).await.is_err() {
                 return;
             }
-            let jitter = random_u64() % u64::try_from(REOPEN_PAUSE.as_millis()).unwrap_or(u64::MAX);
+            let random = timing_bytes(format_args!("reopen {:?} {is_main}", self.channel));
+            let jitter = u64::from_le_bytes(random)
+                % u64::try_from(REOPEN_PAUSE.as_millis()).unwrap_or(u64::MAX);
             tokio::time::sleep(REOPEN_PAUSE + Duration::from_millis(jitter)).await;
             // The queued messages are stale by now. Raft resends those that still matter.
             loop {

@@ -41,15 +41,15 @@ mod real {
 #[cfg(simulated)]
 mod simulated {
     use super::link::{BandwidthLimitedStream, SimNetworkLink};
+    use crate::platform::links::LinkStream;
     use std::cell::{Cell, RefCell};
     use std::collections::BTreeMap;
     use std::net::IpAddr;
     use std::time::Duration;
-    use tokio::net::TcpStream;
     use tokio::time::Instant;
 
     /// A simulated TCP stream. Its incoming data is subject to the bandwidth limit between the two hosts.
-    pub(crate) type Socket = BandwidthLimitedStream<TcpStream>;
+    pub(crate) type Socket = BandwidthLimitedStream<LinkStream>;
 
     thread_local! {
         static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), SimNetworkLink>> = RefCell::default();
@@ -72,7 +72,7 @@ mod simulated {
         });
     }
 
-    /// Sets the duration of every TCP handshake. By default, the simulated network completes a handshake immediately.
+    /// Adds `time` to every TCP handshake. Without a table of links, a handshake takes no round trip.
     pub fn set_connect_time(time: Duration) {
         CONNECT_TIME.set(time);
     }
@@ -138,11 +138,9 @@ mod simulated {
         limit.div_ceil(LIMIT_DIVISOR.get())
     }
 
-    pub(crate) fn socket(stream: TcpStream) -> Socket {
-        let ends = stream.peer_addr().ok().zip(stream.local_addr().ok());
-        let link = ends.and_then(|(from, to)| {
-            LINKS.with_borrow(|links| links.get(&(from.ip(), to.ip())).cloned())
-        });
+    pub(crate) fn socket(stream: LinkStream) -> Socket {
+        let (to, from) = stream.addresses();
+        let link = LINKS.with_borrow(|links| links.get(&(from.ip(), to.ip())).cloned());
         BandwidthLimitedStream::new(stream, link)
     }
 

@@ -1,5 +1,7 @@
 //! The disk that holds a member's store: real files or a simulated disk.
 
+#[cfg(simulated)]
+mod activity;
 mod append_file;
 mod backend;
 #[cfg(simulated)]
@@ -30,6 +32,8 @@ mod slot;
 #[cfg(simulated)]
 mod space;
 
+#[cfg(simulated)]
+pub use activity::DiskActivity;
 pub(crate) use append_file::AppendFile;
 pub use backend::DiskFile;
 pub(crate) use data_file::DataFile;

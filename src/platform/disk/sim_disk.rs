@@ -12,6 +12,7 @@
 //!
 //! The file is long because writes, syncs, renames and crashes all change one state under one lock.
 
+use super::activity::DiskActivity;
 use super::batch::SimWriteBatch;
 use super::content::SimFileContent;
 use super::data_file::DataFile;
@@ -109,6 +110,7 @@ pub(super) struct SimDiskState {
     latency_rng: SeededRng,
     crash_rng: SeededRng,
     counters: DiskCounters,
+    pub(super) activity: DiskActivity,
     pub(super) register: SimDatabaseCommitCounterFile,
     /// Maximum number of blocks that all files together may use.
     blocks_max: Option<usize>,
@@ -148,6 +150,7 @@ impl SimDisk {
             latency_rng: SeededRng::new(seeds.next()),
             crash_rng: SeededRng::new(seeds.next()),
             counters: DiskCounters::default(),
+            activity: DiskActivity::default(),
             register: SimDatabaseCommitCounterFile::new(seeds.next()),
             blocks_max: None,
             sync_issued_after_last_write: true,
@@ -257,18 +260,23 @@ impl SimDisk {
             if state.pending_changes.is_empty() {
                 return Ok(());
             }
+            state.activity.barriers += 1;
             let sealed_until = state.first_pending_sequence + state.pending_changes.len() as u64;
             // The register is on the same device, so this flush also makes its earlier write durable.
             let register = state.register.is_pending();
             (state.epoch, sealed_until, state.random_latency(), register)
         };
         tokio::time::sleep(latency).await;
+        if self.state().stalled {
+            self.state().activity.stalls_begun += 1;
+        }
         self.wait_until(|state| !state.stalled || state.epoch != epoch)
             .await;
         let mut state = self.state();
         if state.epoch != epoch {
             return Err(power_cut());
         }
+        state.activity.stalls_ended = state.activity.stalls_begun;
         state.make_durable(sealed_until);
         if register {
             state.register.finish_sync();
@@ -427,6 +435,7 @@ impl SimDisk {
             .ok_or_else(offset_too_large)?;
         let free = state.free_blocks();
         let allocation = state.files[file].space.allocate(offset..end, free);
+        state.activity.writes_without_space += u64::from(allocation.is_err());
         state.record_failure(allocation)?;
         state.files[file].write(offset, data);
         state.sync_issued_after_last_write = false;
@@ -466,6 +475,7 @@ impl SimDisk {
     /// `epoch` is the disk's count of power cuts from when the file was opened. Fails if that count has changed.
     fn begin_operation(&self, epoch: u64) -> io::Result<MutexGuard<'_, SimDiskState>> {
         let mut state = self.lock_for_epoch(epoch)?;
+        state.activity.operations += 1;
         match &mut state.cut_countdown {
             None => {}
             Some(0) => {
@@ -485,6 +495,7 @@ impl SimDisk {
 impl SimDiskState {
     fn cut(&mut self) {
         self.epoch += 1;
+        self.activity.stalls_ended = self.activity.stalls_begun;
         self.cut_countdown = None;
         self.changed.notify_waiters();
     }
@@ -552,7 +563,7 @@ impl SimDiskState {
             .map_or(usize::MAX, |max| max.saturating_sub(self.used_blocks()))
     }
 
-    fn used_blocks(&self) -> usize {
+    pub(super) fn used_blocks(&self) -> usize {
         self.files.iter().map(|file| file.space.count()).sum()
     }
 
@@ -577,6 +588,7 @@ impl SimDiskState {
     /// Returns an error if an injected fault makes this operation fail.
     fn check_fault(&mut self, operation: DiskOperation) -> io::Result<()> {
         let fails = self.injected_errors.should_fail(operation);
+        self.activity.errors[operation as usize] += u64::from(fails);
         self.record_failure(if fails { Err(io_error()) } else { Ok(()) })
     }
 
@@ -634,11 +646,7 @@ impl SimDiskState {
     }
 
     fn random_latency(&mut self) -> Duration {
-        let width = self.latency.end.saturating_sub(self.latency.start);
-        match u64::try_from(width.as_nanos()) {
-            Ok(0) | Err(_) => self.latency.start,
-            Ok(width) => self.latency.start + Duration::from_nanos(self.latency_rng.below(width)),
-        }
+        self.latency_rng.duration(&self.latency)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Faults of the simulated disk other than power cuts. All of them except corruption (bit rot) can be undone.
 
+use super::activity::DiskActivity;
 use super::injected_errors::DiskOperation;
 use super::sim_disk::SimDisk;
 use super::space::BLOCK;
@@ -56,6 +57,15 @@ impl SimDisk {
     /// Returns whether an injected fault has caused a disk operation to fail since the disk was last opened.
     pub fn has_failed(&self) -> bool {
         self.state().failed
+    }
+
+    #[doc(hidden)]
+    pub fn activity(&self) -> DiskActivity {
+        let state = self.state();
+        DiskActivity {
+            used_bytes: state.used_blocks() * BLOCK,
+            ..state.activity
+        }
     }
 
     /// Ends all injected disk faults that can be undone: failing writes and syncs, the limit on free space, a stall and

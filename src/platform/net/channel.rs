@@ -12,7 +12,7 @@ use crate::platform::address::authority;
 use futures_util::future::select_ok;
 use hyper::client::conn::http2::SendRequest;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll};
 use tokio::time::Instant;
 use tonic::Status;
@@ -34,6 +34,7 @@ pub struct Channel(Arc<ChannelInner>);
 struct ChannelInner {
     /// Alternative addresses of the server. Never empty.
     addresses: Vec<String>,
+    name: OnceLock<String>,
     options: ChannelOptions,
     /// Whether keepalive treats any received data as proof that the connection is alive. If true, a late
     /// acknowledgement of a ping does not close the connection as long as data keeps arriving.
@@ -112,12 +113,22 @@ impl Channel {
         );
         Channel(Arc::new(ChannelInner {
             addresses,
+            name: OnceLock::new(),
             options,
             counts_progress,
             tls,
             dialing: tokio::sync::Mutex::default(),
             state: Mutex::default(),
         }))
+    }
+
+    /// Names the channel, unless it has a name. In the simulator, channels with different names draw their latencies from
+    /// different random streams.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn named(self, name: impl std::fmt::Display) -> Channel {
+        self.0.name.get_or_init(|| name.to_string());
+        self
     }
 
     /// Aborts the connection. Calls in flight fail with an unknown outcome, and the next call reconnects.
@@ -219,8 +230,9 @@ impl ChannelInner {
     async fn dial_any(&self) -> Result<ClientConnection, Status> {
         let dials = self.addresses.iter();
         let tls = self.tls.as_ref();
-        let dials =
-            dials.map(|address| Box::pin(dial(address, self.options, self.counts_progress, tls)));
+        let name = self.name.get().map_or("", String::as_str);
+        let dials = dials
+            .map(|address| Box::pin(dial(address, name, self.options, self.counts_progress, tls)));
         Ok(select_ok(dials).await?.0)
     }
 

@@ -51,13 +51,14 @@ pub(super) struct ClientConnection {
 /// Returns `Unavailable`. No request has been sent in that case.
 pub(super) async fn dial(
     address: &str,
+    name: &str,
     options: ChannelOptions,
     counts_progress: bool,
     tls: Option<&ClientTls>,
 ) -> Result<ClientConnection, Status> {
     let connect = async {
         charge_connect().await;
-        let stream = sockets::connect(address)
+        let stream = sockets::connect(address, name)
             .await
             .map_err(|error| Status::unavailable(format!("connect to {address}: {error}")))?;
         let (io, pings) = IdleTimeoutStream::new(stream, options.keepalive, counts_progress);

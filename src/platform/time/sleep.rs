@@ -47,3 +47,11 @@ impl Future for SingleTimerSleep {
         self.inner.as_mut().poll(cx)
     }
 }
+
+/// Like `sleep_until`, which in madsim sleeps for at least a millisecond.
+#[cfg(simulated)]
+pub(in crate::platform) fn exact_timer(deadline: Instant) -> tokio::time::Sleep {
+    let mut timer = tokio::time::sleep_until(deadline);
+    Pin::new(&mut timer).reset(deadline);
+    timer
+}

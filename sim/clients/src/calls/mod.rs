@@ -238,6 +238,7 @@ impl RecordingClient {
         let connect = || {
             self.environment
                 .connect(member, self.certificate.as_deref())
+                .named(&self.name)
         };
         self.channels.entry(member).or_insert_with(connect).clone()
     }

@@ -66,7 +66,7 @@ struct ClientRunner {
 }
 
 /// Runs all steps of one client. `planned` is the client's index in `plan.clients`. `name` is the client's name in the
-/// history. `number` selects the client's random number generator; clients are numbered from 1.
+/// history. `number` selects the client's random number generator; the set-up uses 0.
 pub async fn run(
     environment: Arc<dyn ClientEnvironment>,
     planned: usize,

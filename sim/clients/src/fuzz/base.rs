@@ -50,6 +50,7 @@ pub(super) enum GeneratedPlanPart {
     Tuning = 74,
     CertificateNames = 75,
     Stalls = 76,
+    Crashes = 77,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {

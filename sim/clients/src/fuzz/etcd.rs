@@ -75,6 +75,8 @@ pub fn etcd_plan_with_range_stream(profile: FuzzProfile, seed: u64) -> Plan {
             jwt::add_issuer(&mut plan, rng);
         }
     }
+    let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Crashes);
+    schedule::mix_in_crashes(&mut plan.faults, rng);
     let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Stalls);
     if !is_about_storage && rng.chance(STALL_SHARE) {
         at_steps::add_stall(&mut plan, None, rng);

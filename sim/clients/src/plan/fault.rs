@@ -41,9 +41,16 @@ const TIME_FIELDS: [&str; 4] = ["at_ms", "wait_for", "wait_for_start", "for_ms"]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum FaultKind {
-    /// Cuts a member's power. Data that was not synced may be lost or torn. The member restarts after `for_ms`.
+    /// Cuts a member's power. Data that was not synced may be lost or torn, and the machine is silent until it boots,
+    /// which it does after `for_ms`.
     Kill {
         /// The member that loses power.
+        member: MemberSelector,
+    },
+    /// Kills a member's process. Its machine closes the connections, refuses new ones, and keeps the data that was not
+    /// synced. The member restarts after `for_ms`.
+    Crash {
+        /// The member whose process dies.
         member: MemberSelector,
     },
     /// Restarts a member, whether or not it was killed before.
@@ -107,20 +114,19 @@ pub enum FaultKind {
         /// The new one-way latency, in milliseconds.
         ms: RandomRange,
     },
-    /// Slows down the network links between two groups of members. The links hold messages back and deliver them in
-    /// bursts.
+    /// Slows down the network links between two groups of members.
     SlowLink {
         /// The members of the first group.
         a: Vec<u64>,
         /// The members of the second group.
         b: Vec<u64>,
-        /// Time for which messages are held back, in milliseconds.
+        /// Time for which each message is held back, in milliseconds.
         ms: RandomRange,
         /// The directions in which messages are held back.
         #[serde(default, skip_serializing_if = "LinkDirection::is_both")]
         direction: LinkDirection,
     },
-    /// Loses a fraction of all network messages. On a connection, a lost message arrives late.
+    /// Loses a fraction of all network messages. Each loss delays its connection by a round trip.
     Loss {
         /// Fraction of the messages to drop, from 0 to 0.9.
         rate: f64,

@@ -135,7 +135,8 @@ impl<'r, W: Write> RunReporter<'r, W> {
         let omitted = &run.history.header.omitted;
         // Each seed has its own generated plan, so the numbers of their faults mean nothing together.
         let parts = match self.expects_full_coverage && run.scenario.starts_with("fuzz-") {
-            true => &["a step or a fault that never happened".to_owned()][..omitted.len().min(1)],
+            true => &["a step or a fault that never happened or had no effect".to_owned()]
+                [..omitted.len().min(1)],
             false => omitted,
         };
         for part in parts {

@@ -1,18 +1,14 @@
-//! Installs a plan's simulated costs (connection set-up time, bandwidth and CPU time) in the simulation on the current
-//! thread.
+//! Installs a plan's simulated costs (bandwidth and CPU time) in the simulation on the current thread.
 
 use super::MemberKind;
-use gatehouse::platform::{limit_bandwidth, set_connect_time, set_row_costs};
+use gatehouse::platform::{limit_bandwidth, set_row_costs};
 use gatehouse_clients::plan::Plan;
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::time::Duration;
 
-/// Makes the members as slow as the plan specifies. The plan can set the time to establish a connection,
-/// the network bandwidth, and the CPU time per database row. Must be called before the members boot.
+/// Makes the members as slow as the plan specifies. The plan can set the network bandwidth and the CPU time per
+/// database row. Must be called before the members boot.
 pub(crate) fn install(plan: &Plan, seed: u64) {
-    if let Some(ms) = plan.long_round_trip_ms() {
-        set_connect_time(Duration::from_millis(ms));
-    }
     if let Some(kbit) = plan.network.bandwidth_kbit {
         limit_peer_bandwidth(plan, kbit * 1_000 / 8);
     }

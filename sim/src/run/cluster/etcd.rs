@@ -1,6 +1,6 @@
 //! Runs etcd processes as the members of a simulated cluster.
 
-use super::etcd_network::{CutLinks, ProcessNetwork};
+use super::etcd_network::ProcessNetwork;
 use super::etcd_stalls::StallInjector;
 use crate::etcd::process::{
     EtcdProcess, Exit, ExitKind, Input, LogProgress, Output, StallDecision, Step,
@@ -9,9 +9,9 @@ use crate::etcd::wal::WalFollower;
 use crate::etcd::{Etcd, RunDirectory};
 use crate::run::credentials::jwt_signing_key;
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, peer_url};
-use gatehouse::platform::{Clock, SimClock};
+use gatehouse::platform::{Clock, SimClock, timing_bytes};
 use gatehouse_clients::plan::{ClusterSpec, Plan};
-use gatehouse_judge::record::{AnnotationKind, HistoryEventKind};
+use gatehouse_judge::record::{AnnotationKind, FaultEvent, HistoryEventKind};
 use gatehouse_madsim::CLIENT_PORT;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -42,7 +42,6 @@ pub(crate) struct EtcdMembers {
     plan: Arc<Plan>,
     recorder: HistoryRecorder,
     state: Mutex<Processes>,
-    pub(super) cut_links: Arc<CutLinks>,
 }
 
 #[derive(Default)]
@@ -79,7 +78,6 @@ impl EtcdMembers {
             plan: Arc::clone(plan),
             recorder: recorder.clone(),
             state: Mutex::default(),
-            cut_links: Arc::default(),
         })
     }
 
@@ -130,7 +128,7 @@ impl EtcdMembers {
             if let Err(error) = self.start(member) {
                 break MemberFailure::Host(error);
             }
-            let (network, inputs) = ProcessNetwork::new(Arc::clone(&self.cut_links));
+            let (network, inputs) = ProcessNetwork::new();
             let exit = self.drive(member, &clock, &network, inputs).await;
             network.shut_down();
             let (is_orderly, has_joined) = (
@@ -146,16 +144,15 @@ impl EtcdMembers {
                 out_of_service.store(true, Ordering::Relaxed);
                 self.recorder
                     .start_outage(LinkOrMemberOutage::DownOrPaused(member));
-                return self
-                    .recorder
-                    .fault(format!("n{member} has left the cluster"));
+                return self.recorder.fault(FaultEvent::Left { member });
             }
             if is_orderly && !has_joined && self.is_initial(member) {
                 break MemberFailure::Settings(exit);
             }
             // Joining fails while the peers are unreachable or do not know this member yet.
             if !is_orderly || has_joined {
-                self.recorder.fault(format!("n{member} {}", exit.event));
+                let how = &exit.event;
+                self.recorder.fault(FaultEvent::EtcdExited { member, how });
                 break MemberFailure::Crash(member, exit);
             }
             sleep(JOIN_RETRY_DELAY).await;
@@ -225,7 +222,8 @@ impl EtcdMembers {
         state.logs.entry(member).or_insert((wal, 0));
         let place = (directory.0.as_path(), &*format!("n{member}"));
         let configure = |command: &mut Command| self.configure(member, command);
-        let process = EtcdProcess::start(&self.etcd, place, madsim::rand::random(), configure)?;
+        let seed = u64::from_le_bytes(timing_bytes(format_args!("process")));
+        let process = EtcdProcess::start(&self.etcd, place, seed, configure)?;
         state.by_member.insert(member, process);
         Ok(())
     }
@@ -333,8 +331,8 @@ impl EtcdMembers {
             self.recorder.etcd_step(member, step.hash);
             for output in step.outputs {
                 match output {
-                    Output::Listen(address) => network.listen(address),
-                    Output::Dial(number, address) => network.dial(number, &address),
+                    Output::Listen(address) => network.listen(&address),
+                    Output::Dial(number, address) => network.dial(number, address),
                     Output::Write(number, data) => network.write(number, data),
                     Output::Close(number) => network.close(number),
                     Output::Progress(progress) => self.record_progress(member, progress),

@@ -4,48 +4,18 @@
 use crate::etcd::process::Input;
 use crate::run::delay_points;
 use crate::run::recorder::DelaySubject;
+use gatehouse::platform::links::{LinkListener, LinkStream};
 use gatehouse_madsim::PEER_PORT;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
 /// Largest number of bytes in one read of a connection.
 const READ_BYTES: usize = 16 << 10;
-
-/// The links between members that are cut, each from one member to another. Writes wait for them here, because madsim
-/// would repeat a blocked write at doubling intervals. A plan could then not choose the order in which links recover.
-#[derive(Default)]
-pub(super) struct CutLinks {
-    links: Mutex<BTreeSet<(u64, u64)>>,
-    restored: Notify,
-}
-
-impl CutLinks {
-    fn links(&self) -> MutexGuard<'_, BTreeSet<(u64, u64)>> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn cut(&self, from: u64, to: u64) {
-        self.links().insert((from, to));
-    }
-
-    pub(super) fn restore(&self, from: u64, to: u64) {
-        self.links().remove(&(from, to));
-        self.restored.notify_waiters();
-    }
-
-    async fn wait_until_open(&self, from: u64, to: u64) {
-        while self.links().contains(&(from, to)) {
-            self.restored.notified().await;
-        }
-    }
-}
 
 #[derive(Default)]
 struct Connections {
@@ -60,19 +30,17 @@ struct Connections {
 pub(super) struct ProcessNetwork {
     inputs: UnboundedSender<Input>,
     connections: Arc<Mutex<Connections>>,
-    cut_links: Arc<CutLinks>,
 }
 
 impl ProcessNetwork {
     /// Returns a network without connections, and the receiver of its events.
-    pub(super) fn new(cut_links: Arc<CutLinks>) -> (ProcessNetwork, UnboundedReceiver<Input>) {
+    pub(super) fn new() -> (ProcessNetwork, UnboundedReceiver<Input>) {
         let (inputs, receiver) = unbounded_channel();
         let connections = Arc::default();
         (
             ProcessNetwork {
                 inputs,
                 connections,
-                cut_links,
             },
             receiver,
         )
@@ -94,15 +62,14 @@ impl ProcessNetwork {
         let _ = self.inputs.send(input);
     }
 
-    pub(super) fn listen(&self, address: String) {
+    pub(super) fn listen(&self, address: &str) {
+        let Ok(address) = address.parse() else { return };
         let network = self.clone();
         self.spawn(async move {
-            let Ok(listener) = TcpListener::bind(address).await else {
+            let Ok((listener, local)) = LinkListener::bind(address).await else {
                 return;
             };
-            while let (Ok((stream, remote)), Ok(local)) =
-                (listener.accept().await, listener.local_addr())
-            {
+            while let Ok((stream, remote)) = listener.accept().await {
                 // The process numbers the connections that it dials, with even numbers.
                 let number = 2 * network.connections().accepted + 1;
                 network.connections().accepted += 1;
@@ -113,16 +80,15 @@ impl ProcessNetwork {
         });
     }
 
-    pub(super) fn dial(&self, number: u64, address: &str) {
+    pub(super) fn dial(&self, number: u64, address: String) {
         let (network, writes) = (self.clone(), self.open(number));
         // madsim would resolve a host name on the real network.
-        let address = address.parse::<SocketAddr>();
+        let is_numeric = address.parse::<SocketAddr>().is_ok();
         self.spawn(async move {
-            if let Ok(address) = address
-                && let Ok(stream) = TcpStream::connect(address).await
-                && let Ok(local) = stream.local_addr()
+            if is_numeric
+                && let Ok(stream) = LinkStream::connect(&address, &number.to_string()).await
             {
-                network.deliver(Input::Opened(number, local));
+                network.deliver(Input::Opened(number, stream.addresses().0));
                 network.relay(number, stream, writes).await;
             } else {
                 network.deliver(Input::Closed(number));
@@ -156,8 +122,8 @@ impl ProcessNetwork {
 
     /// Copies bytes in both directions until either end closes the connection. Each write to a peer is a delay point,
     /// and holds back the later writes to its connection.
-    async fn relay(self, number: u64, stream: TcpStream, mut writes: UnboundedReceiver<Vec<u8>>) {
-        let ends = stream.local_addr().ok().zip(stream.peer_addr().ok());
+    async fn relay(self, number: u64, stream: LinkStream, mut writes: UnboundedReceiver<Vec<u8>>) {
+        let ends = Some(stream.addresses());
         let peers =
             ends.filter(|(local, remote)| [local.port(), remote.port()].contains(&PEER_PORT));
         let (mut reader, mut writer) = tokio::io::split(stream);
@@ -169,11 +135,9 @@ impl ProcessNetwork {
                     if !delay.is_zero() {
                         sleep(delay).await;
                     }
-                    self.cut_links.wait_until_open(from, to).await;
                 }
                 // If the other end has closed the connection, `receiving` reports that after the unread bytes.
                 let _ = writer.write_all(&data).await;
-                let _ = writer.flush().await;
             }
         };
         let receiving = async {

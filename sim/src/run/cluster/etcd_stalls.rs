@@ -8,7 +8,7 @@ use crate::run::recorder::HistoryRecorder;
 use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::{InjectedStall, Plan, Stall};
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::record::StallFault;
+use gatehouse_judge::record::{FaultEvent, StallFault};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,7 +102,7 @@ impl StallInjector {
         // `explore` lists the sites with stalls of no length.
         if ms > 0 || *crash {
             let fault = StallFault::new(member, &stall.site, ms, *crash);
-            self.recorder.fault(fault.to_string());
+            self.recorder.fault(FaultEvent::Stall(fault));
         }
         self.recorder.note_stall(stall);
         let length = Duration::from_millis(ms);

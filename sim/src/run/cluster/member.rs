@@ -10,18 +10,19 @@ use gatehouse::config::{
 };
 use gatehouse::node::MemberError;
 use gatehouse::observer::NoopObserver;
+use gatehouse::platform::links::{self, LinkFaultId};
 use gatehouse::platform::{Clock, Disk, SimClock, SimDisk};
 use gatehouse::server::{MemberDependencies, MemberTlsConfig, ServerError, run_with};
 use gatehouse::state::{TokenLimits, Version};
 use gatehouse_clients::plan::{Fault, FaultKind, Plan, RandomRange};
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::record::{self};
+use gatehouse_judge::record::{self, FaultEvent};
 use gatehouse_madsim::{Machine, settings};
 use madsim::runtime::Handle;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -49,9 +50,10 @@ pub(super) struct SimulatedMember {
     pub(super) machine: Machine,
     /// Clock drift that the plan sets for this member, in parts per million.
     pub(super) drift_ppm: i64,
-    /// Whether a scheduled power cut is pending. Such a power cut happens after a set number of disk operations. The
-    /// flag is cleared once the simulator has handled the power cut by killing the member.
-    pub(super) power_cut_armed: AtomicBool,
+    /// The fault that silences the machine while it has no power.
+    pub(super) power_outage: Mutex<Option<LinkFaultId>>,
+    /// The event of a boot that is due although the member is out of service.
+    pub(super) extra_boot: Mutex<Option<FaultEvent<'static>>>,
     /// Whether the member takes no part in the run. This is the case if its data is corrupt or lost (see `disks.rs`),
     /// or if it was removed from the cluster. It is also the case for a spare machine that has not been started.
     pub(super) out_of_service: Arc<AtomicBool>,
@@ -85,7 +87,7 @@ pub(super) fn boot_member(
 ) -> SimulatedMember {
     let disk = match kind {
         // Members of two clusters have the same number, but must not lose the same writes.
-        MemberKind::Unobserved(_) => SimDisk::new(madsim::rand::random()),
+        MemberKind::Unobserved(subnet) => new_disk(plan, seed, u64::from(*subnet) << 8 | member),
         _ => new_disk(plan, seed, member),
     };
     let clock = SimClock::new();
@@ -122,10 +124,12 @@ pub(super) fn boot_member(
             Machine::boot(handle, name_and_address, hardware, program)
         }
     };
+    links::add_host(kind.address(member), machine.node());
     SimulatedMember {
         machine,
         drift_ppm,
-        power_cut_armed: AtomicBool::new(false),
+        power_outage: Mutex::default(),
+        extra_boot: Mutex::default(),
         out_of_service,
         spare: AtomicBool::new(false),
         version,
@@ -207,11 +211,12 @@ fn record_exit(
     recorder.start_outage(LinkOrMemberOutage::DownOrPaused(member));
     if matches!(result, Err(ServerError::Member(MemberError::Removed))) {
         out_of_service.store(true, Ordering::Relaxed);
-        recorder.fault(format!("n{member} has left the cluster"));
+        recorder.fault(FaultEvent::Left { member });
         return;
     }
     if let Err(ServerError::Member(refused @ MemberError::CannotJoin { .. })) = &result {
-        recorder.fault(format!("n{member} did not start: {refused}"));
+        let cause = &refused.to_string();
+        recorder.fault(FaultEvent::DidNotStart { member, cause });
         return;
     }
     let (stop, cause) = match result {
@@ -226,9 +231,15 @@ fn record_exit(
         // fault.
     } else if disk.is_rotten() && stop != MemberStopReason::Other {
         out_of_service.store(true, Ordering::Relaxed);
-        recorder.fault(format!("n{member} is lost, its store has rotted: {cause}"));
+        recorder.fault(FaultEvent::StoreRotted {
+            member,
+            cause: &cause,
+        });
     } else if disk.has_failed() && stop == MemberStopReason::Disk {
-        recorder.fault(format!("n{member} stopped for its disk: {cause}"));
+        recorder.fault(FaultEvent::StoppedForDisk {
+            member,
+            cause: &cause,
+        });
     } else {
         recorder.unexpected_stop(member, stop, cause);
     }

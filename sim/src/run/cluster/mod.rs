@@ -1,32 +1,42 @@
 //! The simulated cluster of a run: one machine per member, with a disk and a clock that survive reboots, and one
 //! machine for all clients. The methods of [`SimulatedCluster`] inject faults and record them.
 
+mod active_faults;
 mod audit_logs;
 pub(super) mod costs;
+mod disk_effect;
 mod disks;
+mod effect;
 mod etcd;
 mod etcd_network;
 mod etcd_stalls;
 mod member;
+mod message_faults;
+mod network;
+mod processes;
 mod recovery;
 
+pub(crate) use disk_effect::DiskEffect;
+pub(crate) use effect::{Effect, EffectId};
 pub(crate) use etcd::{EtcdMembers, MemberFailure};
 pub(crate) use etcd_stalls::StallInjector;
 pub(crate) use member::{MemberKind, latency_range};
+pub(crate) use message_faults::MessageFaults;
+pub(crate) use network::{MemberLinks, NetworkEffect};
 
 use crate::run::credentials::key_files::SimulatedJwtKeys;
 
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage};
 use gatehouse::pb::etcdserverpb::{RangeRequest, kv_client::KvClient};
 use gatehouse::platform::{Channel, ChannelOptions, ClientTls, Keepalive, with_deadline};
-use gatehouse_clients::plan::{Plan, RandomRange};
-use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_clients::plan::Plan;
+use gatehouse_judge::record::{FaultEvent, HistoryEventKind};
 use gatehouse_madsim::{CLIENT_PORT, KEEPALIVE, Machine, MachineRunState};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
-use member::{SimulatedMember, boot_member, parse_version};
+use member::{SimulatedMember, boot_member};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 /// Timeout of a read that waits for the first election, and the pause before it is repeated.
@@ -36,14 +46,12 @@ const FIRST_READ_PAUSE: Duration = Duration::from_millis(50);
 /// The simulated machines of a run (one per member, one for all clients) and their network.
 pub(crate) struct SimulatedCluster {
     handle: Handle,
-    net: Arc<NetSim>,
     servers: Vec<SimulatedMember>,
     /// Created on first use, because the two clusters of a mirror share their clients.
     clients: OnceLock<NodeHandle>,
     keepalive: Duration,
     recorder: HistoryRecorder,
-    latency: RandomRange,
-    loss: f64,
+    effects: Mutex<effect::Effects>,
     /// Whether the offset and drift of each member's clock are recorded in the history. The checker needs them only for
     /// JWTs.
     records_clocks: bool,
@@ -52,7 +60,7 @@ pub(crate) struct SimulatedCluster {
 }
 
 impl SimulatedCluster {
-    /// Boots all initial members. Spare machines, which may be added to the cluster later, stay powered off. Must be
+    /// Boots all initial members. Spare machines, which may be added to the cluster later, run no process. Must be
     /// called inside the simulation.
     pub(crate) fn boot(
         plan: &Plan,
@@ -84,13 +92,11 @@ impl SimulatedCluster {
         }
         let cluster = SimulatedCluster {
             handle,
-            net: NetSim::current(),
             servers,
             clients: OnceLock::new(),
             keepalive: client_keepalive(plan),
             recorder: recorder.clone(),
-            latency: plan.network.latency_ms,
-            loss: plan.network.loss,
+            effects: Mutex::default(),
             records_clocks: plan.cluster.signed_tokens.is_some(),
             jwt_keys,
             kind,
@@ -195,59 +201,10 @@ impl SimulatedCluster {
         &self.server(member).machine
     }
 
-    /// Simulates a power cut on a member. Disk writes that were not synced are lost or only partly written. Does
-    /// nothing if the member is already down.
-    pub(crate) fn kill(&self, member: u64) {
-        let machine = self.machine(member);
-        if machine.condition() == MachineRunState::Down {
-            return;
-        }
-        self.recorder.fault(format!("kill n{member}"));
-        self.recorder
-            .start_outage(LinkOrMemberOutage::DownOrPaused(member));
-        machine.cut_power();
-    }
-
-    /// Boots a member from its disk. If the member is still running, its power is cut first.
-    ///
-    /// Does nothing if the member is out of service, which means that it was removed, has no usable data, or is a spare
-    /// machine that was never started.
-    pub(crate) fn restart(&self, member: u64) {
-        let machine = self.machine(member);
-        if self.is_out_of_service(member) {
-            return;
-        }
-        if self.etcd().is_some() {
-            // etcd's rules need both ends of an outage in the history.
-            self.kill(member);
-        } else if machine.condition() != MachineRunState::Down {
-            self.recorder
-                .start_outage(LinkOrMemberOutage::DownOrPaused(member));
-            machine.cut_power();
-        }
-        self.recorder.fault(format!("restart n{member}"));
-        self.recorder
-            .end_outage(LinkOrMemberOutage::DownOrPaused(member));
-        machine.start();
-    }
-
-    /// Simulates an upgrade of a member to the server version `version`. The member runs that version from its next
-    /// boot. Does nothing if the member already has a newer version installed.
-    pub(crate) fn upgrade(&self, member: u64, version: &str) {
-        let version = parse_version(version);
-        self.recorder
-            .fault(format!("install version {version} at n{member}"));
-        let installed = &self.server(member).version;
-        installed.fetch_max(version.number(), Ordering::Relaxed);
-    }
-
-    /// Starts a spare machine, which is not an initial member of the cluster, for the first time. Does nothing if the
-    /// machine is not a spare or was started before.
-    pub(crate) fn start_spare(&self, spare: u64) {
-        let server = self.server(spare);
-        if server.spare.swap(false, Ordering::Relaxed) {
-            server.out_of_service.store(false, Ordering::Relaxed);
-            self.restart(spare);
+    /// Records a fault. The mirror records its own, because it must say which cluster they hit.
+    fn record(&self, event: FaultEvent<'_>) {
+        if !matches!(self.kind, MemberKind::Unobserved(_)) {
+            self.recorder.fault(event);
         }
     }
 
@@ -273,135 +230,16 @@ impl SimulatedCluster {
         !self.is_out_of_service(member) && self.recorder.is_learner(member)
     }
 
-    /// Pauses a member's process if it is running.
-    pub(crate) fn pause(&self, member: u64) {
-        if self.machine(member).pause() {
-            self.recorder.fault(format!("pause n{member}"));
-            self.recorder
-                .start_outage(LinkOrMemberOutage::DownOrPaused(member));
-        }
-    }
-
-    pub(crate) fn resume(&self, member: u64) {
-        if self.machine(member).resume() {
-            self.recorder.fault(format!("resume n{member}"));
-            self.recorder
-                .end_outage(LinkOrMemberOutage::DownOrPaused(member));
-        }
-    }
-
-    /// Disconnects a member from all peers and clients.
-    pub(crate) fn isolate(&self, member: u64) {
-        self.recorder.fault(format!("isolate n{member}"));
-        self.recorder
-            .start_outage(LinkOrMemberOutage::Isolated(member));
-        self.net.clog_node(self.machine(member).node());
-    }
-
-    pub(crate) fn rejoin(&self, member: u64) {
-        self.recorder.fault(format!("rejoin n{member}"));
-        self.recorder
-            .end_outage(LinkOrMemberOutage::Isolated(member));
-        self.net.unclog_node(self.machine(member).node());
-    }
-
-    /// Blocks all traffic from member `from` to member `to`. This function writes no fault event to the history. A
-    /// partition blocks several links, so the calling code records one event for all of them.
-    pub(crate) fn cut_link(&self, from: u64, to: u64) {
-        if let Some(etcd) = self.etcd() {
-            etcd.cut_links.cut(from, to);
-        }
-        self.recorder
-            .start_outage(LinkOrMemberOutage::LinkCut(from, to));
-        self.net
-            .clog_link(self.machine(from).node(), self.machine(to).node());
-    }
-
-    /// Unblocks traffic from member `from` to member `to`.
-    pub(crate) fn restore_link(&self, from: u64, to: u64) {
-        if let Some(etcd) = self.etcd() {
-            etcd.cut_links.restore(from, to);
-        }
-        self.recorder
-            .end_outage(LinkOrMemberOutage::LinkCut(from, to));
-        self.net
-            .unclog_link(self.machine(from).node(), self.machine(to).node());
-    }
-
-    /// Sets the latency of all network messages. `None` restores the plan's latency.
-    pub(crate) fn set_latency(&self, latency: Option<RandomRange>) {
-        let latency = latency.unwrap_or(self.latency);
-        self.net
-            .update_config(|config| config.send_latency = latency_range(latency));
-    }
-
-    /// Sets the packet loss rate of the network. `None` restores the plan's rate.
-    pub(crate) fn set_loss(&self, loss: Option<f64>) {
-        let loss = loss.unwrap_or(self.loss);
-        self.net
-            .update_config(|config| config.packet_loss_rate = loss);
-    }
-
-    /// Stops dropping, duplicating and delaying individual raft messages.
-    #[expect(
-        clippy::unused_self,
-        reason = "the message faults are thread-local state, but they belong to this cluster"
-    )]
-    pub(crate) fn clear_message_faults(&self) {
-        crate::run::delay_points::set_message_faults(None);
-    }
-
-    /// Sets the drift of a member's clock, in parts per million. `None` restores the plan's drift.
-    pub(crate) fn set_drift(&self, member: u64, drift_ppm: Option<i64>) {
-        let drift_ppm = drift_ppm.unwrap_or(self.server(member).drift_ppm);
-        self.recorder
-            .fault(format!("clock of n{member} runs {drift_ppm} ppm fast"));
-        self.machine(member).clock().set_drift_ppm(drift_ppm);
+    fn set_drift(&self, member: u64, ppm: i64) {
+        self.record(FaultEvent::ClockDrift { member, ppm });
+        self.machine(member).clock().set_drift_ppm(ppm);
         self.record_clock(member);
     }
 
-    /// Sets the offset of a member's wall clock from the true time.
-    pub(crate) fn set_clock_offset(&self, member: u64, offset_ms: i64) {
-        self.recorder
-            .fault(format!("clock of n{member} is {offset_ms} ms ahead"));
-        self.machine(member).clock().set_offset_ms(offset_ms);
+    fn set_clock_offset(&self, member: u64, ms: i64) {
+        self.record(FaultEvent::ClockOffset { member, ms });
+        self.machine(member).clock().set_offset_ms(ms);
         self.record_clock(member);
-    }
-
-    /// Undoes all faults: restores the network, clocks and disks to the plan's settings, and starts or resumes every
-    /// member that is not out of service.
-    pub(crate) fn heal(&self) {
-        let members = 1..=self.size();
-        for member in members.clone() {
-            self.net.unclog_node(self.machine(member).node());
-            self.recorder
-                .end_outage(LinkOrMemberOutage::Isolated(member));
-            for other in members.clone() {
-                self.restore_link(member, other);
-            }
-        }
-        self.set_latency(None);
-        self.set_loss(None);
-        self.clear_message_faults();
-        for server in &self.servers {
-            let clock = server.machine.clock();
-            clock.set_drift_ppm(server.drift_ppm);
-            clock.set_offset_ms(0);
-        }
-        for member in members {
-            self.record_clock(member);
-            self.resume(member);
-            if self.recorder.is_voter(member) {
-                // The quorum may need a spare that was added as a voter but has not been started yet.
-                self.start_spare(member);
-            }
-            self.boot_if_failed(member);
-            self.machine(member).disk().heal();
-            self.kill_if_power_was_cut(member);
-            if self.machine(member).condition() == MachineRunState::Down {
-                self.restart(member);
-            }
-        }
     }
 
     /// Shuts down all machines and wipes their disks, to free their memory. madsim leaks machines that refer to each
@@ -440,7 +278,7 @@ impl SimulatedCluster {
             let counters = server.machine.disk().counters();
             [counters.writes, counters.syncs, counters.bytes]
         });
-        disks.chain([self.net.stat().msg_count]).collect()
+        disks.chain([NetSim::current().stat().msg_count]).collect()
     }
 }
 

@@ -1,5 +1,6 @@
 //! The crash that a run's name selects, as in `1@12n2`.
 
+use crate::run::cluster::Effect;
 use crate::run::context::RunContext;
 use gatehouse_madsim::MachineRunState;
 use std::sync::Arc;
@@ -21,19 +22,11 @@ pub(in crate::run) fn trigger(context: &Arc<RunContext>) -> Box<dyn Fn(u64)> {
 }
 
 pub(super) async fn crash_and_restart(context: Arc<RunContext>, member: u64) {
-    let is_down = || {
-        context
-            .cluster
-            .run_state(member)
-            .is_none_or(|state| state == MachineRunState::Down)
-    };
+    let cluster = &context.cluster;
     // A member that one of the plan's faults has stopped stays down.
-    if is_down() {
-        return;
-    }
-    context.cluster.kill(member);
-    tokio::time::sleep(CRASH_DOWNTIME).await;
-    if is_down() {
-        context.cluster.restart(member);
+    if let Some(MachineRunState::Up | MachineRunState::Paused) = cluster.run_state(member) {
+        let outage = cluster.begin(None, Effect::PoweredOff(member));
+        tokio::time::sleep(CRASH_DOWNTIME).await;
+        cluster.end(outage);
     }
 }

@@ -212,7 +212,7 @@ impl HistoryRecorder {
     }
 
     /// Logs a fault and records its description in the history.
-    pub(crate) fn fault(&self, fault: impl std::fmt::Display) {
+    pub(crate) fn fault(&self, fault: FaultEvent<'_>) {
         let what = fault.to_string();
         // Users filter the log by this target, so it must not depend on the module's path.
         tracing::info!(target: "gatehouse_sim::recorder", fault = %what);

@@ -109,6 +109,11 @@ impl HistoryRecorder {
         self.record().collector.notes.injected_faults.insert(number);
     }
 
+    pub(crate) fn note_ineffective_fault(&self, number: usize) {
+        let notes = &mut self.record().collector.notes;
+        notes.ineffective_faults.insert(number);
+    }
+
     pub(crate) fn note_omitted(&self, part: String) {
         self.record().collector.notes.omitted.insert(part);
     }

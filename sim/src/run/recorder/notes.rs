@@ -41,6 +41,8 @@ pub struct RunDiagnostics {
     pub(crate) subjects: Option<Box<Subjects>>,
     /// The faults of the plan that have happened, by their position in it.
     pub(crate) injected_faults: BTreeSet<usize>,
+    /// Those of them that hit no traffic, disk operation or process.
+    pub(crate) ineffective_faults: BTreeSet<usize>,
     /// The steps that were skipped, and the faults that were cut off.
     pub(crate) omitted: BTreeSet<String>,
     /// The expectations of steps that were not met, in words that do not depend on the timing.

@@ -15,6 +15,7 @@ use gatehouse_judge::property::Property;
 use gatehouse_judge::record::HistoryEventKind;
 use std::sync::Arc;
 use std::time::Duration;
+use xxhash_rust::xxh3::xxh3_64;
 
 pub(in crate::run) struct ClientWorkload {
     context: Arc<RunContext>,
@@ -57,7 +58,7 @@ impl Workload for ClientWorkload {
     }
 
     async fn heal(&mut self) {
-        self.context.cluster.heal();
+        self.context.cluster.heal(true);
         self.delays.heal().await;
         self.context.recorder.event(HistoryEventKind::Healed);
         if self.is_serving
@@ -123,6 +124,10 @@ async fn run_clients_and_faults(context: &Arc<RunContext>) {
         recorder: context.recorder.clone(),
         crash: faults::scheduled_crash::trigger(context),
     });
+    let weak = Arc::downgrade(context);
+    delay_points::intercept_messages(move |from, to| {
+        weak.upgrade()?.cluster.message_fate(from, to)
+    });
     let start = tokio::time::Instant::now();
     let (pending, mut all_over) = tokio::sync::mpsc::channel(1);
     let mut faults = faults::start(context, &pending);
@@ -135,9 +140,10 @@ async fn run_clients_and_faults(context: &Arc<RunContext>) {
         let names = client.names().into_iter();
         names.map(move |name| (planned, name))
     });
-    let clients: Vec<_> = (1..)
-        .zip(named)
-        .map(|(number, (planned, name))| {
+    let clients: Vec<_> = named
+        .map(|(planned, name)| {
+            // The removal of another client, as in shrinking, does not change the random choices of this one.
+            let number = xxh3_64(name.as_bytes());
             machine.spawn(client::run(
                 context.client_environment(),
                 planned,

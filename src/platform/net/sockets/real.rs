@@ -92,7 +92,7 @@ impl Drop for ListeningSocket {
 }
 
 /// Connects to `address`, which is `host:port` or the URL of a Unix socket.
-pub(in crate::platform::net) async fn connect(address: &str) -> io::Result<Socket> {
+pub(in crate::platform::net) async fn connect(address: &str, _name: &str) -> io::Result<Socket> {
     if let Some(path) = unix_socket_path(address) {
         return Ok(Either::Right(UnixStream::connect(path).await?));
     }

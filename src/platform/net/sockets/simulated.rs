@@ -1,22 +1,21 @@
 //! Simulated sockets. The simulated network has only TCP.
 
 use crate::platform::cost::socket;
+use crate::platform::links::{LinkListener, LinkStream};
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use tokio::net::{TcpListener, TcpStream};
 
 pub(in crate::platform::net) type Socket = crate::platform::cost::Socket;
 
-pub(in crate::platform::net) struct ListeningSocket(TcpListener);
+pub(in crate::platform::net) struct ListeningSocket(LinkListener);
 
 impl ListeningSocket {
     /// Binds a TCP socket, and returns it with its actual address.
     pub(in crate::platform::net) async fn tcp(
         address: SocketAddr,
     ) -> io::Result<(Self, SocketAddr)> {
-        let listener = TcpListener::bind(address).await?;
-        let bound = listener.local_addr()?;
+        let (listener, bound) = LinkListener::bind(address).await?;
         Ok((ListeningSocket(listener), bound))
     }
 
@@ -33,9 +32,9 @@ impl ListeningSocket {
     }
 }
 
-/// Connects to `address` (`host:port`).
-pub(in crate::platform::net) async fn connect(address: &str) -> io::Result<Socket> {
-    Ok(socket(TcpStream::connect(address).await?))
+/// Connects to `address` (`host:port`). `name` selects the random stream of the connection.
+pub(in crate::platform::net) async fn connect(address: &str, name: &str) -> io::Result<Socket> {
+    Ok(socket(LinkStream::connect(address, name).await?))
 }
 
 /// Returns the number of files and sockets that the process may open. Simulated sockets have no limit.

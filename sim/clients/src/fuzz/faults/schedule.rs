@@ -134,6 +134,18 @@ pub(in crate::fuzz) fn generate(
     faults
 }
 
+/// Turns some kills of any generated plan into crashes of the process.
+pub(in crate::fuzz) fn mix_in_crashes(faults: &mut [Fault], rng: &mut Rng) {
+    let share = rng.one_of(&[0.0, 0.0, 0.5, 0.5, 1.0]);
+    for fault in faults {
+        if let FaultKind::Kill { member } = fault.kind.clone()
+            && rng.chance(share)
+        {
+            fault.kind = FaultKind::Crash { member };
+        }
+    }
+}
+
 fn random_timing(rng: &mut Rng) -> FaultTime {
     let at = rng.between(0, START_MS_MAX);
     let longest = rng.one_of(&LONGEST_MS);

@@ -538,6 +538,7 @@ impl Plan {
         }
         match &fault.kind {
             FaultKind::Kill { member }
+            | FaultKind::Crash { member }
             | FaultKind::Restart { member, .. }
             | FaultKind::Pause { member }
             | FaultKind::Resume { member }

@@ -1,5 +1,6 @@
 //! State shared by the tasks of a mirror's run: the two clusters and the evidence.
 
+use super::process_faults::ProcessFaults;
 use crate::run::cluster::SimulatedCluster;
 use crate::run::recorder::HistoryRecorder;
 use gatehouse::pb::etcdserverpb as pb;
@@ -37,6 +38,7 @@ pub(super) struct MirrorContext {
     pub(super) clusters: [MirroredCluster; 2],
     pub(super) recorder: HistoryRecorder,
     pub(super) evidence: Mutex<MirrorEvidence>,
+    pub(super) mirror_faults: Mutex<ProcessFaults>,
     pub(super) last_report: Mutex<QuietMoment>,
     /// Time of the last report of the first comparison that was not killed.
     pub(super) first_compared: OnceLock<Duration>,
@@ -52,6 +54,12 @@ impl MirrorContext {
     pub(super) fn evidence(&self) -> MutexGuard<'_, MirrorEvidence> {
         // A panic ends the whole simulation, so nobody reads a poisoned value.
         self.evidence.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn mirror_faults(&self) -> MutexGuard<'_, ProcessFaults> {
+        self.mirror_faults
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn last_report(&self) -> MutexGuard<'_, QuietMoment> {

@@ -1,12 +1,12 @@
 //! Injects the faults and compactions of a mirror's run. Each fault ends by itself.
 
 use super::context::{CALL_TIMEOUT, MirrorContext};
+use crate::run::cluster::{Effect, NetworkEffect};
 use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::links::{self, LinkFault};
 use gatehouse::platform::with_deadline;
 use gatehouse_clients::plan::{MirrorFault, MirrorFaultKind};
-use gatehouse_madsim::MachineRunState;
-use madsim::net::NetSim;
-use madsim::runtime::Handle;
+use gatehouse_judge::record::FaultEvent;
 use madsim::task::NodeId;
 use pb::kv_client::KvClient;
 use std::sync::Arc;
@@ -21,65 +21,57 @@ pub(super) async fn run(
     mirror: NodeId,
 ) {
     sleep(Duration::from_millis(fault.at_ms)).await;
-    switch(&context, &fault, member, mirror, true);
-    sleep(Duration::from_millis(fault.for_ms)).await;
-    switch(&context, &fault, member, mirror, false);
-    if fault.kind == MirrorFaultKind::Compact {
-        compact(&context, &fault).await;
-    }
-}
-
-fn switch(context: &MirrorContext, fault: &MirrorFault, member: u64, mirror: NodeId, is_on: bool) {
-    let (cluster, side) = (context.cluster(fault.cluster), fault.cluster.name());
-    let (members, handle, net) = (&cluster.members, Handle::current(), NetSim::current());
-    // The cluster's own methods would record a fault without saying which cluster it hits.
-    let machine = members.machine(member);
-    let what = match fault.kind {
-        MirrorFaultKind::Compact => return,
+    let (members, side) = (
+        &context.cluster(fault.cluster).members,
+        fault.cluster.name(),
+    );
+    let duration = Duration::from_millis(fault.for_ms);
+    let last = async |what: &str| {
+        context.recorder.fault(FaultEvent::MirrorFault { what });
+        sleep(duration).await;
+        context
+            .recorder
+            .fault(FaultEvent::MirrorFaultEnded { what });
+    };
+    match fault.kind {
+        MirrorFaultKind::Compact => {
+            sleep(duration).await;
+            compact(&context, &fault).await;
+        }
         MirrorFaultKind::KillMember => {
-            if machine.condition() != MachineRunState::Down {
-                machine.cut_power();
-            }
-            if !is_on {
-                machine.start();
-            }
-            format!("power cut of n{member} of the {side}")
+            let effect = members.begin(None, Effect::PoweredOff(member));
+            last(&format!("power cut of n{member} of the {side}")).await;
+            members.end(effect);
         }
         MirrorFaultKind::IsolateMember => {
-            match is_on {
-                true => net.clog_node(machine.node()),
-                false => net.unclog_node(machine.node()),
-            }
-            format!("isolation of n{member} of the {side}")
+            let effect = members.begin(None, Effect::Network(NetworkEffect::Isolated(member)));
+            last(&format!("isolation of n{member} of the {side}")).await;
+            members.end(effect);
         }
         MirrorFaultKind::Partition | MirrorFaultKind::BlockResponses => {
-            let set = if is_on {
-                NetSim::clog_link
-            } else {
-                NetSim::unclog_link
-            };
             let is_both_ways = fault.kind == MirrorFaultKind::Partition;
-            for (member, _) in (1..).zip(&cluster.channels) {
-                let node = members.machine(member).node();
-                set(&net, node, mirror);
-                if is_both_ways {
-                    set(&net, mirror, node);
-                }
-            }
+            let nodes = (1..=members.size()).map(|member| members.machine(member).node());
+            let responses = nodes.clone().map(|node| (node, mirror));
+            let requests = nodes.filter(|_| is_both_ways).map(|node| (mirror, node));
+            let cut = links::begin(LinkFault::Cut(responses.chain(requests).collect()));
             let kind = if is_both_ways { "" } else { "one-way " };
-            format!("{kind}partition between the {side} and the mirror")
+            last(&format!(
+                "{kind}partition between the {side} and the mirror"
+            ))
+            .await;
+            links::end(cut);
         }
         MirrorFaultKind::KillMirror => {
-            (if is_on { Handle::kill } else { Handle::restart })(&handle, mirror);
-            "outage of the mirror".to_owned()
+            context.mirror_faults().kill(mirror);
+            last("outage of the mirror").await;
+            context.mirror_faults().end_kill(mirror);
         }
         MirrorFaultKind::PauseMirror => {
-            (if is_on { Handle::pause } else { Handle::resume })(&handle, mirror);
-            "pause of the mirror".to_owned()
+            let process = context.mirror_faults().pause(mirror);
+            last("pause of the mirror").await;
+            context.mirror_faults().end_pause(mirror, process);
         }
-    };
-    let verb = if is_on { "begins" } else { "ends" };
-    context.recorder.fault(format!("{what} {verb}"));
+    }
 }
 
 /// Compacts a cluster up to the latest revision that the simulator has recorded.
@@ -91,7 +83,7 @@ async fn compact(context: &MirrorContext, fault: &MirrorFault) {
     let side = fault.cluster.name();
     context
         .recorder
-        .fault(format!("compact the {side} at revision {revision}"));
+        .fault(FaultEvent::MirrorCompaction { side, revision });
     let request = pb::CompactionRequest {
         revision,
         physical: false,

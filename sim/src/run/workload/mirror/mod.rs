@@ -7,6 +7,7 @@ mod client;
 mod context;
 mod faults;
 mod process;
+mod process_faults;
 mod progress;
 mod watcher;
 
@@ -32,7 +33,7 @@ use tokio::time::{sleep, timeout};
 /// call's timeout, the longest backoff, and the expiry of the longest lease in both clusters.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(100);
 
-/// A simulated connection carries only about 500 calls a second.
+/// Spreads the holders of leases over connections, as separate clients would be.
 const HOLDERS_PER_CONNECTION: usize = 50;
 
 const SIDES: [MirrorSide; 2] = [MirrorSide::Source, MirrorSide::Destination];
@@ -55,6 +56,7 @@ impl Workload for MirrorWorkload {
             clusters: [start_cluster(&run, 2).await, start_cluster(&run, 3).await],
             recorder: run.recorder,
             evidence: Mutex::default(),
+            mirror_faults: Mutex::default(),
             last_report: Mutex::default(),
             first_compared: OnceLock::new(),
             exit: OnceLock::new(),

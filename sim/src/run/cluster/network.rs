@@ -1,0 +1,109 @@
+//! The effects of faults on the links between members.
+
+use super::member::latency_range;
+use crate::run::recorder::LinkOrMemberOutage;
+use gatehouse::platform::links::LinkFault;
+use gatehouse_clients::plan::{LinkDirection, RandomRange};
+use gatehouse_judge::record::FaultEvent;
+use madsim::task::NodeId;
+
+#[derive(Clone)]
+pub(crate) enum NetworkEffect {
+    Cut(MemberLinks),
+    Isolated(u64),
+    Slow(MemberLinks, RandomRange),
+    Latency(RandomRange),
+    Loss(f64),
+}
+
+impl NetworkEffect {
+    pub(super) fn link_fault(&self, node: impl Fn(u64) -> NodeId) -> LinkFault {
+        let nodes = |links: &MemberLinks| {
+            Vec::from_iter(links.pairs.iter().map(|&(from, to)| (node(from), node(to))))
+        };
+        match self {
+            NetworkEffect::Cut(links) => LinkFault::Cut(nodes(links)),
+            NetworkEffect::Isolated(member) => LinkFault::Isolate(node(*member)),
+            NetworkEffect::Slow(links, ms) => LinkFault::Slow(nodes(links), latency_range(*ms)),
+            NetworkEffect::Latency(ms) => LinkFault::Latency(latency_range(*ms)),
+            NetworkEffect::Loss(rate) => LinkFault::Loss(*rate),
+        }
+    }
+
+    /// Returns the events for the start and the end.
+    pub(super) fn events(&self) -> (FaultEvent<'_>, FaultEvent<'_>) {
+        match *self {
+            NetworkEffect::Cut(ref links) => {
+                let links = &links.description;
+                (FaultEvent::Cut { links }, FaultEvent::Join { links })
+            }
+            NetworkEffect::Isolated(member) => (
+                FaultEvent::Isolate { member },
+                FaultEvent::Rejoin { member },
+            ),
+            NetworkEffect::Slow(ref links, ms) => {
+                let (links, low_ms, high_ms) = (&links.description, ms.low, ms.high);
+                let start = FaultEvent::Slow {
+                    links,
+                    low_ms,
+                    high_ms,
+                };
+                (start, FaultEvent::SlowEnded { links })
+            }
+            NetworkEffect::Latency(ms) => {
+                let (low_ms, high_ms) = (ms.low, ms.high);
+                (
+                    FaultEvent::Latency { low_ms, high_ms },
+                    FaultEvent::LatencyEnded,
+                )
+            }
+            NetworkEffect::Loss(rate) => (FaultEvent::Loss { rate }, FaultEvent::LossEnded),
+        }
+    }
+
+    pub(super) fn outages(&self) -> Vec<LinkOrMemberOutage> {
+        let cut = |&(from, to)| LinkOrMemberOutage::LinkCut(from, to);
+        match self {
+            NetworkEffect::Cut(links) => links.pairs.iter().map(cut).collect(),
+            NetworkEffect::Isolated(member) => vec![LinkOrMemberOutage::Isolated(*member)],
+            NetworkEffect::Slow(..) | NetworkEffect::Latency(_) | NetworkEffect::Loss(_) => {
+                Vec::new()
+            }
+        }
+    }
+}
+
+/// The links from one group of members to another, and optionally back.
+#[derive(Clone)]
+pub(crate) struct MemberLinks {
+    pairs: Vec<(u64, u64)>,
+    description: String,
+}
+
+impl MemberLinks {
+    pub(crate) fn new(a: &[u64], b: &[u64], direction: LinkDirection) -> MemberLinks {
+        let both = direction == LinkDirection::Both;
+        let pairs = a.iter().flat_map(|a| b.iter().map(|b| (*a, *b)));
+        let pairs = pairs.flat_map(|(a, b)| [(a, b)].into_iter().chain(both.then_some((b, a))));
+        let names = |side: &[u64]| Vec::from_iter(side.iter().map(|it| format!("n{it}"))).join("+");
+        let arrow = if both { "<->" } else { "->" };
+        MemberLinks {
+            pairs: pairs.collect(),
+            description: format!("{} {arrow} {}", names(a), names(b)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partition_blocks_network_links_only_in_the_given_direction() {
+        let both = MemberLinks::new(&[1], &[2, 3], LinkDirection::Both);
+        assert_eq!(both.pairs, [(1, 2), (2, 1), (1, 3), (3, 1)]);
+        let one_way = MemberLinks::new(&[1, 2], &[3], LinkDirection::OneWay);
+        assert_eq!(one_way.pairs, [(1, 3), (2, 3)]);
+        assert_eq!(one_way.description, "n1+n2 -> n3");
+    }
+}
