@@ -101,7 +101,8 @@ impl BlobFile {
         let state = BlobFileState {
             space: BlobAllocator::append_only(len),
             len,
-            is_dirty: false,
+            // A process that has crashed may have left unsynced writes.
+            is_dirty: len > 0,
             has_failed_sync: false,
             written: 0,
             last: None,
