@@ -6,10 +6,10 @@ use crate::finding::RunFinding;
 use crate::live;
 use crate::property::Property;
 use crate::record::History;
+use crate::record::validation;
 use crate::recovery::ForceNewClusterRecovery;
 use crate::search;
 use crate::v2;
-use crate::validation;
 use crate::verdict::{Verdict, VerdictKind};
 use crate::workloads;
 

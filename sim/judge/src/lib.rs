@@ -48,13 +48,8 @@
 //! assert_eq!(verdict.calls, [1]);
 //! ```
 
-// Utilities: files, maps, random numbers and strings.
-#[doc(hidden)]
-pub mod abbreviate;
-mod dense_map;
-#[doc(hidden)]
-pub mod input_file;
-mod random;
+// Maps, random numbers and strings.
+mod support;
 pub mod text;
 
 // Verdicts.
@@ -64,39 +59,20 @@ pub mod verdict;
 // A verdict with its subjects.
 pub mod finding;
 
-// The generic linearizability checker and its models.
-pub mod linearizability;
-pub mod objects;
-
-// The model of authorisation in any system.
-mod auth;
-
-// Histories: types, file format, validation and formatting.
-pub mod history_file;
-#[doc(hidden)]
-pub mod operations;
+// Histories: their events, calls and files.
 pub mod record;
-mod validation;
-#[doc(hidden)]
-pub mod words;
 
-// The calls of a history, with their responses.
-#[doc(hidden)]
-pub mod calls;
+// Checks for any system.
+mod generic;
 
 // The layout of a verdict.
 pub mod summary;
-
-// Histories recorded by other tools.
-pub mod jepsen;
 
 // The members' clocks.
 mod clocks;
 
 // The reference model of etcd's behaviour.
-mod inconclusive_errors;
 mod model;
-mod reply_comparison;
 
 // The records of calls in audit logs.
 mod audit_records;
@@ -133,6 +109,12 @@ pub use deprecated::checker_aliases::*;
 pub use deprecated::root_aliases::*;
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use deprecated::{examine, examine_briefly, history, judge};
+pub use generic::{jepsen, linearizability, objects};
 pub use judgement::{Judgement, assess, assess_briefly, diagnose, diagnose_briefly, verdict_of};
 #[doc(hidden)]
 pub use model::{KeyRange, Refusal};
+pub use record::files::history_file;
+#[doc(hidden)]
+pub use record::{calls, files::input_file, operations, words};
+#[doc(hidden)]
+pub use support::abbreviate;

@@ -9,12 +9,12 @@
 
 use crate::finding::{RunFinding, Subjects};
 use crate::property::Property;
+use crate::record::words::{describe_op, seconds};
 use crate::record::{
     EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_KIND, FaultEvent, History, HistoryEventKind,
     IssuedJwt, Outcome,
 };
 use crate::v2;
-use crate::words::{describe_op, seconds};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A history in which the cluster was stopped and one member was then restarted with `--force-new-cluster`. The struct

@@ -51,7 +51,7 @@ fn html_report_is_self_contained_and_embeds_the_run_data() {
 
 #[test]
 fn html_report_is_built_for_a_history_without_raft_messages() {
-    let bytes = include_bytes!("../../judge/src/history_file/testdata/short.jsonl");
+    let bytes = include_bytes!("../../judge/src/record/files/history_file/testdata/short.jsonl");
     let read = load_history_from(Path::new("old"), bytes.as_slice(), &|_| None);
     let history = read.unwrap();
     let page = page(&history, &verdict_of(&history), &[]);

@@ -1,6 +1,6 @@
 //! Checks that each top-level module uses only the modules that its layer allows.
 
-use super::{SourceFile, assert_none, sources};
+use super::{SourceFile, assert_none, offenders, sources};
 use std::fs;
 use std::path::Path;
 
@@ -11,151 +11,82 @@ type ModuleLayerTable = [(&'static str, &'static [&'static str])];
 
 const JUDGE: &ModuleLayerTable = &[
     ("text", &[]),
-    ("abbreviate", &[]),
-    ("dense_map", &[]),
-    ("random", &[]),
-    ("input_file", &[]),
+    ("support", &[]),
     ("verdict", &[]),
     ("property", &[]),
     ("finding", &["property", "verdict"]),
-    ("linearizability", &["random", "text", "verdict"]),
-    ("objects", &["linearizability", "text", "verdict"]),
-    ("auth", &["linearizability", "text", "verdict"]),
-    ("record", &["finding", "text", "verdict"]),
-    ("operations", &["record"]),
-    ("validation", &["record", "dense_map", "operations", "text"]),
-    (
-        "history_file",
-        &["finding", "record", "input_file", "validation", "text"],
-    ),
-    ("words", &["abbreviate", "record"]),
-    ("calls", &["record", "words"]),
-    ("summary", &["property", "record", "verdict", "words"]),
-    (
-        "jepsen",
-        &[
-            "auth",
-            "history_file",
-            "linearizability",
-            "objects",
-            "text",
-            "verdict",
-        ],
-    ),
+    ("record", &["finding", "support", "text", "verdict"]),
+    ("generic", &["record", "support", "text", "verdict"]),
+    ("summary", &["property", "record", "verdict"]),
     ("clocks", &["record"]),
-    ("model", &["operations", "record", "text"]),
-    ("inconclusive_errors", &["record", "model"]),
-    ("reply_comparison", &["record"]),
+    ("model", &["record", "text"]),
     ("audit_records", &["record"]),
     (
         "v2",
         &[
             "audit_records",
-            "calls",
             "finding",
+            "generic",
             "record",
-            "linearizability",
             "text",
             "verdict",
-            "words",
         ],
     ),
-    (
-        "synthetic",
-        &["history_file", "model", "random", "record", "text", "words"],
-    ),
+    ("synthetic", &["model", "record", "support", "text"]),
     (
         "checker",
         &[
-            "finding",
-            "property",
             "audit_records",
-            "calls",
             "clocks",
-            "operations",
-            "record",
+            "finding",
             "model",
-            "inconclusive_errors",
-            "dense_map",
-            "reply_comparison",
-            "validation",
+            "property",
+            "record",
+            "support",
             "text",
             "verdict",
-            "words",
         ],
     ),
     (
         "search",
         &[
-            "calls",
-            "operations",
-            "record",
-            "history_file",
-            "linearizability",
+            "generic",
             "model",
-            "inconclusive_errors",
-            "random",
-            "reply_comparison",
+            "record",
+            "support",
             "synthetic",
             "text",
             "verdict",
-            "words",
         ],
     ),
     (
         "recovery",
-        &["finding", "property", "record", "v2", "verdict", "words"],
+        &["finding", "property", "record", "v2", "verdict"],
     ),
     (
         "live",
         &[
-            "calls",
-            "checker",
-            "clocks",
-            "finding",
-            "property",
-            "operations",
-            "inconclusive_errors",
-            "model",
-            "record",
-            "reply_comparison",
-            "search",
-            "text",
+            "checker", "clocks", "finding", "model", "property", "record", "search", "text",
             "verdict",
-            "words",
         ],
     ),
-    (
-        "workloads",
-        &[
-            "calls",
-            "finding",
-            "operations",
-            "property",
-            "record",
-            "words",
-        ],
-    ),
+    ("workloads", &["finding", "property", "record"]),
     (
         "judgement",
         &[
-            "workloads",
-            "validation",
-            "property",
-            "finding",
             "checker",
+            "finding",
             "live",
+            "property",
             "record",
             "recovery",
             "search",
             "v2",
             "verdict",
+            "workloads",
         ],
     ),
-    (
-        "marks",
-        &["clocks", "operations", "record", "model", "text"],
-    ),
+    ("marks", &["clocks", "model", "record", "text"]),
 ];
 
 /// Allowed dependencies between the server's modules. They follow the diagram in ARCHITECTURE.md, in which each module
@@ -326,6 +257,13 @@ fn assert_layers(folder: &str, layers: &ModuleLayerTable) {
 #[test]
 fn history_checker_modules_import_only_their_allowed_dependencies() {
     assert_layers("sim/judge/src", JUDGE);
+}
+
+#[test]
+fn generic_checkers_share_only_an_error_type_with_gatehouse_histories() {
+    let mut found = offenders(&["sim/judge/src/generic"], &["crate::record"], &[]);
+    found.retain(|line| !line.ends_with("::HistoryError;"));
+    assert_none("sim/judge/src/generic must not use `record`", found);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::audit_targets::key_item;
 use super::evidence::{ClientCall, IndexedHistory};
 use super::pass::RaftLogReplayState;
 use crate::model::{AuthAccounts, KeyRange, Refusal, maintenance_role_for};
-use crate::operations::{key_accesses, touches_keys};
+use crate::record::operations::{key_accesses, touches_keys};
 use crate::record::{GrantKind, Op, Outcome};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

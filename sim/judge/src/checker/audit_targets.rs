@@ -1,7 +1,7 @@
 //! The name, level and targets that the audit record of a v3 call must have, according to `docs/audit.md`.
 
 use crate::audit_records::{AuditLevel, ExpectedRecord, escaped};
-use crate::operations::{KeyAccess, is_read, key_accesses, leaf_ops};
+use crate::record::operations::{KeyAccess, is_read, key_accesses, leaf_ops};
 use crate::record::{GrantKind, Op};
 use serde_json::{Value, json};
 

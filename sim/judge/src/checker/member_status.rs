@@ -3,7 +3,7 @@
 
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
-use crate::inconclusive_errors::LEARNER;
+use crate::model::inconclusive_errors::LEARNER;
 use crate::property::Property;
 use crate::record::{HealthProbe, Op, Outcome};
 

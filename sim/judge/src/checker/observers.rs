@@ -6,8 +6,8 @@ use super::findings::CheckFindings;
 use super::pass::RaftLogReplayState;
 use crate::model::WatcherIdentity;
 use crate::property::Property;
+use crate::record::words;
 use crate::record::{Op, Outcome, ReturnedKeyValue};
-use crate::words;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 

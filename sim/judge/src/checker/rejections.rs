@@ -10,7 +10,7 @@ use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
 use crate::finding::Subjects;
-use crate::inconclusive_errors::is_inconclusive;
+use crate::model::inconclusive_errors::is_inconclusive;
 use crate::model::{Refusal, may_have_defect, why_unexplained};
 use crate::property::Property;
 use crate::record::{Op, Outcome};

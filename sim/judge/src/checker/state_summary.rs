@@ -5,7 +5,7 @@ use super::findings::CheckFindings;
 use super::replay::replay;
 use crate::model::ReferenceModel;
 use crate::record::Op;
-use crate::words;
+use crate::record::words;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 

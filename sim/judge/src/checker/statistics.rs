@@ -1,7 +1,7 @@
 //! Counts calls by outcome, so that tests can verify that generated histories contain a useful mix of outcomes.
 
-use crate::calls;
 use crate::model::Refusal;
+use crate::record::calls;
 use crate::record::{History, Op, Outcome};
 
 /// Number of calls in a history, by outcome.

@@ -6,9 +6,9 @@
 
 use super::calls::HistoryEventInterval;
 use super::log::ReplayedLog;
-use crate::calls::{Call, NEVER};
 use crate::model::AuthAccounts;
-use crate::operations::is_auth_change;
+use crate::record::calls::{Call, NEVER};
+use crate::record::operations::is_auth_change;
 use crate::record::{Grant, GrantKind, Op};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,9 +1,9 @@
 //! Interprets the outcome of a call: its error, and the interval in which it can have taken effect.
 
-use crate::calls::{Call, NEVER};
 use crate::model::Refusal;
+use crate::record::calls::{Call, NEVER};
+use crate::record::words;
 use crate::record::{Outcome, Reply};
-use crate::words;
 
 /// etcd's error for a peer URL that is added twice within one second, because it derives the ID from the URL and the time.
 const MEMBER_ID_EXISTS: &str = "etcdserver: member ID already exist";

@@ -12,12 +12,12 @@ use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::requirements::{self, CallAuthorisationCategory, RequiredPermission};
 use super::rules::ToleratedServerBehaviour;
-use crate::calls::Call;
-use crate::inconclusive_errors::is_inconclusive;
+use crate::model::inconclusive_errors::is_inconclusive;
 use crate::model::{AuthAccounts, KeyRange, Refusal, why_unexplained};
-use crate::operations::key_accesses;
+use crate::record::calls::Call;
+use crate::record::operations::key_accesses;
+use crate::record::words;
 use crate::record::{Op, Outcome};
-use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Results of checking whether the server was right to allow or to deny each call. The linearization search, which runs

@@ -3,8 +3,8 @@
 use super::causes::{self, DetailedCause, ViolationCause, covers};
 use super::report::{Finding, Report, ViolationImpact};
 use super::rules::ToleratedServerBehaviour;
-use crate::calls::Call;
 use crate::finding::RunFinding;
+use crate::record::calls::Call;
 use crate::record::{Failure, History, HistoryEventKind, RuleSet};
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,9 +6,9 @@ use super::log::{ClusterState, ReplayedLog};
 use super::requirements::{CallAuthorisationCategory, LeasedKey};
 use super::rules::ToleratedServerBehaviour;
 use super::writes::DefiniteAndIndeterminateWrites;
-use crate::calls::{self, Call, NEVER};
 use crate::clocks::MemberClocks;
 use crate::model::{AuthAccounts, KeyRange};
+use crate::record::calls::{self, Call, NEVER};
 use crate::record::{FaultEvent, History, HistoryEventKind, IssuedJwt, Op, RuleSet};
 use std::collections::{BTreeMap, BTreeSet};
 

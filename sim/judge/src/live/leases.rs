@@ -6,10 +6,10 @@ use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::requirements;
 use super::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutation};
-use crate::calls::Call;
+use crate::record::calls::Call;
+use crate::record::words;
 use crate::record::{Op, Reply, ReturnedKeyValue, place_key};
 use crate::text::Text;
-use crate::words;
 
 /// Looks for a call that makes the history impossible to check from the clients' responses alone. Returns the call and
 /// the reason.

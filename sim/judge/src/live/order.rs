@@ -10,7 +10,7 @@ use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::requirements::CallAuthorisationCategory;
 use super::writes::KeyOrLeaseMutation;
-use crate::calls::Call;
+use crate::record::calls::Call;
 use crate::record::{Compare, CompareTargetValue, Event, History, HistoryEventKind, Op, Outcome};
 use crate::search::{self, CallFactsFromOtherCheckers};
 use crate::text::Text;

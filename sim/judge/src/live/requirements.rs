@@ -2,12 +2,12 @@
 //! allows the call without it. The reference model decides whether a user has a permission.
 
 use super::causes::{self, DetailedCause, ViolationCause};
-use crate::calls::Call;
 use crate::model::{AuthAccounts, KeyRange};
-use crate::operations::{KeyAccess, key_accesses};
+use crate::record::calls::Call;
+use crate::record::operations::{KeyAccess, key_accesses};
+use crate::record::words;
 use crate::record::{GrantKind, Op, place_key};
 use crate::text::Text;
-use crate::words;
 use std::fmt;
 
 /// Category of a call. A server authorises all calls of one category in the same way.

@@ -7,11 +7,11 @@ use super::calls::HistoryEventInterval;
 use super::indexed_history::{IndexedHistory, LoginToken};
 use super::log::ReplayedLog;
 use super::requirements::{self, CallAuthorisationCategory};
-use crate::calls::{Call, NEVER};
 use crate::checker::drift_bounds;
 use crate::model::Refusal;
-use crate::operations::is_auth_change;
 use crate::record::Op;
+use crate::record::calls::{Call, NEVER};
+use crate::record::operations::is_auth_change;
 
 /// Time that etcd may add to the lifetime of a simple token, in microseconds. It takes the lifetime in whole seconds,
 /// and looks for expired tokens once a second.

@@ -8,10 +8,10 @@ use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::rules::ToleratedServerBehaviour;
 use super::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutation};
-use crate::calls::Call;
 use crate::model::KeyRange;
 use crate::record::ReceivedWatchEvent;
-use crate::words;
+use crate::record::calls::Call;
+use crate::record::words;
 use std::collections::BTreeSet;
 
 /// Checks the events of every watch.

@@ -3,9 +3,9 @@
 //! This module assumes that no lease expires during the history.
 
 use super::calls::HistoryEventInterval;
-use crate::calls::{Call, NEVER};
 use crate::model::KeyRange;
-use crate::operations::executed_branch;
+use crate::record::calls::{Call, NEVER};
+use crate::record::operations::executed_branch;
 use crate::record::{Op, Reply, place_key};
 use crate::text::Text;
 use std::collections::BTreeMap;

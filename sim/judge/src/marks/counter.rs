@@ -3,7 +3,7 @@
 use super::mark::CoveragePoint;
 use crate::clocks::MemberClocks;
 use crate::model::{AuthAccounts, Refusal};
-use crate::operations::is_auth_change;
+use crate::record::operations::is_auth_change;
 use crate::record::{
     EntryAppliedEvent, Event, FaultEvent, Header, HistoryEventKind, IssuedJwt, LeaseExpiryDetails,
     Op, Outcome,

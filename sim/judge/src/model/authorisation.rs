@@ -6,7 +6,7 @@ use super::accounts::AuthAccounts;
 use super::refusal::Refusal;
 use super::span::KeyRange;
 use super::{Caller, ReferenceModel};
-use crate::operations::{key_accesses, touches_keys};
+use crate::record::operations::{key_accesses, touches_keys};
 use crate::record::{GrantKind, Op};
 
 impl ReferenceModel {

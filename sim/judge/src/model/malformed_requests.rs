@@ -1,8 +1,8 @@
 //! The errors with which a server rejects a malformed request, whatever its state.
 
 use super::KeyRange;
-use crate::operations::{key_accesses, leaf_ops};
 use crate::record::Op;
+use crate::record::operations::{key_accesses, leaf_ops};
 
 /// Returns whether `op` may have the defect that the error `message` names, or `None` if `message` is not an error for a
 /// malformed request.

@@ -1,8 +1,8 @@
 //! Model of membership changes and NOSPACE alarms. It does not track which members have started.
 
 use super::refusal::Refusal;
-use crate::operations::leaf_ops;
 use crate::record::Op;
+use crate::record::operations::leaf_ops;
 use crate::text::Text;
 use imbl::OrdSet;
 

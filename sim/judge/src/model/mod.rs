@@ -7,6 +7,7 @@
 mod accounts;
 mod authorisation;
 mod fingerprint;
+pub(crate) mod inconclusive_errors;
 mod keyspace;
 mod leased_keys;
 mod leases;
@@ -14,6 +15,7 @@ mod malformed_requests;
 mod members;
 mod passwords;
 mod refusal;
+pub(crate) mod reply_comparison;
 mod span;
 mod tokens;
 mod transaction;

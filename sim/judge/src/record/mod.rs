@@ -8,12 +8,17 @@
 //! The file is long because it documents every event of the file format.
 
 mod annotation;
+#[doc(hidden)]
+pub mod calls;
 mod compare;
 mod fault;
+pub(crate) mod files;
 mod jwt;
 mod message;
 mod normalised;
 mod op;
+#[doc(hidden)]
+pub mod operations;
 mod options;
 mod password;
 mod response;
@@ -22,7 +27,10 @@ mod simulated_etcd;
 mod stall;
 mod v2;
 mod v2_extended;
+pub(crate) mod validation;
 mod watch_stream;
+#[doc(hidden)]
+pub mod words;
 #[doc(hidden)]
 pub mod workload;
 

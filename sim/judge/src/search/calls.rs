@@ -1,12 +1,12 @@
 //! Extracts the calls of a history as the clients saw them: send time, end time and response. Events that members
 //! recorded are not read.
 
-use crate::calls::NEVER;
-use crate::inconclusive_errors::is_inconclusive;
+use crate::model::inconclusive_errors::is_inconclusive;
 use crate::model::{Refusal, why_unexplained};
-use crate::operations::{is_read, leaf_ops};
+use crate::record::calls::NEVER;
+use crate::record::operations::{is_read, leaf_ops};
+use crate::record::words;
 use crate::record::{History, HistoryEventKind, Op, Outcome, Reply, SimpleTokenSettings};
-use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Outcome of a call, classified by what it tells the linearization search.
@@ -64,7 +64,7 @@ pub(super) struct UnsupportedCall {
     pub(super) call: u64,
 }
 
-/// Extracts the calls from `history`, in the order in which they were sent. Unlike [`crate::calls::read`], this
+/// Extracts the calls from `history`, in the order in which they were sent. Unlike [`crate::record::calls::read`], this
 /// keeps every request of a call number: the check of a real cluster replaces one call with several writes.
 ///
 /// # Errors

@@ -11,11 +11,11 @@ use super::problem::{
 };
 use super::solve::NonLinearizabilityProof;
 use super::state::{CallExecutionResult, CallsToLinearize, SearchState};
-use crate::calls::NEVER;
-use crate::linearizability::Budget;
+use crate::generic::linearizability::Budget;
 use crate::model::Refusal;
+use crate::record::calls::NEVER;
+use crate::record::words;
 use crate::record::{Op, SimpleTokenSettings};
-use crate::words;
 use std::collections::BTreeSet;
 
 /// Report for the user that says why a history is not linearizable, with a counterexample.

@@ -16,8 +16,8 @@ use super::problem::{
 use super::slice::CallsOnOneUserOrRole;
 use super::solve::{LinearizationResult, NonLinearizabilityProof, solve};
 use super::state::CallsToLinearize;
-use crate::linearizability::Budget;
-use crate::operations::leaf_ops;
+use crate::generic::linearizability::Budget;
+use crate::record::operations::leaf_ops;
 use crate::record::{Op, SimpleTokenSettings};
 use std::collections::BTreeSet;
 

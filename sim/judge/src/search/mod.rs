@@ -42,7 +42,7 @@ pub(crate) use verdicts::{
 
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::settle;
-pub use crate::linearizability::Budget;
+pub use crate::generic::linearizability::Budget;
 
 use crate::record::History;
 use solve::{LinearizationResult, solve};

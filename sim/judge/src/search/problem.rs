@@ -9,8 +9,8 @@
 use super::calls::{CallOutcomeForLinearization, ObservedCall};
 use super::facts::{InferredKeyFacts, KeyValuePairWithUnknownWriter, KvRevisionBeforeCall};
 use super::state::CallsToLinearize;
-use crate::calls::NEVER;
-use crate::operations::executed_branch;
+use crate::record::calls::NEVER;
+use crate::record::operations::executed_branch;
 use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 

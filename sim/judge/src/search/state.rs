@@ -3,9 +3,9 @@
 
 use super::calls::{CallOutcomeForLinearization, ObservedCall};
 use super::slice::CallsOnOneUserOrRole;
+use crate::model::reply_comparison::replies_match;
 use crate::model::{FingerprintHasher, ReferenceModel, Refusal};
 use crate::record::{Op, Reply};
-use crate::reply_comparison::replies_match;
 use imbl::OrdMap;
 use std::sync::Arc;
 

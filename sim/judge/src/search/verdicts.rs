@@ -199,7 +199,7 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
 
 /// Says why the first two of `numbers` cannot be swapped, if they overlap in time but returned different revisions.
 fn order_by_revision(history: &History, numbers: &[u64]) -> Option<String> {
-    let calls = crate::calls::read(history);
+    let calls = crate::record::calls::read(history);
     let answered = |at: usize| {
         let call = calls.get(numbers.get(at)?)?;
         // The revision of these calls does not tell when they took effect.

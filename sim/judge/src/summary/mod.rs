@@ -2,9 +2,9 @@
 //! behaviour and every call involved. The terminal and the HTML report share this layout.
 
 use crate::property::Property;
+use crate::record::words::{describe_op, seconds};
 use crate::record::{History, HistoryEventKind, Op, Outcome};
 use crate::verdict::{Verdict, VerdictKind};
-use crate::words::{describe_op, seconds};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 

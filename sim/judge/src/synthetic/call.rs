@@ -3,8 +3,8 @@
 
 use super::cluster::FakeCluster;
 use crate::model::{Caller, Refusal};
+use crate::record::words::op_name;
 use crate::record::{EntryAppliedEvent, HistoryEventKind, Op, Reply};
-use crate::words::op_name;
 
 /// Processing stage that a call has reached in the fake cluster, from being sent to being answered.
 #[derive(Clone, Copy, PartialEq, Eq)]

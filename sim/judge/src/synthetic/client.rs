@@ -3,8 +3,8 @@
 use super::operations::{ROOT, ROOT_PASSWORD, choose, index_below};
 use super::options::{ClientCredentialStrategy, HistoryGeneratorOptions};
 use crate::model::{ReferenceModel, Refusal};
-use crate::random::Rng;
 use crate::record::{Op, Reply};
+use crate::support::random::Rng;
 use crate::text::Text;
 
 /// Number of tokens that the generated clients share. Only the most recently issued tokens are shared, because older

@@ -4,8 +4,8 @@
 use super::options::HistoryGeneratorOptions;
 use super::recorder::{MEMBERS, SyntheticHistoryRecorder};
 use crate::model::ReferenceModel;
-use crate::random::Rng;
 use crate::record::{EntryAppliedEvent, HistoryEventKind, RefreshedOrExpiredToken};
+use crate::support::random::Rng;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Maximum number of entries that a member applies again after a restart.

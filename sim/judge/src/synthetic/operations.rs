@@ -1,8 +1,8 @@
 //! Chooses the operations of generated histories at random. A [`SyntheticWorkload`] lists the users, roles, keys and values to
 //! choose from, and the relative frequency of each kind of operation.
 
-use crate::random::Rng;
 use crate::record::{Compare, CompareTargetValue, Grant, GrantKind, Op};
+use crate::support::random::Rng;
 use crate::text::Text;
 
 /// The name `root`, which is the name of both the administrator user and the administrator role.

@@ -1,7 +1,7 @@
 //! Records the events of a generated history, and the order in which the fake cluster executed its calls.
 
-use crate::history_file::FORMAT;
 use crate::model::Refusal;
+use crate::record::files::history_file::FORMAT;
 use crate::record::{
     Event, FORMAT_VERSION, Header, History, HistoryEventKind, Outcome, Reply, SimpleTokenSettings,
 };

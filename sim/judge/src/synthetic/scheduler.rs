@@ -7,8 +7,8 @@ use super::cluster::FakeCluster;
 use super::operations::choose_weighted;
 use super::options::HistoryGeneratorOptions;
 use super::recorder::MEMBERS;
-use crate::random::Rng;
 use crate::record::{History, HistoryEventKind, Op};
+use crate::support::random::Rng;
 use std::collections::BTreeMap;
 
 /// Factor by which the processing of a call may be slowed down if the call's response is lost. The slowdown lets such a

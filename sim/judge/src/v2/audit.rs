@@ -1,10 +1,10 @@
 //! Checks that each v2 call has its audit record, and that the records name their callers (property P24).
 
 use crate::audit_records::{AuditLevel, CallRecords, ExpectedRecord, Reception, escaped};
-use crate::calls;
+use crate::record::calls;
+use crate::record::words::describe_op;
 use crate::record::{History, HistoryEventKind, Op, Outcome, V2Ask, V2ExtendedAsk, V2ExtendedCall};
 use crate::verdict::Verdict;
-use crate::words::describe_op;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

@@ -22,11 +22,13 @@ mod response_tests;
 mod tests;
 
 use crate::finding::RunFinding;
-use crate::linearizability::{History as Calls, PendingCallHandle, check_with_minimiser_limit};
+use crate::generic::linearizability::{
+    History as Calls, PendingCallHandle, check_with_minimiser_limit,
+};
+use crate::record::words::describe_v2_request;
 use crate::record::{Event, GrantKind, History, HistoryEventKind, Op, Outcome, Reply};
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
-use crate::words::describe_v2_request;
 use call::{AuthChangesCompletedBeforeCall, V2Call, V2DetailedResponse, V2Response};
 use model::V2Model;
 use request::V2Request;

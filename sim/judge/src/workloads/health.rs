@@ -3,10 +3,10 @@
 //! these properties apply.
 
 use crate::finding::{RunFinding, Subjects};
-use crate::operations::leaf_ops;
 use crate::property::Property;
+use crate::record::operations::leaf_ops;
+use crate::record::words;
 use crate::record::{Event, History, HistoryEventKind, Op, Outcome};
-use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the first violation.

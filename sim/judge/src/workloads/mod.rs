@@ -29,7 +29,7 @@ pub fn count_calls(history: &History) -> usize {
 
 /// Whether `history` has calls, and only among the workload's records.
 pub(crate) fn has_all_calls(history: &History) -> bool {
-    count_calls(history) > 0 && crate::calls::read(history).is_empty()
+    count_calls(history) > 0 && crate::record::calls::read(history).is_empty()
 }
 
 pub(crate) fn check(history: &History) -> RunFinding {

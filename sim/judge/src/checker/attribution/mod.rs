@@ -16,8 +16,8 @@ use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::finding::Subjects;
 use crate::model::Refusal;
-use crate::operations::touches_keys;
 use crate::property::Property;
+use crate::record::operations::touches_keys;
 use crate::record::{Op, Outcome};
 use reasons::ViolationReason;
 

@@ -5,8 +5,8 @@ use super::required_access;
 use crate::checker::evidence::{ClientCall, describe};
 use crate::checker::pass::{AuthChange, RaftLogReplayState};
 use crate::model::TokenInvalidationCause;
+use crate::record::words;
 use crate::record::{IssuedJwt, Op};
-use crate::words;
 
 /// Maximum number of a user's permissions that a violation message lists, to keep the message readable.
 const GRANTS_SHOWN: usize = 4;

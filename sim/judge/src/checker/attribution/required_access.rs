@@ -3,9 +3,9 @@
 //! (P14).
 
 use crate::model::{AuthAccounts, KeyRange};
-use crate::operations::key_accesses;
+use crate::record::operations::key_accesses;
+use crate::record::words;
 use crate::record::{GrantKind, Op};
-use crate::words;
 
 /// One access that a call needs permission for: either a read or a write of one key range.
 #[derive(Clone, Debug)]

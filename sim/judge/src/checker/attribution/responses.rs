@@ -7,10 +7,10 @@ use crate::checker::findings::PropertyViolation;
 use crate::checker::pass::RaftLogReplayState;
 use crate::finding::Subjects;
 use crate::model::Refusal;
+use crate::model::reply_comparison::replies_match;
 use crate::property::Property;
+use crate::record::words;
 use crate::record::{Op, Outcome, Reply};
-use crate::reply_comparison::replies_match;
-use crate::words;
 use std::collections::BTreeSet;
 
 /// Returns a violation if the call's response differs from `expected`. An unknown outcome matches anything.

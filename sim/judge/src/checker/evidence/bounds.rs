@@ -5,9 +5,9 @@ use super::describe;
 use super::log::AgreedLog;
 use super::run::{ClientCall, ClientCallTable};
 use crate::checker::findings::CheckFindings;
-use crate::dense_map::DenseMap;
 use crate::property::Property;
 use crate::record::{History, HistoryEventKind, Op, Outcome};
+use crate::support::dense_map::DenseMap;
 use std::collections::BTreeMap;
 
 /// The lowest and highest raft log indices whose state one call may have seen. There are several lower bounds, because

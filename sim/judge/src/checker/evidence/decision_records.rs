@@ -5,9 +5,9 @@ use super::describe;
 use super::log::AgreedLog;
 use super::run::{ClientCall, ClientCallTable};
 use crate::checker::findings::CheckFindings;
-use crate::operations::is_read;
 use crate::property::Property;
 use crate::record::Op;
+use crate::record::operations::is_read;
 
 /// Maximum number of times that a member may evaluate one call against its current state. A higher count indicates an
 /// endless retry loop.

@@ -1,8 +1,8 @@
 //! Formats calls and times for violation messages.
 
 use super::run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
+use crate::record::words;
 use crate::record::{Op, Outcome};
-use crate::words;
 
 /// The way in which a member mishandled a call. It determines the short summary at the start of the violation message.
 #[derive(Clone, Copy)]

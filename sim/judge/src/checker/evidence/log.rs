@@ -6,14 +6,14 @@
 use super::describe;
 use super::run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
 use crate::checker::findings::CheckFindings;
-use crate::dense_map::DenseMap;
 use crate::finding::Subjects;
 use crate::property::Property;
+use crate::record::words;
 use crate::record::{
     EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_KIND, History, HistoryEventKind, Op,
     SnapshotInstalledEvent,
 };
-use crate::words;
+use crate::support::dense_map::DenseMap;
 use std::collections::BTreeMap;
 
 /// Kinds of log entries that do not come from a client's call to the v3 API.

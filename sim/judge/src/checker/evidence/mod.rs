@@ -16,7 +16,7 @@ mod run;
 mod snapshots;
 mod stalls;
 
-use crate::operations::is_read;
+use crate::record::operations::is_read;
 pub(crate) use applied_indices::AppliedIndices;
 pub(crate) use bounds::{CallLogIndexBounds, LogIndexBoundsByCall, log_position};
 use jwt_keys::JwtKeyTimeline;

@@ -1,10 +1,10 @@
 //! Assembles the events of a history into calls. A malformed history indicates a bug in the test harness and not in the
 //! server, so it is never reported as a violation.
 
-use crate::dense_map::DenseMap;
 use crate::model::{Caller, Refusal};
+use crate::record::validation::validate_history;
 use crate::record::{Event, History, HistoryEventKind, IssuedJwt, Op, Outcome};
-use crate::validation::validate_history;
+use crate::support::dense_map::DenseMap;
 use std::collections::BTreeMap;
 
 /// Position of an event in the history. Positions are ordered by event number, because several events may have the same

@@ -8,8 +8,8 @@ use super::run::{ClientCallTable, HistoryEventNumberAndTime};
 use crate::checker::findings::CheckFindings;
 use crate::finding::Subjects;
 use crate::property::Property;
+use crate::record::words::seconds;
 use crate::record::{Event, FaultEvent, History, HistoryEventKind, Op};
-use crate::words::seconds;
 use std::collections::BTreeSet;
 
 /// Maximum time, in microseconds, that a member may take to catch up with the other members after the simulator has

@@ -11,7 +11,7 @@ use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
-use crate::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
+use crate::model::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::{Keyspace, Refusal};
 use crate::property::Property;
 use crate::record::{HistoryEventKind, Op, Outcome, ReturnedKeyValue, place_key};
@@ -208,7 +208,7 @@ impl LockQueueChecker {
                     "{} had no response at {}, although its key had been first in the queue for {}",
                     describe::call(call),
                     describe::time(end),
-                    crate::words::seconds(SLACK_US)
+                    crate::record::words::seconds(SLACK_US)
                 );
                 findings.violation(end.event, Property::P19, &sentence, vec![*number]);
             }
@@ -233,7 +233,7 @@ impl LockQueueChecker {
                     "{} ended without success at {}, but its key was still in the queue {} later",
                     describe::call(call),
                     describe::time(end),
-                    crate::words::seconds(SLACK_US)
+                    crate::record::words::seconds(SLACK_US)
                 );
                 findings.violation(end.event, Property::P19, &sentence, vec![*number]);
             }

@@ -4,8 +4,8 @@
 use super::generated::{RULES, assert_rejected, generate};
 use super::script::refused;
 use crate::model::{ReferenceModel, Refusal, TokenInvalidationCause};
-use crate::random::{Rng, thorough};
 use crate::record::{EntryAppliedEvent, Event, History, HistoryEventKind, Op, Outcome, Reply};
+use crate::support::random::{Rng, thorough};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of correct histories that the test generates and then corrupts.

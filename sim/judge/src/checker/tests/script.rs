@@ -3,14 +3,14 @@
 //!
 //! The file is long because it has a helper for each kind of event, log entry and operation.
 
-use crate::history_file::FORMAT;
 use crate::model::{Caller, ReferenceModel, Refusal};
+use crate::record::files::history_file::FORMAT;
+use crate::record::words;
 use crate::record::{
     ClusterJwtSettings, EntryAppliedEvent, Event, FORMAT_VERSION, Grant, GrantKind, Header,
     History, HistoryEventKind, LeaseExpiryDetails, Op, Outcome, RecordedCompactionRetention,
     RefreshedOrExpiredToken, Reply, SimpleTokenSettings, SnapshotInstalledEvent,
 };
-use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const MEMBERS: u64 = 3;

@@ -2,8 +2,8 @@
 
 use super::options;
 use crate::model::Keyspace;
+use crate::record::words;
 use crate::record::{NormalisedWatch, ReceivedWatchEvent};
-use crate::words;
 use std::fmt;
 
 /// The first event of a watch that differs from those that it should receive.

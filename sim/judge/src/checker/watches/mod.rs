@@ -20,11 +20,11 @@ use crate::checker::evidence::describe::ViolationKind;
 use crate::finding::Subjects;
 use crate::model::{Refusal, WatcherIdentity};
 use crate::property::Property;
+use crate::record::words;
 use crate::record::{
     History, HistoryEventKind, Outcome, ReceivedWatchEvent, Reply, WatchCallResult,
 };
 use crate::text::Text;
-use crate::words;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 

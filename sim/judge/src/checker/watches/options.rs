@@ -3,8 +3,8 @@
 //! already seen.
 
 use crate::model::Keyspace;
+use crate::record::words;
 use crate::record::{NormalisedWatch, ReceivedWatchEvent, Reply, ReturnedKeyValue, WatchOptions};
-use crate::words;
 
 /// The optional data of a watch that was wrong.
 pub(crate) enum WrongOption {

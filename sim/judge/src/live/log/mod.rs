@@ -13,7 +13,7 @@ pub(super) use replay::{ReplayedEntry, is_same_result};
 pub(super) use state::ClusterState;
 
 use super::calls::HistoryEventInterval;
-use crate::calls::Call;
+use crate::record::calls::Call;
 use crate::record::{History, Op};
 use members::MemberProgress;
 use stability::Stability;

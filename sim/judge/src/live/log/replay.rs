@@ -4,11 +4,11 @@
 //! same user. Such calls have the same effect, so their responses decide between them.
 
 use super::state::ClusterState;
-use crate::calls::Call;
 use crate::model::Refusal;
-use crate::operations::is_membership_change;
+use crate::model::reply_comparison::replies_match;
+use crate::record::calls::Call;
+use crate::record::operations::is_membership_change;
 use crate::record::{CommittedEntry, History, HistoryEventKind, Op, Reply};
-use crate::reply_comparison::replies_match;
 use std::collections::BTreeMap;
 
 /// A committed entry, with the result of applying it.

@@ -1,8 +1,8 @@
 //! The periods in which deadlines apply to etcd. They are those of Gatehouse, less the time that etcd needs to recover.
 
-use crate::calls::Call;
 use crate::checker::ClusterInstabilityPeriods;
-use crate::operations::is_membership_change;
+use crate::record::calls::Call;
+use crate::record::operations::is_membership_change;
 use crate::record::{AnnotationKind, ClusterTiming, FaultEvent, History, HistoryEventKind, Op};
 use std::collections::BTreeMap;
 

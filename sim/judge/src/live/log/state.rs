@@ -5,7 +5,7 @@
 
 use crate::live::requirements::{self, CallAuthorisationCategory, LeasedKey, RequiredPermission};
 use crate::model::{ReferenceModel, Refusal};
-use crate::operations::{is_membership_change, leaf_ops};
+use crate::record::operations::{is_membership_change, leaf_ops};
 use crate::record::{CommittedEntry, Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,14 +2,14 @@
 //! that it should have rejected.
 
 use super::responses::{deciding_indices, expected, fits, is_explained};
-use crate::calls::Call;
 use crate::live::causes::{self, DetailedCause};
 use crate::live::findings::FindingCollector;
 use crate::live::indexed_history::IndexedHistory;
 use crate::live::log::ReplayedLog;
 use crate::model::Refusal;
-use crate::operations::may_write;
-use crate::words;
+use crate::record::calls::Call;
+use crate::record::operations::may_write;
+use crate::record::words;
 
 /// Number of the latest writes that are tried as the cause. Each try replays the log from that write on.
 const SUSPECTS_MAX: usize = 100;

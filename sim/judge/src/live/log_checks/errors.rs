@@ -1,15 +1,15 @@
 //! Checks the errors that no state of the keys, leases or users explains, and the gRPC codes of denials.
 
 use super::responses::is_denial;
-use crate::calls::Call;
-use crate::inconclusive_errors::{LEARNER, is_inconclusive};
 use crate::live::causes;
 use crate::live::findings::FindingCollector;
 use crate::live::indexed_history::IndexedHistory;
 use crate::live::log::{ClusterState, ReplayedLog};
 use crate::live::requirements::CallAuthorisationCategory as Category;
 use crate::model::Refusal;
-use crate::operations::is_membership_change;
+use crate::model::inconclusive_errors::{LEARNER, is_inconclusive};
+use crate::record::calls::Call;
+use crate::record::operations::is_membership_change;
 use crate::record::{Op, Outcome};
 
 /// Number of unapplied entries from which a member of etcd rejects proposals with `too many requests`.

@@ -3,7 +3,6 @@
 //! etcd's log has the grant and the end of a lease, but no renewals: the leader keeps those in memory, and answers
 //! LeaseTimeToLive from its own state. An expiry is a revocation that belongs to no call.
 
-use crate::calls::Call;
 use crate::checker::{SLACK_US, drift_bounds};
 use crate::live::calls::HistoryEventInterval;
 use crate::live::causes::{self, DetailedCause};
@@ -11,9 +10,10 @@ use crate::live::findings::FindingCollector;
 use crate::live::indexed_history::IndexedHistory;
 use crate::live::log::{ClusterState, ReplayedEntry, ReplayedLog};
 use crate::live::requirements::CallAuthorisationCategory;
+use crate::record::calls::Call;
+use crate::record::words;
 use crate::record::{Op, Reply};
 use crate::text::Text;
-use crate::words;
 use std::ops::RangeInclusive;
 
 const SECOND_US: u64 = 1_000_000;

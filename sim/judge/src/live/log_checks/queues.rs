@@ -1,15 +1,15 @@
 //! Checks the calls that wait in, or observe, the queue of a lock or an election. A member executes them as several
 //! key-value requests, so they have no single log entry.
 
-use crate::calls::Call;
-use crate::inconclusive_errors::SESSION_EXPIRED;
 use crate::live::causes;
 use crate::live::findings::FindingCollector;
 use crate::live::indexed_history::IndexedHistory;
 use crate::live::log::{ClusterState, ReplayedLog};
 use crate::model::Refusal;
+use crate::model::inconclusive_errors::SESSION_EXPIRED;
+use crate::record::calls::Call;
+use crate::record::words;
 use crate::record::{Op, Outcome, Reply, place_key};
-use crate::words;
 
 pub(super) fn check(
     indexed: &IndexedHistory<'_>,

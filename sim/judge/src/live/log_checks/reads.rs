@@ -2,12 +2,12 @@
 //! and at the data separately, and each may find another state during the call.
 
 use super::responses::{deciding_indices, expected, fits};
-use crate::calls::Call;
 use crate::live::causes;
 use crate::live::findings::FindingCollector;
 use crate::live::indexed_history::IndexedHistory;
 use crate::live::log::ReplayedLog;
 use crate::record::Reply;
+use crate::record::calls::Call;
 
 pub(super) fn check(
     indexed: &IndexedHistory<'_>,

@@ -1,7 +1,6 @@
 //! Compares responses with the states that the log produces. Whether the caller should have been denied is left to
 //! [`decisions`](crate::live::decisions).
 
-use crate::calls::Call;
 use crate::live::calls::HistoryEventInterval;
 use crate::live::causes;
 use crate::live::findings::FindingCollector;
@@ -9,9 +8,10 @@ use crate::live::indexed_history::IndexedHistory;
 use crate::live::log::{ClusterState, ReplayedEntry, ReplayedLog, is_same_result};
 use crate::live::rules::ToleratedServerBehaviour;
 use crate::model::Refusal;
-use crate::operations::{is_membership_change, key_accesses, leaf_ops, may_write};
+use crate::record::calls::Call;
+use crate::record::operations::{is_membership_change, key_accesses, leaf_ops, may_write};
+use crate::record::words;
 use crate::record::{Op, Reply};
-use crate::words;
 use std::ops::RangeInclusive;
 
 /// Checks logins, the headers of all responses, and that the log has the entries of the calls and no others.

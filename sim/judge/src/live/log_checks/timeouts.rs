@@ -1,13 +1,13 @@
 //! Checks that a cluster without faults answers every call.
 
-use crate::calls::Call;
-use crate::inconclusive_errors::is_inconclusive;
 use crate::live::calls::HistoryEventInterval;
 use crate::live::causes;
 use crate::live::findings::FindingCollector;
 use crate::live::indexed_history::IndexedHistory;
 use crate::live::log::{ClusterState, ReplayedLog};
 use crate::model::KeyRange;
+use crate::model::inconclusive_errors::is_inconclusive;
+use crate::record::calls::Call;
 use crate::record::{Op, Outcome, place_key};
 
 pub(super) fn check(

@@ -2,7 +2,6 @@
 //! its user's permissions, so only a compaction may end it.
 
 use super::watch_streams;
-use crate::calls::Call;
 use crate::checker::watches::events::{self, WrongEvent};
 use crate::checker::watches::options::{self, WrongOption};
 use crate::live::calls::HistoryEventInterval;
@@ -11,8 +10,9 @@ use crate::live::findings::FindingCollector;
 use crate::live::indexed_history::IndexedHistory;
 use crate::live::log::ReplayedLog;
 use crate::model::{KeyRange, Keyspace, Refusal};
+use crate::record::calls::Call;
+use crate::record::words;
 use crate::record::{NormalisedWatch, ReceivedWatchEvent, Reply, WatchCallResult, WatchResponse};
-use crate::words;
 
 /// Time between two responses to a watch that is catching up.
 const BATCH_PAUSE_US: u64 = 100_000;

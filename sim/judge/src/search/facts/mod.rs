@@ -8,7 +8,7 @@ mod matching;
 
 use super::calls::{CallOutcomeForLinearization, ObservedCall};
 use crate::model::{KeyRange, Keyspace};
-use crate::operations::{executed_branch, leaf_ops};
+use crate::record::operations::{executed_branch, leaf_ops};
 use crate::record::{Op, Reply, ReturnedKeyValue};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

@@ -25,9 +25,9 @@ mod placement;
 use super::calls::CallOutcomeForLinearization;
 use super::problem::LinearizationSearchInput;
 use super::state::{CallExecutionResult, CallsToLinearize, SearchState};
-use crate::linearizability::{Budget, UndoableLinkedList};
-use crate::random::Rng;
+use crate::generic::linearizability::{Budget, UndoableLinkedList};
 use crate::record::Op;
+use crate::support::random::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Result of one depth-first search for a linearization, without restarts.

@@ -1,11 +1,11 @@
 //! Generates random histories that are small enough for brute force, either valid or with one mutation.
 
 use crate::model::{Caller, ReferenceModel, Refusal};
-use crate::random::Rng;
 use crate::record::{
     Compare, CompareTargetValue, Event, Grant, GrantKind, Header, History, HistoryEventKind, Op,
     Outcome, Reply,
 };
+use crate::support::random::Rng;
 
 /// Number of calls in a generated history, excluding the initial setup calls.
 const CALLS: u64 = 6;

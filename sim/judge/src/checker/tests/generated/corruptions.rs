@@ -6,8 +6,8 @@ use crate::checker::tests::decisions::swap_entries;
 use crate::checker::tests::script::refused;
 use crate::judgement::verdict_of;
 use crate::model::Refusal;
-use crate::random::{Rng, thorough};
 use crate::record::{EntryAppliedEvent, History, HistoryEventKind, Outcome};
+use crate::support::random::{Rng, thorough};
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 

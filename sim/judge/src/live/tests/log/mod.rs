@@ -5,7 +5,7 @@ mod watches;
 use super::script::{ANONYMOUS, get, put};
 use crate::live::causes::{ALL, DETAILS};
 use crate::live::{RuleSet, check, is_known_signature};
-use crate::operations::may_write;
+use crate::record::operations::may_write;
 use crate::record::{
     ClusterTiming, CommittedEntry, Event, Header, History, HistoryEventKind, Op, Outcome,
     SimulatedEtcd,

@@ -1,0 +1,77 @@
+//! Pairs the requests of a history with their responses. Events that members recorded are not read.
+
+use crate::record::words;
+use crate::record::{History, HistoryEventKind, Op, Outcome};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// Event index that stands for "after the end of the history".
+pub(crate) const NEVER: usize = usize::MAX;
+
+/// A call as its client observed it. `Display` gives `call 41 (alice put k on n2 at 6.120 s)`.
+#[derive(Clone, Copy, Debug)]
+pub struct Call<'h> {
+    pub number: u64,
+    pub client: &'h str,
+    pub member: u64,
+    /// Call number of the login whose token this call presents.
+    pub token: Option<u64>,
+    pub op: &'h Op,
+    /// Index of the call's invoke event.
+    pub(crate) sent: usize,
+    pub(crate) sent_us: u64,
+    /// Index of the call's return event, or [`NEVER`].
+    pub(crate) ended: usize,
+    /// Time of the response, or `u64::MAX`.
+    pub ended_us: u64,
+    /// The outcome, or `None` if the call never returned.
+    pub outcome: Option<&'h Outcome>,
+}
+
+/// Returns the calls of a well-formed history, by call number.
+pub fn read(history: &History) -> BTreeMap<u64, Call<'_>> {
+    let mut calls = BTreeMap::new();
+    for (index, event) in history.events.iter().enumerate() {
+        match &event.what {
+            HistoryEventKind::Invoke {
+                call,
+                client,
+                member,
+                token,
+                op,
+            } => {
+                let observed = Call {
+                    number: *call,
+                    client,
+                    member: *member,
+                    token: *token,
+                    op,
+                    sent: index,
+                    sent_us: event.at_us,
+                    ended: NEVER,
+                    ended_us: u64::MAX,
+                    outcome: None,
+                };
+                calls.insert(*call, observed);
+            }
+            HistoryEventKind::Return { call, outcome } => {
+                if let Some(call) = calls.get_mut(call) {
+                    (call.ended, call.ended_us, call.outcome) = (index, event.at_us, Some(outcome));
+                }
+            }
+            _ => {}
+        }
+    }
+    calls
+}
+
+impl fmt::Display for Call<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (op, at) = (words::describe_op(self.op), words::seconds(self.sent_us));
+        write!(
+            f,
+            "call {} ({} {op} on n{} at {at})",
+            self.number, self.client, self.member
+        )
+    }
+}
