@@ -1,10 +1,26 @@
-//! Wall clocks of the members. Only JWTs depend on them: a JWT carries its expiry time, and each member compares that
-//! with its own clock.
+//! The members' clocks. Their drift affects every lifetime. Only JWTs depend on the wall clock: a JWT carries its expiry
+//! time, and each member compares that with its own clock.
 
-use crate::record::{Event, HistoryEventKind};
+use crate::record::{Event, HistoryEventKind, SimpleTokenSettings};
 use std::collections::BTreeMap;
 
-const MILLION: i128 = 1_000_000;
+/// Tolerance for rounding errors, in microseconds. The members' clocks count whole milliseconds, so a member may reach
+/// a deadline up to one millisecond early.
+pub(crate) const ROUNDING_US: u64 = 1000;
+
+const MILLION: u64 = 1_000_000;
+
+/// Converts a duration on a member's drifting clock to the simulator's virtual time. `own_us` is the duration on the
+/// member's clock. Returns the shortest and the longest virtual time that this duration can take. All values are in
+/// microseconds.
+pub(crate) fn drift_bounds(own_us: u128, rules: SimpleTokenSettings) -> (u64, u64) {
+    let drift = rules.drift_ppm.min(MILLION - 1);
+    let by = |clock: u64| {
+        let us = own_us * u128::from(MILLION) / u128::from(clock);
+        u64::try_from(us).unwrap_or(u64::MAX)
+    };
+    (by(MILLION + drift), by(MILLION - drift).saturating_add(1))
+}
 
 /// One change to a member's wall clock. It gives the offset and the drift that the clock has from the time `at_us`
 /// until the next change.
@@ -19,7 +35,7 @@ impl ClockAdjustment {
     /// Returns the clock's reading at virtual time `at_us`, in microseconds since the start of the run.
     fn reading_at(self, at_us: u64) -> i64 {
         let elapsed = i128::from(at_us.saturating_sub(self.at_us));
-        let drifted = elapsed * i128::from(self.drift_ppm) / MILLION;
+        let drifted = elapsed * i128::from(self.drift_ppm) / i128::from(MILLION);
         let reading = i128::from(at_us) + i128::from(self.ahead_us) + drifted;
         i64::try_from(reading).unwrap_or(i64::MAX)
     }

@@ -11,7 +11,7 @@ use super::evidence::{
 };
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::RaftLogReplayState;
-use super::token_lifetimes::{ROUNDING_US, drift_bounds};
+use crate::clocks::{ROUNDING_US, drift_bounds};
 use crate::property::Property;
 use crate::record::{History, HistoryEventKind, Op, Outcome, SimpleTokenSettings};
 use std::collections::BTreeMap;

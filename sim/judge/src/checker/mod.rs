@@ -64,14 +64,13 @@ pub(crate) use disturbances::{ClusterInstabilityPeriods, SLACK_US, check_faults_
 pub use staleness::RevokedAccessStats;
 #[cfg(test)]
 pub(crate) use statistics::{CallCounts, count};
-pub(crate) use token_lifetimes::drift_bounds;
 
 use crate::finding::RunFinding;
 use crate::property::Property;
 use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};
 use audit_denials::MissingPermissions;
-use evidence::{ClientCallTable, IndexedHistory};
+use evidence::{ClientCallTable, IndexedHistory, decision_records, probes, snapshots, stalls};
 use findings::CheckFindings;
 use observers::ElectionObserveRpcChecker;
 use queues::LockQueueChecker;
@@ -105,6 +104,11 @@ impl<'h> ParsedHistory<'h> {
     pub(crate) fn check(&self) -> (RunFinding, RevokedAccessStats) {
         let mut findings = CheckFindings::default();
         let evidence = IndexedHistory::gather(self.history, &self.run, &mut findings);
+        let (history, run, log) = (self.history, &self.run, &evidence.log);
+        decision_records::check(run, log, &mut findings);
+        probes::check(history, log, &mut findings);
+        snapshots::check(history, log, &mut findings);
+        stalls::check(history, run, log, &evidence.applied_indices, &mut findings);
         let mut rejections = RejectedCallChecker::of(&evidence, &mut findings);
         let mut view_reads = ReadResponseChecker::of(&evidence, &mut findings);
         let mut watches = WatchChecker::of(&evidence);

@@ -11,16 +11,11 @@ use super::evidence::{
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{RaftLogReplayState, TokenUse};
 use super::token_traffic;
+use crate::clocks::{ROUNDING_US, drift_bounds};
 use crate::model::{IssuedToken, TokenInvalidationCause};
 use crate::property::Property;
 use crate::record::{HistoryEventKind, RefreshedOrExpiredToken, SimpleTokenSettings};
 use std::collections::BTreeMap;
-
-/// Tolerance for rounding errors, in microseconds. The members' clocks count whole milliseconds, so a member may reach
-/// a deadline up to one millisecond early.
-pub(super) const ROUNDING_US: u64 = 1000;
-
-const MILLION: u64 = 1_000_000;
 
 /// Limits on when a simple token must be refreshed and when it may or must expire. They are derived from the token TTL
 /// and the clock drift. All values are in microseconds of virtual time.
@@ -47,18 +42,6 @@ impl TokenTimeLimits {
             max_idle_us: quarters(6).1,
         }
     }
-}
-
-/// Converts a duration on a member's drifting clock to the simulator's virtual time. `own_us` is the duration on the
-/// member's clock. Returns the shortest and the longest virtual time that this duration can take. All values are in
-/// microseconds.
-pub(crate) fn drift_bounds(own_us: u128, rules: SimpleTokenSettings) -> (u64, u64) {
-    let drift = rules.drift_ppm.min(MILLION - 1);
-    let by = |clock: u64| {
-        let us = own_us * u128::from(MILLION) / u128::from(clock);
-        u64::try_from(us).unwrap_or(u64::MAX)
-    };
-    (by(MILLION + drift), by(MILLION - drift).saturating_add(1))
 }
 
 /// Returns a violation if the `token-expire` log entry `entry` made a token expire too early. `login` is the call

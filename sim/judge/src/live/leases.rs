@@ -1,6 +1,5 @@
-//! Checks the keys of leases, and the holders of locks and elections, whose keys are attached to leases.
+//! Checks the keys of leases.
 
-use super::calls::HistoryEventInterval;
 use super::causes;
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
@@ -8,7 +7,7 @@ use super::requirements;
 use super::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutation};
 use crate::record::calls::Call;
 use crate::record::words;
-use crate::record::{Op, Reply, ReturnedKeyValue, place_key};
+use crate::record::{Op, Reply, ReturnedKeyValue};
 use crate::text::Text;
 
 /// Looks for a call that makes the history impossible to check from the clients' responses alone. Returns the call and
@@ -43,7 +42,7 @@ pub(super) fn find_uncheckable<'h>(
     ))
 }
 
-/// Checks every response that shows the keys of a lease, or the holder of a lock or an election.
+/// Checks every response that shows the keys of a lease.
 pub(super) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
     for call in indexed.calls.values() {
         let Some(reply) = call.reply() else { continue };
@@ -67,22 +66,6 @@ pub(super) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollecto
             } => {
                 for pair in &reply.kvs {
                     check_not_revoked(indexed, call, pair, findings);
-                }
-            }
-            Op::Lock { .. } | Op::Campaign { .. } => check_sole_holder(indexed, call, findings),
-            Op::Leader { .. } | Op::Observe { .. } => {
-                let is_unwritten = |pair: &&ReturnedKeyValue| {
-                    indexed
-                        .writes
-                        .sources(&pair.key, Some(&pair.value))
-                        .is_empty()
-                };
-                if let Some(pair) = reply.kvs.iter().find(is_unwritten) {
-                    let objection = format!(
-                        "it reported the leader {}, which no call wrote",
-                        words::pair(pair)
-                    );
-                    findings.add_call(causes::QUEUE_WRONG_HOLDER, call, &objection, &[]);
                 }
             }
             _ => {}
@@ -159,47 +142,5 @@ fn check_not_revoked(
         );
         let related = [put.call.number, revocation.call.number];
         findings.add_call(causes::LEASE_WRONG_KEYS, call, &objection, &related);
-    }
-}
-
-/// Checks mutual exclusion for the successful Lock or Campaign call `call`. It is a violation if, when the call
-/// returned, an earlier caller still held the same lock or led the same election.
-fn check_sole_holder(
-    indexed: &IndexedHistory<'_>,
-    call: &Call<'_>,
-    findings: &mut FindingCollector,
-) {
-    // Returns the name and the lease of a successful Lock or Campaign whose key still existed when `call` returned.
-    let held = |holder: &Call<'_>| -> Option<(Text, i64)> {
-        let (Op::Lock { name, lease } | Op::Campaign { name, lease, .. }) = holder.op else {
-            return None;
-        };
-        let interval = HistoryEventInterval {
-            from: holder.sent,
-            to: call.ended,
-        };
-        let may_be_released =
-            indexed
-                .writes
-                .may_detach(&place_key(name, *lease), *lease, interval, holder.number);
-        (holder.reply().is_some() && !may_be_released).then(|| (name.clone(), *lease))
-    };
-    let Some((name, lease)) = held(call) else {
-        return;
-    };
-    let mut earlier = indexed
-        .calls
-        .values()
-        .filter(|other| other.ended < call.ended);
-    if let Some(other) =
-        earlier.find(|other| held(other).is_some_and(|held| held.0 == name && held.1 != lease))
-    {
-        let objection = format!("{other} had succeeded too, and nothing had released its key");
-        findings.add_call(
-            causes::QUEUE_WRONG_HOLDER,
-            call,
-            &objection,
-            &[other.number],
-        );
     }
 }

@@ -36,6 +36,7 @@ mod writes;
 mod decisions;
 mod findings;
 mod leases;
+mod locks;
 mod log_checks;
 mod order;
 mod watches;
@@ -110,6 +111,7 @@ fn check_calls(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
     watches::check(indexed, findings);
     watches::check_permissions(indexed, findings);
     leases::check(indexed, findings);
+    locks::check(indexed, findings);
     leases::check_disclosure(indexed, findings);
     // The linearization search models a single store, so it is skipped if the members held different states.
     if findings::disagreement(indexed.history).is_none() {

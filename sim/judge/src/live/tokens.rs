@@ -7,7 +7,7 @@ use super::calls::HistoryEventInterval;
 use super::indexed_history::{IndexedHistory, LoginToken};
 use super::log::ReplayedLog;
 use super::requirements::{self, CallAuthorisationCategory};
-use crate::checker::drift_bounds;
+use crate::clocks::drift_bounds;
 use crate::model::Refusal;
 use crate::record::Op;
 use crate::record::calls::{Call, NEVER};

@@ -1,20 +1,20 @@
-//! Indexes a history, and runs the checks that do not need the reference model.
+//! Indexes a history in which members of Gatehouse have recorded their log entries.
 //!
 //! [`run`] assembles events into calls, [`log`] merges the members' records into one raft log, [`bounds`] checks each
 //! call's log position against real-time order, and [`applied_indices`] tracks each member's applied index. This module
-//! reports contradictions between them, and responses for which no member recorded a log index.
+//! reports contradictions between them.
 
 mod applied_indices;
 mod bounds;
-mod decision_records;
+pub(super) mod decision_records;
 pub(crate) mod describe;
 mod jwt_keys;
 mod lock_steps;
 mod log;
-mod probes;
+pub(super) mod probes;
 mod run;
-mod snapshots;
-mod stalls;
+pub(super) mod snapshots;
+pub(super) mod stalls;
 
 use crate::record::operations::is_read;
 pub(crate) use applied_indices::AppliedIndices;
@@ -52,17 +52,12 @@ impl<'h> IndexedHistory<'h> {
     ) -> IndexedHistory<'h> {
         let log = AgreedLog::merge(history, run, findings);
         let bounds = LogIndexBoundsByCall::sweep(history, run, &log, findings);
-        decision_records::check(run, &log, findings);
-        probes::check(history, &log, findings);
-        snapshots::check(history, &log, findings);
-        let applied_indices = AppliedIndices::of(history);
-        stalls::check(history, run, &log, &applied_indices, findings);
         IndexedHistory {
             history,
             run,
             log,
             bounds,
-            applied_indices,
+            applied_indices: AppliedIndices::of(history),
             clocks: MemberClocks::of(&history.events),
             jwt_keys: JwtKeyTimeline::of(history),
         }

@@ -18,7 +18,7 @@ const CATCH_UP_LIMIT_US: u64 = 7_000_000;
 
 /// Reports a violation for each member that is stalled at the end of the history. A member is stalled if it is running
 /// and all faults are healed, but it does not apply the entries that other members have applied.
-pub(super) fn check(
+pub(crate) fn check(
     history: &History,
     run: &ClientCallTable<'_>,
     log: &AgreedLog<'_>,

@@ -7,7 +7,7 @@ use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{AgreedLogEntry, HistoryEventNumberAndTime, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::RaftLogReplayState;
-use super::token_lifetimes::{ROUNDING_US, drift_bounds};
+use crate::clocks::{ROUNDING_US, drift_bounds};
 use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{Op, RecordedCompactionRetention, SimpleTokenSettings};

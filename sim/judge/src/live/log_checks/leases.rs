@@ -3,7 +3,8 @@
 //! etcd's log has the grant and the end of a lease, but no renewals: the leader keeps those in memory, and answers
 //! LeaseTimeToLive from its own state. An expiry is a revocation that belongs to no call.
 
-use crate::checker::{SLACK_US, drift_bounds};
+use crate::checker::SLACK_US;
+use crate::clocks::drift_bounds;
 use crate::live::calls::HistoryEventInterval;
 use crate::live::causes::{self, DetailedCause};
 use crate::live::findings::FindingCollector;
