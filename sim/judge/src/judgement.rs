@@ -1,17 +1,18 @@
 //! Entry points of the checker. If a history contains events recorded by the members, such as applied log entries, the
 //! clients' responses are checked against those events. Otherwise they are checked on their own.
 
-use crate::checker::{ParsedHistory, RevokedAccessStats};
 use crate::finding::RunFinding;
-use crate::live;
 use crate::property::Property;
 use crate::record::History;
 use crate::record::validation;
-use crate::recovery::ForceNewClusterRecovery;
+use crate::rules::access::staleness::RevokedAccessStats;
+use crate::rules::gatehouse_log::ParsedHistory;
+use crate::rules::live;
+use crate::rules::members::recovery::ForceNewClusterRecovery;
+use crate::rules::v2;
+use crate::rules::workloads;
 use crate::search;
-use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
-use crate::workloads;
 
 /// Result of checking a run. It holds the verdict, and measurements of how long a revoked permission or token remained
 /// usable.

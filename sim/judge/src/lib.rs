@@ -65,45 +65,28 @@ pub mod record;
 // Checks for any system.
 mod generic;
 
-// The layout of a verdict.
-pub mod summary;
-
-// The members' clocks.
-mod clocks;
-
 // The reference model of etcd's behaviour.
 mod model;
 
-// The records of calls in audit logs.
-mod audit_records;
-
-// Checks for the v2 API.
-mod v2;
-
-// Histories in which a member forced a new cluster.
-mod recovery;
-
-// Checks of healthy clusters, the mirror and greedy clients.
-#[doc(hidden)]
-pub mod workloads;
-
-// Generated histories.
-#[doc(hidden)]
-pub mod synthetic;
-
-// Checks that compare a history with the model, and coverage points.
-mod checker;
+// The checker. `judgement` chooses the `rules`, which query the `facts` and add their findings to a `report`.
+mod facts;
 mod judgement;
-pub mod live;
+mod report;
+mod rules;
+
+// The search for an order of the calls, which reads only what the clients saw.
+#[doc(hidden)]
+pub mod search;
+
+// Coverage points and generated histories.
 #[doc(hidden)]
 pub mod marks;
 #[doc(hidden)]
-pub mod search;
+pub mod synthetic;
 
 // Frozen types and functions of earlier releases.
 mod deprecated;
 
-pub use checker::RevokedAccessStats;
 pub use deprecated::checker_aliases::*;
 #[doc(hidden)]
 pub use deprecated::root_aliases::*;
@@ -116,5 +99,10 @@ pub use model::{KeyRange, Refusal};
 pub use record::files::history_file;
 #[doc(hidden)]
 pub use record::{calls, files::input_file, operations, words};
+pub use report::summary;
+pub use rules::access::staleness::RevokedAccessStats;
+pub use rules::live;
+#[doc(hidden)]
+pub use rules::workloads;
 #[doc(hidden)]
 pub use support::abbreviate;

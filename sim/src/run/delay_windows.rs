@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 /// Threshold above which an injected delay is recorded as a fault in the history, in milliseconds.
 ///
 /// Shorter delays need no record. The checker allows a fault-free cluster two extra seconds in its time limits (see
-/// `sim/judge/src/checker/disturbances/`), which is enough to absorb them.
+/// `sim/judge/src/facts/disturbances/`), which is enough to absorb them.
 const UNRECORDED_DELAY_MS_MAX: u64 = 1_000;
 
 /// Period within which the stalls of members add up. It equals the checker's margin.

@@ -17,36 +17,8 @@ const JUDGE: &ModuleLayerTable = &[
     ("finding", &["property", "verdict"]),
     ("record", &["finding", "support", "text", "verdict"]),
     ("generic", &["record", "support", "text", "verdict"]),
-    ("summary", &["property", "record", "verdict"]),
-    ("clocks", &["record"]),
     ("model", &["record", "text"]),
-    ("audit_records", &["record"]),
-    (
-        "v2",
-        &[
-            "audit_records",
-            "finding",
-            "generic",
-            "record",
-            "text",
-            "verdict",
-        ],
-    ),
     ("synthetic", &["model", "record", "support", "text"]),
-    (
-        "checker",
-        &[
-            "audit_records",
-            "clocks",
-            "finding",
-            "model",
-            "property",
-            "record",
-            "support",
-            "text",
-            "verdict",
-        ],
-    ),
     (
         "search",
         &[
@@ -59,34 +31,27 @@ const JUDGE: &ModuleLayerTable = &[
             "verdict",
         ],
     ),
+    ("report", &["finding", "property", "record", "verdict"]),
     (
-        "recovery",
-        &["finding", "property", "record", "v2", "verdict"],
-    ),
-    (
-        "live",
+        "facts",
         &[
-            "checker", "clocks", "finding", "model", "property", "record", "search", "text",
-            "verdict",
+            "finding", "model", "property", "record", "report", "support", "text",
         ],
     ),
-    ("workloads", &["finding", "property", "record"]),
+    (
+        "rules",
+        &[
+            "facts", "finding", "generic", "model", "property", "record", "report", "search",
+            "text", "verdict",
+        ],
+    ),
     (
         "judgement",
         &[
-            "checker",
-            "finding",
-            "live",
-            "property",
-            "record",
-            "recovery",
-            "search",
-            "v2",
-            "verdict",
-            "workloads",
+            "finding", "property", "record", "rules", "search", "verdict",
         ],
     ),
-    ("marks", &["clocks", "model", "record", "text"]),
+    ("marks", &["facts", "model", "record", "text"]),
 ];
 
 /// Allowed dependencies between the server's modules. They follow the diagram in ARCHITECTURE.md, in which each module

@@ -1,7 +1,7 @@
 //! Scans a history event by event and counts its coverage points.
 
 use super::mark::CoveragePoint;
-use crate::clocks::MemberClocks;
+use crate::facts::clocks::MemberClocks;
 use crate::model::{AuthAccounts, Refusal};
 use crate::record::operations::is_auth_change;
 use crate::record::{

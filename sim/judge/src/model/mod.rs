@@ -2,10 +2,11 @@
 //!
 //! The model is written from the documented rules alone and shares no code with the server. It is deliberately naive,
 //! and scans lists where the server uses caches and interval trees. It does not model individual members, time or
-//! clients. [`crate::checker`] compares their observations with it.
+//! clients. The [rules](crate::rules) compare their observations with it.
 
 mod accounts;
 mod authorisation;
+pub(crate) mod call_outcomes;
 mod fingerprint;
 pub(crate) mod inconclusive_errors;
 mod keyspace;

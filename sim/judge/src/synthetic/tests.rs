@@ -1,9 +1,9 @@
 //! Tests that the checker accepts large generated histories, and finds a single error in them.
 
 use super::*;
-use crate::checker::count;
 use crate::judgement::verdict_of;
 use crate::record::{Event, HistoryEventKind, Outcome};
+use crate::rules::gatehouse_log::count;
 use crate::verdict::{Verdict, VerdictKind};
 
 #[test]

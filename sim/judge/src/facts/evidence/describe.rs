@@ -1,0 +1,87 @@
+//! Formats calls and times for violation messages.
+
+use super::run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
+use crate::record::{Op, Outcome, words};
+
+/// The way in which a member mishandled a call. It determines the short summary at the start of the violation message.
+#[derive(Clone, Copy)]
+pub(crate) enum ViolationKind {
+    Allowed,
+    Refused,
+    AcceptedToken,
+    RejectedToken,
+    OutdatedState,
+    WrongResponse,
+}
+
+/// Formats the short summary that starts a violation message, such as `n3 rejected alice's valid token`. It contains no
+/// log indices or call numbers.
+fn headline(
+    run: &ClientCallTable<'_>,
+    call: &ClientCall<'_>,
+    violation_kind: ViolationKind,
+) -> String {
+    let user = match call.op {
+        Op::Login { user, .. } => user,
+        _ => run.user_of(call),
+    };
+    let possessive = match user {
+        "" => "an anonymous client's".to_owned(),
+        user => format!("{}'s", user.escape_debug()),
+    };
+    let (member, kind) = (
+        call.member,
+        words::op_name(call.op).trim_end_matches("-with"),
+    );
+    match violation_kind {
+        ViolationKind::Allowed => format!("n{member} wrongly allowed {possessive} {kind}"),
+        ViolationKind::Refused => format!("n{member} wrongly refused {possessive} {kind}"),
+        ViolationKind::AcceptedToken => format!("n{member} accepted {possessive} invalid token"),
+        ViolationKind::RejectedToken => format!("n{member} rejected {possessive} valid token"),
+        ViolationKind::OutdatedState => {
+            format!("n{member} answered {possessive} {kind} from an outdated state")
+        }
+        ViolationKind::WrongResponse => {
+            format!("n{member} gave a wrong answer to {possessive} {kind}")
+        }
+    }
+}
+
+/// Formats the start of a violation message. The text consists of a short summary of the violation, a colon, and a
+/// description of the call `affected`.
+pub(crate) fn headline_with_call(
+    run: &ClientCallTable<'_>,
+    affected: &ClientCall<'_>,
+    kind: ViolationKind,
+) -> String {
+    format!("{}: {}", headline(run, affected, kind), call(affected))
+}
+
+/// Formats a call: `call 41 (mallory put /app/x on n2 at 6.120 s)`.
+pub(crate) fn call(call: &ClientCall<'_>) -> String {
+    format!(
+        "call {} ({} {} on n{} at {})",
+        call.number,
+        call.client,
+        words::describe_op(call.op),
+        call.member,
+        time(call.invoked)
+    )
+}
+
+/// Formats a call with its outcome: `call 33 (root change-password alice on n1 at 5.100 s, acknowledged at 5.310 s)`.
+pub(crate) fn call_with_outcome(ended: &ClientCall<'_>) -> String {
+    let end = match ended.returned {
+        Some((at, Outcome::Ok(_))) => format!(", acknowledged at {}", time(at)),
+        Some((at, Outcome::Refused { .. })) => format!(", refused at {}", time(at)),
+        Some((at, Outcome::Unknown { .. })) => format!(", outcome unknown at {}", time(at)),
+        None => ", never answered".to_owned(),
+    };
+    let text = call(ended);
+    format!("{}{end})", text.trim_end_matches(')'))
+}
+
+/// Formats the time of an event: `6.120 s`.
+pub(crate) fn time(moment: HistoryEventNumberAndTime) -> String {
+    words::seconds(moment.at_us)
+}

@@ -1,0 +1,99 @@
+//! Indexes a history in which members of Gatehouse have recorded their log entries.
+//!
+//! [`run`] assembles events into calls, [`log`] merges the members' records into one raft log, [`bounds`] checks each
+//! call's log position against real-time order, and [`applied_indices`] tracks each member's applied index. This module
+//! reports contradictions between them.
+
+mod applied_indices;
+mod bounds;
+pub(crate) mod describe;
+mod jwt_keys;
+mod lock_steps;
+mod log;
+pub(crate) mod pass;
+mod run;
+
+use crate::record::operations::is_read;
+pub(crate) use applied_indices::AppliedIndices;
+pub(crate) use bounds::{CallLogIndexBounds, LogIndexBoundsByCall, log_position};
+use jwt_keys::JwtKeyTimeline;
+pub(crate) use log::{AgreedLog, AgreedLogEntry, INTERNAL_KINDS};
+pub(crate) use run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
+
+use crate::facts::clocks::MemberClocks;
+use crate::record::{History, Op, Outcome, SimpleTokenSettings};
+use crate::report::findings::CheckFindings;
+
+/// A history together with the read-only lookup structures that all checks share.
+///
+/// These structures are the table of calls, the raft log merged from all members, the range of log indices that each
+/// call may have seen, and the members' clocks.
+#[derive(Debug)]
+pub(crate) struct IndexedHistory<'h> {
+    pub(crate) history: &'h History,
+    pub(crate) run: &'h ClientCallTable<'h>,
+    pub(crate) log: AgreedLog<'h>,
+    pub(crate) bounds: LogIndexBoundsByCall,
+    pub(crate) applied_indices: AppliedIndices,
+    pub(crate) clocks: MemberClocks,
+    pub(crate) jwt_keys: JwtKeyTimeline,
+}
+
+impl<'h> IndexedHistory<'h> {
+    /// Builds the lookup structures for `history`. Any inconsistency that is found in the history on the way is
+    /// reported to `findings`.
+    pub(crate) fn gather(
+        history: &'h History,
+        run: &'h ClientCallTable<'h>,
+        findings: &mut CheckFindings,
+    ) -> IndexedHistory<'h> {
+        let log = AgreedLog::merge(history, run, findings);
+        let bounds = LogIndexBoundsByCall::sweep(history, run, &log, findings);
+        IndexedHistory {
+            history,
+            run,
+            log,
+            bounds,
+            applied_indices: AppliedIndices::of(history),
+            clocks: MemberClocks::of(&history.events),
+            jwt_keys: JwtKeyTimeline::of(history),
+        }
+    }
+
+    /// Returns the token TTL and the limits on the number of tokens.
+    pub(crate) fn token_rules(&self) -> SimpleTokenSettings {
+        self.history.header.tokens
+    }
+
+    /// Returns the log index of the state from which a member answered `call`, for a call that has no log entry. The
+    /// checker can then compare the response with this state.
+    ///
+    /// Returns `None` if the call has a log entry. Also returns `None` if the state does not determine the expected
+    /// response, as for a login.
+    pub(crate) fn view_index(&self, call: &ClientCall<'_>) -> Option<u64> {
+        if self.log.deciding_entry(call.number).is_some() || matches!(call.op, Op::Login { .. }) {
+            return None;
+        }
+        let decided_there = call.reveals_state() && (is_read(call.op) || !call.is_ok());
+        decided_there.then_some(call.served?.index)
+    }
+
+    /// Returns the latest revision that a stream has delivered, or at which a Lock or Campaign call has succeeded, and
+    /// the entry that wrote it.
+    pub(crate) fn last_write_received(
+        &self,
+        call: &ClientCall<'_>,
+    ) -> Option<(i64, &AgreedLogEntry<'_>)> {
+        let Some((_, Outcome::Ok(reply))) = call.returned else {
+            return None;
+        };
+        let revision = match call.op {
+            Op::Lock { .. } | Op::Campaign { .. } => reply.revision,
+            Op::Observe { .. } => reply.kvs.iter().map(|kv| kv.mod_revision).max()?,
+            _ => reply.watched.as_ref()?.changes.last()?.revision,
+        };
+        let mut entries = self.log.entries();
+        let write = entries.find(|entry| entry.applied.kv_revision >= revision)?;
+        Some((revision, write))
+    }
+}

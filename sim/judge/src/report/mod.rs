@@ -1,0 +1,12 @@
+//! Collects what the rules find, and presents it.
+//!
+//! For a simulated Gatehouse, [`findings`] keeps only the first violation, because any violation fails the run. Other
+//! servers have known bugs, which must not hide new ones. For them, [`live_findings`] keeps one violation for each of the
+//! [`causes`], applies the [`tolerances`], and builds the [`live_report`]. [`summary`] formats any verdict.
+
+pub(crate) mod causes;
+pub(crate) mod findings;
+pub(crate) mod live_findings;
+pub(crate) mod live_report;
+pub mod summary;
+pub(crate) mod tolerances;

@@ -1,0 +1,24 @@
+//! The checks that need the [committed log](crate::facts::live::log). They replace the search for an order, and
+//! the checks of watches, leases and locks that rely on the responses alone.
+
+use crate::facts::live::indexed_history::IndexedHistory;
+use crate::facts::live::log::ReplayedLog;
+use crate::report::live_findings::FindingCollector;
+use crate::rules::{access, errors, keys, leases, locks, watches};
+
+pub(super) fn check(
+    indexed: &IndexedHistory<'_>,
+    log: &ReplayedLog<'_>,
+    findings: &mut FindingCollector,
+) {
+    keys::etcd_responses::check(indexed, log, findings);
+    if let Some(call) = keys::etcd_responses::first_wrong(indexed, log) {
+        keys::etcd_diagnosis::report(indexed, log, call, findings);
+    }
+    access::etcd_reads::check(indexed, log, findings);
+    errors::etcd_errors::check(indexed, log, findings);
+    watches::etcd_delivery::check(indexed, log, findings);
+    leases::etcd_lifetimes::check(indexed, log, findings);
+    locks::etcd_queues::check(indexed, log, findings);
+    errors::etcd_timeouts::check(indexed, log, findings);
+}

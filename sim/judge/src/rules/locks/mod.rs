@@ -1,0 +1,13 @@
+//! Rules for locks and elections.
+//!
+//! - **Simulated Gatehouse:** [`queues`] checks the holders and the waiters. [`observers`] requires every leader, in order,
+//!   because the log index at which an observer began is known.
+//! - **Simulated etcd** executes these calls as several key-value requests, and can elect a candidate whose key is gone.
+//!   [`etcd_queues`] requires only that the states during a call explain its response.
+//! - **Real clusters** record no log, so the queue is unknown. [`live_holders`] reports two holders at once, and leaders
+//!   that no call wrote.
+
+pub(crate) mod etcd_queues;
+pub(crate) mod live_holders;
+pub(crate) mod observers;
+pub(crate) mod queues;

@@ -1,0 +1,140 @@
+//! Checks election observers. An observer receives the current leader and then every later leader and value, once and
+//! in order (P19). It receives nothing that was written after it lost the permission to read the election's keys (P13).
+
+use crate::facts::evidence::pass::RaftLogReplayState;
+use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
+use crate::model::WatcherIdentity;
+use crate::property::Property;
+use crate::record::{Op, Outcome, ReturnedKeyValue, words};
+use crate::report::findings::CheckFindings;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+/// Checks the responses to the Observe RPC of etcd's Election service. The check runs while the raft log is replayed.
+pub(crate) struct ElectionObserveRpcChecker {
+    /// Call numbers of the Observe calls to etcd's Election service. The map's key is the log index at which the member
+    /// accepted the call.
+    by_start_index: BTreeMap<u64, Vec<u64>>,
+    open: Vec<OpenElectionObserveCall>,
+}
+
+struct OpenElectionObserveCall {
+    call: u64,
+    watcher: WatcherIdentity,
+    /// The responses that this Observe call should receive, in order. Each response is the key-value pair of the
+    /// election's leader. There is one element for each change of the leader or its value since the call began.
+    leaders: Vec<ReturnedKeyValue>,
+    /// Number of elements at the start of `leaders` that the Observe call is allowed to receive. The remaining elements
+    /// were written after the caller lost read permission.
+    permitted_len: usize,
+    /// Whether the caller has lost that permission. A later grant does not revive the stream.
+    is_revoked: bool,
+}
+
+impl ElectionObserveRpcChecker {
+    pub(crate) fn of(evidence: &IndexedHistory<'_>) -> ElectionObserveRpcChecker {
+        let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
+        for call in evidence.run.calls.values().filter(|call| call.is_ok()) {
+            if let (Op::Observe { .. }, Some(served)) = (call.op, call.served) {
+                opening.entry(served.index).or_default().push(call.number);
+            }
+        }
+        ElectionObserveRpcChecker {
+            by_start_index: opening,
+            open: Vec::new(),
+        }
+    }
+
+    /// Records which election leader each open Observe call should receive in one state of the reference model.
+    /// `indices` is the range of log indices that have this state, and `pass.model` must hold this state.
+    pub(crate) fn visit_state(
+        &mut self,
+        pass: &RaftLogReplayState<'_>,
+        indices: RangeInclusive<u64>,
+    ) {
+        let index = *indices.start();
+        for number in self
+            .by_start_index
+            .range(indices)
+            .flat_map(|(_, calls)| calls)
+        {
+            self.open.push(OpenElectionObserveCall {
+                call: *number,
+                watcher: pass.model.watcher(pass.evidence.run.call(*number).caller()),
+                leaders: Vec::new(),
+                permitted_len: 0,
+                is_revoked: false,
+            });
+        }
+        for observer in &mut self.open {
+            let call = pass.evidence.run.call(observer.call);
+            let Op::Observe { name, .. } = call.op else {
+                continue;
+            };
+            if index > pass.evidence.bounds.of_call(call.number).high {
+                continue;
+            }
+            let leader = pass.model.keys().holder(name);
+            if leader != observer.leaders.last() {
+                observer.leaders.extend(leader.cloned());
+            }
+            // Until its watch is open, the call is like a read followed by a watch from that revision.
+            observer.is_revoked &= index > call.last_served_index;
+            observer.is_revoked |= pass.model.check_watch(&observer.watcher, call.op).is_err();
+            if !observer.is_revoked {
+                observer.permitted_len = observer.leaders.len();
+            }
+        }
+    }
+
+    /// Compares the election leaders that each Observe call received with the leaders that it should have received.
+    /// Call this method after the raft log has been replayed.
+    pub(crate) fn finish(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+        for observer in &self.open {
+            let call = pass.evidence.run.call(observer.call);
+            let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {
+                continue;
+            };
+            if pass.stop_index <= pass.evidence.bounds.of_call(call.number).high {
+                continue; // The replay stopped early and has reported why.
+            }
+            if let Some((property, sentence)) = observer.find_violation(call, &reply.kvs) {
+                findings.violation(end.event, property, &sentence, vec![call.number]);
+            }
+        }
+    }
+}
+
+impl OpenElectionObserveCall {
+    fn find_violation(
+        &self,
+        call: &ClientCall<'_>,
+        received: &[ReturnedKeyValue],
+    ) -> Option<(Property, String)> {
+        let call = describe::call(call);
+        let wrong = received
+            .iter()
+            .enumerate()
+            .find(|(at, received)| self.leaders.get(*at) != Some(received));
+        if let Some((at, received)) = wrong {
+            let expected = self
+                .leaders
+                .get(at)
+                .map_or_else(|| "no further leader".to_owned(), words::pair);
+            return Some((
+                Property::P19,
+                format!(
+                    "{call} received {}, expected {expected}",
+                    words::pair(received)
+                ),
+            ));
+        }
+        let late = words::pair(received.get(self.permitted_len)?);
+        Some((
+            Property::P13,
+            format!(
+                "{call} received {late}, although its user had already lost read permission for the election"
+            ),
+        ))
+    }
+}

@@ -1,0 +1,10 @@
+//! Rules for the members themselves: they agree on the state, make progress, and report correctly about themselves. These
+//! rules apply only to simulated Gatehouse.
+
+pub(crate) mod decision_records;
+pub(crate) mod member_status;
+pub(crate) mod probes;
+pub(crate) mod recovery;
+pub(crate) mod response_headers;
+pub(crate) mod snapshots;
+pub(crate) mod stalls;

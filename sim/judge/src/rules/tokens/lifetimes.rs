@@ -1,0 +1,378 @@
+//! Checks the lifetimes of simple tokens in virtual time.
+//!
+//! A token must not expire too early after its last refresh, its last use or a leader change (P7). Each use of it must
+//! be followed in time by a `token-refresh` log entry (P7), and an unused token must expire (P17). All limits allow for
+//! clock drift. The deadlines do not apply while the cluster is unstable, for example during a fault.
+
+use super::traffic;
+use crate::facts::clocks::{ROUNDING_US, drift_bounds};
+use crate::facts::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use crate::facts::evidence::pass::{RaftLogReplayState, TokenUse};
+use crate::facts::evidence::{
+    AgreedLogEntry, ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe,
+};
+use crate::model::{IssuedToken, TokenInvalidationCause};
+use crate::property::Property;
+use crate::record::{HistoryEventKind, RefreshedOrExpiredToken, SimpleTokenSettings};
+use crate::report::findings::{CheckFindings, PropertyViolation};
+use std::collections::BTreeMap;
+
+/// Limits on when a simple token must be refreshed and when it may or must expire. They are derived from the token TTL
+/// and the clock drift. All values are in microseconds of virtual time.
+#[derive(Clone, Copy, Debug)]
+struct TokenTimeLimits {
+    /// Minimum time for which a token must be unused before it may expire. It is 1.25 times the token TTL, measured on
+    /// the fastest member clock that the configured clock drift allows.
+    min_idle_us: u64,
+    /// Maximum time between the use of a token and the log entry that refreshes the token. It is a quarter of the token
+    /// TTL, measured on the slowest member clock that the configured clock drift allows.
+    max_refresh_delay_us: u64,
+    /// Time after which an unused token must have expired. It is 1.5 times the token TTL, measured on the slowest
+    /// member clock that the configured clock drift allows.
+    max_idle_us: u64,
+}
+
+impl TokenTimeLimits {
+    fn of(rules: SimpleTokenSettings) -> TokenTimeLimits {
+        let quarters =
+            |count: u128| drift_bounds(u128::from(rules.ttl_ms) * 1000 * count / 4, rules);
+        TokenTimeLimits {
+            min_idle_us: quarters(5).0,
+            max_refresh_delay_us: quarters(1).1,
+            max_idle_us: quarters(6).1,
+        }
+    }
+}
+
+/// Returns a violation if the `token-expire` log entry `entry` made a token expire too early. `login` is the call
+/// number of the login that issued the token.
+pub(crate) fn expired_early(
+    pass: &RaftLogReplayState<'_>,
+    entry: &AgreedLogEntry<'_>,
+    login: u64,
+) -> Option<PropertyViolation> {
+    let last = pass.model.token(login)?.refreshed_at;
+    let reported = pass.evidence.log.entry(last)?.first_applied;
+    let start = || format!("its last refresh at index {last}");
+    expired_too_soon_after(pass, entry, login, reported.at_us, start)
+}
+
+/// Returns a violation if the token from the call `login` expired too soon after the election of the leader that
+/// appended the expiry. `elections` has the time of each term's election, in microseconds.
+fn expired_early_in_term(
+    pass: &RaftLogReplayState<'_>,
+    elections: &BTreeMap<u64, u64>,
+    login: u64,
+) -> Option<PropertyViolation> {
+    let entry = expiry_entry(pass, login)?;
+    let term = entry.applied.term;
+    let elected_us = *elections.get(&term)?;
+    let start = || format!("the leader of term {term} was elected");
+    expired_too_soon_after(pass, entry, login, elected_us, start)
+}
+
+/// Returns a violation if `entry` made the token from the call `login` expire too soon after its lifetime restarted at
+/// `start_us`. `start` describes that moment.
+fn expired_too_soon_after(
+    pass: &RaftLogReplayState<'_>,
+    entry: &AgreedLogEntry<'_>,
+    login: u64,
+    start_us: u64,
+    start: impl FnOnce() -> String,
+) -> Option<PropertyViolation> {
+    let idle_us = entry.first_applied.at_us.saturating_sub(start_us);
+    let least_us = TokenTimeLimits::of(pass.evidence.token_rules()).min_idle_us;
+    if idle_us.saturating_add(ROUNDING_US) >= least_us {
+        return None;
+    }
+    let sentence = format!(
+        "the token from login call {login} expired too early: it expired at index {} (time {}), only {} ms after {}; \
+         expected at least {} ms (1¼ TTLs)",
+        entry.applied.index,
+        describe::time(entry.first_applied),
+        idle_us / 1000,
+        start(),
+        least_us / 1000
+    );
+    Some(PropertyViolation {
+        event: entry.first_applied.event,
+        property: Property::P7,
+        sentence,
+        subjects: vec![login].into(),
+    })
+}
+
+/// Checks each use of a simple token in `uses`. The token must not have been overdue for expiry when it was used, and a
+/// log entry must refresh the token soon after the use. Also checks that every new leader restarts the tokens' lifetimes.
+pub(crate) fn check<'u>(
+    pass: &RaftLogReplayState<'_>,
+    uses: impl Iterator<Item = &'u TokenUse>,
+    findings: &mut CheckFindings,
+) {
+    let timeline = TokenTimeline {
+        disturbances: ClusterInstabilityPeriods::of(pass.evidence.history),
+        limits: TokenTimeLimits::of(pass.evidence.token_rules()),
+        refreshes: refresh_times(pass),
+        presented: presentation_times(pass.evidence),
+        starts: start_times(pass.evidence),
+    };
+    let elections = election_times(pass.evidence);
+    for login in timeline.refreshes.keys() {
+        if let Some(violation) = expired_early_in_term(pass, &elections, *login) {
+            findings.record(violation);
+        }
+    }
+    traffic::check(pass, &timeline.disturbances, &timeline.refreshes, findings);
+    for TokenUse { call, index } in uses {
+        let call = pass.evidence.run.call(*call);
+        let missing_refresh = timeline.check_refreshed(pass, call);
+        let missing_refresh = missing_refresh.or_else(|| timeline.check_survives(pass, call));
+        let overdue = timeline.check_not_overdue(pass, call, *index);
+        for violation in missing_refresh.into_iter().chain(overdue) {
+            findings.record(violation);
+        }
+    }
+}
+
+/// Records when each simple token was refreshed, and when calls presented it.
+struct TokenTimeline {
+    disturbances: ClusterInstabilityPeriods,
+    limits: TokenTimeLimits,
+    /// Times at which each simple token was issued and refreshed, in microseconds and in ascending order. The map's key
+    /// is the call number of the login that issued the token. Each time is the moment at which the first member applied
+    /// the login's or the refresh's log entry.
+    refreshes: BTreeMap<u64, Vec<u64>>,
+    /// The times at which each token was in use. The map's key is the call number of the login that issued the token.
+    ///
+    /// The value holds the send time and the return time of every call that presented the token, sorted by send time.
+    /// The return time is `u64::MAX` if the call never returned.
+    presented: BTreeMap<u64, Vec<(u64, u64)>>,
+    /// Every start of a member, as `(member, time in microseconds)`.
+    starts: Vec<(u64, u64)>,
+}
+
+impl TokenTimeline {
+    /// Returns a violation if the call used a simple token and no log entry refreshed that token in time.
+    fn check_refreshed(
+        &self,
+        pass: &RaftLogReplayState<'_>,
+        call: &ClientCall<'_>,
+    ) -> Option<PropertyViolation> {
+        let login = call.token?;
+        let (end, _) = call.known_outcome()?;
+        let within_us = self.limits.max_refresh_delay_us.saturating_add(SLACK_US);
+        // A refresh shortly before the call also counts as the refresh for this use of the token.
+        let since_us = call.invoked.at_us.checked_sub(within_us)?;
+        let mut due_us = end.at_us.checked_add(within_us)?;
+        if !self.disturbances.is_stable_between(since_us, due_us) {
+            // The report may have been lost. The member must repeat it once it has reconnected to the leader, unless it
+            // has restarted and so no longer knows of the use.
+            let repeat_us = within_us.saturating_add(SLACK_US);
+            due_us = self.disturbances.first_stable_for(end.at_us, repeat_us)?;
+            let mut starts = self.starts.iter();
+            if starts.any(|(member, at)| *member == call.member && (since_us..=due_us).contains(at))
+                || !self.disturbances.is_present(call.member, end.at_us, due_us)
+            {
+                return None;
+            }
+        }
+        let refreshes = self.refreshes.get(&login)?;
+        let is_refreshed = refreshes.iter().any(|at| (since_us..=due_us).contains(at));
+        // A token needs no refresh if it was invalidated before the refresh was due.
+        let token = pass.model.token(login)?;
+        let ended = token
+            .invalidation
+            .and_then(|end| pass.evidence.log.entry(end.index));
+        if is_refreshed || ended.is_some_and(|ended| ended.first_applied.at_us <= due_us) {
+            return None;
+        }
+        let sentence = format!(
+            "{} used the token from login call {login}, but no refresh was in the log by {}; a token must be \
+             refreshed within a quarter of its TTL after each use",
+            describe::call(call),
+            describe::time(HistoryEventNumberAndTime {
+                at_us: due_us,
+                ..end
+            })
+        );
+        Some(violation_at(end, Property::P7, sentence, call, login))
+    }
+
+    /// Returns a violation if the call used a simple token, and that token expired less than one TTL later. The check
+    /// applies only if the member had the time to report the use.
+    fn check_survives(
+        &self,
+        pass: &RaftLogReplayState<'_>,
+        call: &ClientCall<'_>,
+    ) -> Option<PropertyViolation> {
+        let login = call.token?;
+        let (end, _) = call.known_outcome()?;
+        let expiry = expiry_entry(pass, login)?;
+        let expired = expiry.first_applied;
+        // A refresh up to a quarter of the TTL before the use stands for that use.
+        let covered_us = self.limits.max_refresh_delay_us;
+        let least_us = self.limits.min_idle_us.saturating_sub(covered_us);
+        let idle_us = expired.at_us.checked_sub(call.invoked.at_us)?;
+        let since_us = call.invoked.at_us.saturating_sub(covered_us + SLACK_US);
+        if idle_us.saturating_add(ROUNDING_US) >= least_us
+            || expired.at_us <= end.at_us.saturating_add(SLACK_US)
+            || !self.disturbances.is_stable_between(since_us, expired.at_us)
+        {
+            return None;
+        }
+        let sentence = format!(
+            "the token from login call {login} expired while in use: it expired at index {}, only {} ms after {} \
+             used it; expected at least {} ms (one TTL)",
+            expiry.applied.index,
+            idle_us / 1000,
+            describe::call(call),
+            least_us / 1000
+        );
+        Some(violation_at(expired, Property::P7, sentence, call, login))
+    }
+
+    /// Returns a violation if the call was accepted with a token that should have expired.
+    fn check_not_overdue(
+        &self,
+        pass: &RaftLogReplayState<'_>,
+        call: &ClientCall<'_>,
+        index: u64,
+    ) -> Option<PropertyViolation> {
+        let login = call.token?;
+        let sent_us = pass.evidence.token_presented_at(call).at_us;
+        let reports = self.refreshes.get(&login)?;
+        let reported = reports.iter().filter(|at| **at <= sent_us).max()?;
+        let earlier = self.presented.get(&login).into_iter().flatten();
+        let earlier = earlier.take_while(|(sent, _)| *sent < sent_us);
+        let presented = earlier.map(|(_, answered)| *answered).max().unwrap_or(0);
+        let last_us = presented.max(*reported);
+        let since_us = last_us.max(self.disturbances.last_disturbed_at(sent_us));
+        let unused_us = sent_us.checked_sub(since_us)?;
+        let limit_us = self.limits.max_idle_us.saturating_add(SLACK_US);
+        // `docs/design.md`: "plus the time to commit the entries". They wait for a large deletion.
+        if unused_us <= limit_us
+            || sent_us
+                <= self
+                    .disturbances
+                    .extend_for_deletions(since_us + limit_us)?
+        {
+            return None;
+        }
+        // A serializable read may be served from a stale state in which the token has not ended yet.
+        let invalidation = pass.model.token(login).and_then(|token| token.invalidation);
+        let ended = invalidation.and_then(|end| pass.evidence.log.entry(end.index));
+        if call.is_serializable() && ended.is_some_and(|ended| ended.first_applied.at_us <= sent_us)
+        {
+            return None;
+        }
+        let entry = pass.evidence.log.deciding_entry(call.number);
+        let detected_at = entry.map(|entry| entry.first_applied);
+        let detected_at = detected_at.or(call.known_outcome().map(|(end, _)| end))?;
+        let sentence = format!(
+            "{} was allowed at index {index}, but the token from login call {login} should have expired. The token \
+             had not been used for {} ms, and the cluster had been stable for {} ms; the idle limit is {} ms (1½ TTLs)",
+            describe::call(call),
+            sent_us.saturating_sub(last_us) / 1000,
+            unused_us / 1000,
+            self.limits.max_idle_us / 1000
+        );
+        Some(violation_at(
+            detected_at,
+            Property::P17,
+            sentence,
+            call,
+            login,
+        ))
+    }
+}
+
+fn violation_at(
+    detected_at: HistoryEventNumberAndTime,
+    property: Property,
+    sentence: String,
+    call: &ClientCall<'_>,
+    login: u64,
+) -> PropertyViolation {
+    PropertyViolation {
+        event: detected_at.event,
+        property,
+        sentence,
+        subjects: vec![call.number, login].into(),
+    }
+}
+
+/// Returns the times at which each simple token was issued and refreshed, in microseconds. The map's key is the call
+/// number of the login that issued the token. Each time is the moment at which the first member applied the login's or
+/// the refresh's log entry.
+fn refresh_times(pass: &RaftLogReplayState<'_>) -> BTreeMap<u64, Vec<u64>> {
+    let mut reports: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
+    let mut logins = BTreeMap::new();
+    for entry in pass.evidence.log.entries() {
+        let at_us = entry.first_applied.at_us;
+        if let Some(login) = entry.call.filter(|login| {
+            let token = pass.model.token(*login);
+            // JWTs are never refreshed.
+            let is_simple = |token: &IssuedToken| token.claim.is_none();
+            token.is_some_and(|token| is_simple(token) && token.index == entry.applied.index)
+        }) {
+            logins.insert(entry.applied.index, login);
+            reports.entry(login).or_default().push(at_us);
+        }
+        if entry.applied.kind == "token-refresh" {
+            for RefreshedOrExpiredToken { login_index, .. } in &entry.applied.tokens {
+                if let Some(login) = logins.get(login_index) {
+                    reports.entry(*login).or_default().push(at_us);
+                }
+            }
+        }
+    }
+    reports
+}
+
+/// Returns the times at which each token was in use. The map's key is the call number of the login that issued the
+/// token. The value holds the send time and the return time of every call that presented the token.
+fn presentation_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, Vec<(u64, u64)>> {
+    let mut presented: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
+    for call in evidence.run.calls.values() {
+        if let Some(login) = call.token {
+            let answered = call.returned.map_or(u64::MAX, |(end, _)| end.at_us);
+            let times = (call.invoked.at_us, answered);
+            presented.entry(login).or_default().push(times);
+        }
+    }
+    for times in presented.values_mut() {
+        times.sort_unstable();
+    }
+    presented
+}
+
+/// Returns the log entry at which the token from the call `login` expired, if it did.
+fn expiry_entry<'e>(pass: &RaftLogReplayState<'e>, login: u64) -> Option<&'e AgreedLogEntry<'e>> {
+    let invalidation = pass.model.token(login)?.invalidation?;
+    let entry = pass.evidence.log.entry(invalidation.index)?;
+    (invalidation.cause == TokenInvalidationCause::Expired).then_some(entry)
+}
+
+/// Returns the time at which the leader of each term was elected, in microseconds. The map's key is the term.
+fn election_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, u64> {
+    let mut elections = BTreeMap::new();
+    for event in &evidence.history.events {
+        if let HistoryEventKind::Role {
+            term, leader: true, ..
+        } = event.what
+        {
+            elections.entry(term).or_insert(event.at_us);
+        }
+    }
+    elections
+}
+
+/// Returns every start of a member, as `(member, time in microseconds)`.
+fn start_times(evidence: &IndexedHistory<'_>) -> Vec<(u64, u64)> {
+    let events = evidence.history.events.iter();
+    let starts = events.filter_map(|event| match event.what {
+        HistoryEventKind::Started { member, .. } => Some((member, event.at_us)),
+        _ => None,
+    });
+    starts.collect()
+}

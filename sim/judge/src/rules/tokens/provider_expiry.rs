@@ -1,0 +1,140 @@
+//! Checks that watches, election observers and waiting lock calls end when the token of an identity provider expires on
+//! their member's clock, and not before (property P29).
+
+use super::jwt_expiry::{ROUNDING_US, may_be_expired};
+use crate::facts::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use crate::facts::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
+use crate::finding::Subjects;
+use crate::property::Property;
+use crate::record::{HistoryEventKind, IssuedJwt, Op};
+use crate::report::findings::CheckFindings;
+
+/// Error that ends a stream whose token has expired.
+const EXPIRED: &str = "etcdserver: the watch's token has expired; open it again with a new token";
+
+pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+    if evidence.run.signed.is_empty() {
+        return;
+    }
+    for call in evidence.run.calls.values() {
+        let Some((end, _)) = call.returned else {
+            continue;
+        };
+        let token = call.token.and_then(|login| evidence.run.signed.get(&login));
+        let token = token.filter(|token| token.revision == IssuedJwt::NO_REVISION);
+        let problem = if call.stream_error() == Some(EXPIRED)
+            && !(token.is_some() && may_be_expired(evidence, call))
+        {
+            Some(
+                "was ended for an expired token, but had no expired token of an identity provider"
+                    .to_owned(),
+            )
+        } else {
+            let running = token.and_then(|token| RunningCall::of(evidence, call, token, end.at_us));
+            running.and_then(|running| running.late_data().or_else(|| running.late_end()))
+        };
+        if let Some(problem) = problem {
+            let sentence = format!("{} {problem}", describe::call(call));
+            let calls = Subjects::from(vec![call.number]).with_calls(call.token);
+            findings.violation(end.event, Property::P29, &sentence, calls);
+        }
+    }
+}
+
+/// A stream or a lock call that its member accepted with a provider's token.
+struct RunningCall<'e> {
+    evidence: &'e IndexedHistory<'e>,
+    call: &'e ClientCall<'e>,
+    token: &'e IssuedJwt,
+    /// The entry at which the stream was opened, or with which the caller joined the queue of the lock.
+    accepted: &'e AgreedLogEntry<'e>,
+    /// Whether the member has certainly used the token. While auth is disabled, it ignores an invalid one.
+    is_identified: bool,
+    end_us: u64,
+}
+
+impl<'e> RunningCall<'e> {
+    fn of(
+        evidence: &'e IndexedHistory<'e>,
+        call: &'e ClientCall<'e>,
+        token: &'e IssuedJwt,
+        end_us: u64,
+    ) -> Option<RunningCall<'e>> {
+        let accepted = match call.op {
+            op if call.is_ok() && (op.is_watch() || matches!(op, Op::Observe { .. })) => {
+                evidence.log.entry(evidence.view_index(call)?)?
+            }
+            Op::Lock { .. } | Op::Campaign { .. } => {
+                let joined = evidence.first_step_entry(call);
+                joined.filter(|entry| entry.is_ok() && !entry.applied.user.is_empty())?
+            }
+            _ => return None,
+        };
+        Some(RunningCall {
+            evidence,
+            call,
+            token,
+            accepted,
+            is_identified: accepted.applied.auth_enabled
+                || matches!(call.op, Op::Lock { .. } | Op::Campaign { .. }),
+            end_us,
+        })
+    }
+
+    /// Returns for how many milliseconds the token had expired at least, if it was expired from `from_us` to the end of
+    /// the call.
+    fn expired_ms(&self, from_us: u64) -> Option<i64> {
+        let clocks = &self.evidence.clocks;
+        let (earliest, _) =
+            clocks.reading_range(self.call.member, from_us, self.end_us.max(from_us));
+        let expired_us = earliest.saturating_sub(self.token.expires_us);
+        (expired_us >= ROUNDING_US).then_some(expired_us / 1_000)
+    }
+
+    /// Describes a response that depends on a write after the expiry, if the call got one.
+    fn late_data(&self) -> Option<String> {
+        let (revision, write) = self.evidence.last_write_received(self.call)?;
+        // An anonymous stream ends when auth is enabled.
+        let needs_token = self.is_identified
+            || write.applied.auth_enabled && write.applied.index > self.call.last_served_index;
+        if !needs_token || write.applied.index <= self.accepted.applied.index {
+            return None;
+        }
+        let what = match self.call.op {
+            Op::Lock { .. } | Op::Campaign { .. } => "succeeded at",
+            _ => "received",
+        };
+        let expired_ms = self.expired_ms(write.first_applied.at_us)?;
+        Some(format!(
+            "{what} revision {revision}, which was written {expired_ms} ms after its token (from call {}) had expired on n{}'s clock",
+            self.token.call, self.call.member
+        ))
+    }
+
+    /// Describes a call that was still running long after the expiry, although the cluster was stable.
+    fn late_end(&self) -> Option<String> {
+        let call = self.call;
+        let since_us = self.end_us.checked_sub(SLACK_US)?;
+        let expired_ms = self.expired_ms(since_us)?;
+        // A member that lost its power cannot end the calls that it had.
+        let mut events =
+            self.evidence.history.events[call.invoked.event..call.returned?.0.event].iter();
+        let has_restarted = events.any(|event| matches!(event.what, HistoryEventKind::Started { member, .. } if member == call.member));
+        let began_us = call.invoked.at_us.max(self.accepted.first_applied.at_us);
+        let is_stable = || {
+            ClusterInstabilityPeriods::of(self.evidence.history).is_stable_at(
+                call.member,
+                since_us.saturating_sub(SLACK_US),
+                self.end_us,
+            )
+        };
+        (self.is_identified && began_us <= since_us && !has_restarted && is_stable()).then(|| {
+            format!(
+                "was still running {} ms after its token (from call {}) had expired on n{}'s clock",
+                expired_ms.saturating_add_unsigned(SLACK_US / 1_000),
+                self.token.call,
+                call.member
+            )
+        })
+    }
+}

@@ -1,0 +1,188 @@
+//! Checks that each v2 call has its audit record, and that the records name their callers (property P24).
+
+use crate::record::words::describe_op;
+use crate::record::{
+    History, HistoryEventKind, Op, Outcome, V2Ask, V2ExtendedAsk, V2ExtendedCall, calls,
+};
+use crate::rules::audit::records::{AuditLevel, CallRecords, ExpectedRecord, Reception, escaped};
+use crate::verdict::Verdict;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+/// Error that a client records if a watch ends without a change. A running member ends a watch in this way when its
+/// caller has lost access.
+const WATCH_ENDED: &str = "the response contains no value";
+
+/// Returns the first violation in the audit records of the v2 calls.
+pub(super) fn check(history: &History) -> Option<Verdict> {
+    check_callers(history).or_else(|| check_calls(history))
+}
+
+fn check_calls(history: &History) -> Option<Verdict> {
+    let sent = calls::read(history);
+    CallRecords::by_member(history)
+        .iter()
+        .find_map(|(member, records)| {
+            let calls = records.due_calls();
+            let expected = calls.flat_map(|(call, reception, outcome)| {
+                expected_records(call, sent[&call].op, reception, outcome)
+            });
+            let expected: Vec<ExpectedRecord> = expected.collect();
+            let missing = records.first_missing(&expected)?;
+            let sentence = format!(
+                "the audit log of n{member} has no record of call {} ({}) with {}",
+                missing.call,
+                describe_op(sent[&missing.call].op),
+                missing.describe()
+            );
+            Some(Verdict::violation("P24", sentence, vec![missing.call]))
+        })
+}
+
+fn expected_records(
+    call: u64,
+    op: &Op,
+    reception: Reception,
+    outcome: &Outcome,
+) -> Vec<ExpectedRecord> {
+    let Some((user, (name, level, target))) = user_and_request(op).filter(|_| reception.count > 0)
+    else {
+        return Vec::new();
+    };
+    let decisions: &[&[&str]] = match outcome {
+        Outcome::Ok(_) => &[&["allowed"]],
+        Outcome::Refused { code, .. } if code == "PermissionDenied" => &[&["denied"]],
+        Outcome::Refused { .. } => &[&["failed"]],
+        Outcome::Unknown { message, .. } if name == "V2Watch" && message == WATCH_ENDED => {
+            &[&["allowed"], &["denied"]]
+        }
+        Outcome::Unknown { .. } => &[&["allowed", "denied", "failed", "unknown"]],
+    };
+    let record = |decisions: &&[&str]| {
+        let mut record = ExpectedRecord::new(call, name, level, decisions);
+        record.require(target.clone());
+        if !user.is_empty() {
+            // While auth is off, the password is ignored and the record has no user.
+            record.require_one_of("user", vec![escaped(user), Value::Null]);
+        }
+        record
+    };
+    decisions.iter().map(record).collect()
+}
+
+/// The name of a call in its record, the lowest level that records it, and the field with its target.
+type AuditedRequest = (&'static str, AuditLevel, Option<(&'static str, Value)>);
+
+/// Returns the user that a v2 call claims, and its request. Returns `None` for other calls.
+fn user_and_request(op: &Op) -> Option<(&str, AuditedRequest)> {
+    use AuditLevel::{Auth, Reads, Writes};
+    let keys = |access: &str, key: &str| {
+        // The record has the path that the key stands for.
+        let path = key
+            .strip_suffix('/')
+            .filter(|path| !path.is_empty())
+            .unwrap_or(key);
+        Some(("keys", json!([{ "access": access, "key": escaped(path) }])))
+    };
+    let user = |name: &str| Some(("target_user", escaped(name)));
+    let role = |name: &str| Some(("target_role", escaped(name)));
+    Some(match op {
+        Op::V2 {
+            user: caller, ask, ..
+        } => (
+            caller,
+            match ask {
+                V2Ask::Put { key, .. } => ("V2Put", Writes, keys("write", key)),
+                V2Ask::Get { key, .. } => ("V2Get", Reads, keys("read", key)),
+                V2Ask::Watch { key } => ("V2Watch", Reads, keys("read", key)),
+                V2Ask::User { name, .. }
+                | V2Ask::Grant { name, .. }
+                | V2Ask::Revoke { name, .. } => ("V2UserPut", Auth, user(name)),
+                V2Ask::UserDelete { name } => ("V2UserDelete", Auth, user(name)),
+                V2Ask::Role { role: name, .. }
+                | V2Ask::Allow { role: name, .. }
+                | V2Ask::Forbid { role: name, .. } => ("V2RolePut", Auth, role(name)),
+                V2Ask::RoleDelete { role: name } => ("V2RoleDelete", Auth, role(name)),
+                V2Ask::Enable {} => ("V2AuthEnable", Auth, None),
+                V2Ask::Disable {} => ("V2AuthDisable", Auth, None),
+            },
+        ),
+        Op::V2Extended(call) => (
+            &call.user,
+            match &call.ask {
+                V2ExtendedAsk::GetRecursive { key } => ("V2Get", Reads, keys("read", key)),
+                V2ExtendedAsk::WatchRecursive { key } | V2ExtendedAsk::WatchHistory { key } => {
+                    ("V2Watch", Reads, keys("read", key))
+                }
+                V2ExtendedAsk::Delete { key, .. } => ("V2Delete", Writes, keys("write", key)),
+                V2ExtendedAsk::UserGet { name } => ("V2AuthGet", Reads, user(name)),
+                V2ExtendedAsk::RoleGet { role: name } => ("V2AuthGet", Reads, role(name)),
+                V2ExtendedAsk::UserList {} | V2ExtendedAsk::RoleList {} => {
+                    ("V2AuthGet", Reads, None)
+                }
+                V2ExtendedAsk::UserUpdate { name, .. } => ("V2UserPut", Auth, user(name)),
+                V2ExtendedAsk::RoleUpdate { role: name, .. } => ("V2RolePut", Auth, role(name)),
+            },
+        ),
+        _ => return None,
+    })
+}
+
+/// One line of an audit log, reduced to the fields that say who made a v2 call.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct V2AuditRecord {
+    protocol: String,
+    call: String,
+    decision: String,
+    credential: String,
+    user: String,
+}
+
+/// Returns a violation if a member's audit log has an allowed or denied v2 call without a credential, or with a
+/// credential that no client has presented. `docs/audit.md` lets the credential be absent only if the call ended before
+/// it was examined.
+fn check_callers(history: &History) -> Option<Verdict> {
+    let mut presented = BTreeSet::from([("none", "")]);
+    for event in &history.events {
+        match &event.what {
+            HistoryEventKind::Certified { user, .. } => {
+                presented.insert(("certificate", user.as_str()));
+            }
+            HistoryEventKind::Invoke { op, .. } => {
+                if let Op::V2 { user, .. } | Op::V2Extended(V2ExtendedCall { user, .. }) = &**op {
+                    presented.insert(("password", user.as_str()));
+                }
+            }
+            HistoryEventKind::AuditLog { member, lines } => {
+                let is_wrong = |record: &V2AuditRecord| {
+                    record.protocol == "v2"
+                        && matches!(record.decision.as_str(), "allowed" | "denied")
+                        && !presented.contains(&(record.credential.as_str(), record.user.as_str()))
+                };
+                let mut records = lines
+                    .iter()
+                    .filter_map(|line| serde_json::from_str(line).ok());
+                if let Some(record) = records.find(is_wrong) {
+                    let V2AuditRecord {
+                        call,
+                        decision,
+                        credential,
+                        user,
+                        ..
+                    } = record;
+                    let sentence = format!(
+                        "the audit log of n{member} has {call} as {decision} with the credential `{}` \
+                         and the user `{}`, which no client presented",
+                        credential.escape_debug(),
+                        user.escape_debug()
+                    );
+                    return Some(Verdict::violation("P24", sentence, Vec::new()));
+                }
+            }
+            _ => {}
+        }
+    }
+    None
+}
