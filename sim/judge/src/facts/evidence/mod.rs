@@ -21,13 +21,14 @@ pub(crate) use log::{AgreedLog, AgreedLogEntry, INTERNAL_KINDS};
 pub(crate) use run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
 
 use crate::facts::clocks::MemberClocks;
+use crate::facts::disturbances::ClusterInstabilityPeriods;
 use crate::record::{History, Op, Outcome, SimpleTokenSettings};
 use crate::report::findings::CheckFindings;
 
 /// A history together with the read-only lookup structures that all checks share.
 ///
 /// These structures are the table of calls, the raft log merged from all members, the range of log indices that each
-/// call may have seen, and the members' clocks.
+/// call may have seen, the members' clocks, and the periods in which the cluster was unstable.
 #[derive(Debug)]
 pub(crate) struct IndexedHistory<'h> {
     pub(crate) history: &'h History,
@@ -36,6 +37,7 @@ pub(crate) struct IndexedHistory<'h> {
     pub(crate) bounds: LogIndexBoundsByCall,
     pub(crate) applied_indices: AppliedIndices,
     pub(crate) clocks: MemberClocks,
+    pub(crate) disturbances: ClusterInstabilityPeriods,
     pub(crate) jwt_keys: JwtKeyTimeline,
 }
 
@@ -56,6 +58,7 @@ impl<'h> IndexedHistory<'h> {
             bounds,
             applied_indices: AppliedIndices::of(history),
             clocks: MemberClocks::of(&history.events),
+            disturbances: ClusterInstabilityPeriods::of(history),
             jwt_keys: JwtKeyTimeline::of(history),
         }
     }

@@ -2,7 +2,7 @@
 //! soon as its member applies the revocation, a new password for the user, or the user's deletion. It does not fail
 //! when its token expires." This applies to callers who are not administrators.
 
-use crate::facts::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
 use crate::finding::Subjects;
@@ -123,7 +123,7 @@ impl RunningBackup {
                 let from_us = applied
                     .first_reaching(call.member, index, call.invoked.event)?
                     .at_us;
-                let stability = ClusterInstabilityPeriods::of(evidence.history);
+                let stability = &evidence.disturbances;
                 let is_late =
                     end_us > from_us + SLACK_US && stability.is_stable_between(from_us, end_us);
                 is_late.then(|| {

@@ -4,7 +4,7 @@
 //! time. The limits allow for clock drift, so they hold on any member's clock.
 
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
-use crate::facts::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::facts::evidence::{AgreedLogEntry, HistoryEventNumberAndTime, describe};
 use crate::finding::Subjects;
@@ -173,7 +173,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
         // Allow slack twice: once to notice the revision and once to commit the compaction.
         let length_us = most_us.saturating_add(2 * SLACK_US);
         let history = self.pass.evidence.history;
-        let disturbances = ClusterInstabilityPeriods::of(history);
+        let disturbances = &self.pass.evidence.disturbances;
         self.written.iter().find_map(|(revision, entry)| {
             let due = revision.checked_sub(count).filter(|due| *due > 0)?;
             let due_us = disturbances.first_stable_for(entry.first_applied.at_us, length_us)?;

@@ -5,7 +5,7 @@
 //! replay are collected for later checks.
 
 use super::range_streams::EndedRangeStream;
-use crate::facts::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::pass::{RaftLogReplayState, TokenUse};
 use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
 use crate::model::Refusal;
@@ -13,7 +13,6 @@ use crate::property::Property;
 use crate::record::Outcome;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use crate::rules::attribution::{self, ExpectedAndActualDecision, disclosure, responses};
-use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -95,7 +94,7 @@ impl ReadResponseChecker {
         evidence: &IndexedHistory<'_>,
         findings: &mut CheckFindings,
     ) {
-        let disturbances = LazyCell::new(|| ClusterInstabilityPeriods::of(evidence.history));
+        let disturbances = &evidence.disturbances;
         for call in evidence
             .run
             .calls

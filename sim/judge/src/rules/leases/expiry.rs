@@ -29,7 +29,7 @@ pub(crate) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings)
         history, run, log, ..
     } = pass.evidence;
     let mut tracker = LeaseTracker {
-        disturbances: ClusterInstabilityPeriods::of(history),
+        disturbances: &pass.evidence.disturbances,
         rules: pass.evidence.token_rules(),
         restarts_us: lease_restarts(history),
         leases: BTreeMap::new(),
@@ -98,7 +98,7 @@ impl TrackedLease<'_, '_> {
 /// Tracks the live leases while the checker goes through the raft log. It records a violation for each lease that
 /// expires too early or too late.
 struct LeaseTracker<'r, 'h> {
-    disturbances: ClusterInstabilityPeriods,
+    disturbances: &'r ClusterInstabilityPeriods,
     rules: SimpleTokenSettings,
     /// Time at which each raft term's leader was elected, in microseconds, keyed by term. At that time, the leader must
     /// reset the remaining time of every lease to its full TTL. The map is empty if the history does not require this

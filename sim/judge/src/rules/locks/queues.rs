@@ -6,7 +6,7 @@
 //! resigned may proclaim a value. A client that gives up or is rejected must not leave its key behind, because that key
 //! would block all other waiters. In a stable cluster, a call whose key is first in the queue must get its response.
 
-use crate::facts::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::describe::ViolationKind;
 use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::facts::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
@@ -59,7 +59,7 @@ impl LockQueueChecker {
         if calls.is_empty() {
             return checker;
         }
-        let disturbances = ClusterInstabilityPeriods::of(evidence.history);
+        let disturbances = &evidence.disturbances;
         for call in calls {
             let Some((end, outcome)) = call.returned else {
                 continue;
@@ -74,7 +74,7 @@ impl LockQueueChecker {
                 let last = evidence.bounds.of_call(call.number).high;
                 checker.expired.entry(last).or_default().push(call.number);
             } else if acquire_target(call.op).is_some() && !is_unknown_to_member(evidence, call) {
-                checker.add_if_unanswered(evidence, &disturbances, call);
+                checker.add_if_unanswered(evidence, call);
                 // Check only in a stable cluster: a disturbed member may clean up late, and a crashed one never does.
                 let deadline_us = end.at_us.saturating_add(SLACK_US);
                 if disturbances.is_stable_at(call.member, call.invoked.at_us, deadline_us) {
@@ -89,12 +89,7 @@ impl LockQueueChecker {
         checker
     }
 
-    fn add_if_unanswered(
-        &mut self,
-        evidence: &IndexedHistory<'_>,
-        disturbances: &ClusterInstabilityPeriods,
-        call: &ClientCall<'_>,
-    ) {
+    fn add_if_unanswered(&mut self, evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) {
         let Some((end, Outcome::Unknown { .. })) = call.returned else {
             return;
         };
@@ -104,6 +99,7 @@ impl LockQueueChecker {
                 .take_while(|entry| entry.first_applied.at_us <= at_us)
                 .last()
         };
+        let disturbances = &evidence.disturbances;
         let since_us = end.at_us.saturating_sub(SLACK_US);
         if since_us >= call.invoked.at_us
             && disturbances.is_stable_at(call.member, since_us.saturating_sub(SLACK_US), end.at_us)

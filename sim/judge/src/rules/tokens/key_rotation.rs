@@ -7,7 +7,7 @@
 //! If the key files change in the documented order, these rules give two guarantees. No member rejects a valid token.
 //! Once all members have reloaded their files, no member accepts a JWT that was signed with a removed key.
 
-use crate::facts::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::pass::TokenUse;
 use crate::facts::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use crate::property::Property;
@@ -176,7 +176,7 @@ fn check_watch_ends(
         return None;
     }
     let since_us = removed_us.saturating_sub(SLACK_US);
-    let disturbances = ClusterInstabilityPeriods::of(evidence.history);
+    let disturbances = &evidence.disturbances;
     let due_us = disturbances.first_stable_for(since_us, 2 * SLACK_US)?;
     (due_us <= end.at_us && disturbances.is_present(call.member, removed_us, due_us)).then(|| PropertyViolation {
         event: end.event,

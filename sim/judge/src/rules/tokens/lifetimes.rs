@@ -110,7 +110,7 @@ pub(crate) fn check<'u>(
     findings: &mut CheckFindings,
 ) {
     let timeline = TokenTimeline {
-        disturbances: ClusterInstabilityPeriods::of(pass.evidence.history),
+        disturbances: &pass.evidence.disturbances,
         limits: TokenTimeLimits::of(pass.evidence.token_rules()),
         refreshes: refresh_times(pass),
         presented: presentation_times(pass.evidence),
@@ -122,7 +122,7 @@ pub(crate) fn check<'u>(
             findings.record(violation);
         }
     }
-    traffic::check(pass, &timeline.disturbances, &timeline.refreshes, findings);
+    traffic::check(pass, timeline.disturbances, &timeline.refreshes, findings);
     for TokenUse { call, index } in uses {
         let call = pass.evidence.run.call(*call);
         let missing_refresh = timeline.check_refreshed(pass, call);
@@ -135,8 +135,8 @@ pub(crate) fn check<'u>(
 }
 
 /// Records when each simple token was refreshed, and when calls presented it.
-struct TokenTimeline {
-    disturbances: ClusterInstabilityPeriods,
+struct TokenTimeline<'e> {
+    disturbances: &'e ClusterInstabilityPeriods,
     limits: TokenTimeLimits,
     /// Times at which each simple token was issued and refreshed, in microseconds and in ascending order. The map's key
     /// is the call number of the login that issued the token. Each time is the moment at which the first member applied
@@ -151,7 +151,7 @@ struct TokenTimeline {
     starts: Vec<(u64, u64)>,
 }
 
-impl TokenTimeline {
+impl TokenTimeline<'_> {
     /// Returns a violation if the call used a simple token and no log entry refreshed that token in time.
     fn check_refreshed(
         &self,

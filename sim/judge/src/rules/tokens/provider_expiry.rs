@@ -2,7 +2,7 @@
 //! their member's clock, and not before (property P29).
 
 use super::jwt_expiry::{ROUNDING_US, may_be_expired};
-use crate::facts::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use crate::finding::Subjects;
 use crate::property::Property;
@@ -122,7 +122,7 @@ impl<'e> RunningCall<'e> {
         let has_restarted = events.any(|event| matches!(event.what, HistoryEventKind::Started { member, .. } if member == call.member));
         let began_us = call.invoked.at_us.max(self.accepted.first_applied.at_us);
         let is_stable = || {
-            ClusterInstabilityPeriods::of(self.evidence.history).is_stable_at(
+            self.evidence.disturbances.is_stable_at(
                 call.member,
                 since_us.saturating_sub(SLACK_US),
                 self.end_us,

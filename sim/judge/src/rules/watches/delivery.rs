@@ -8,7 +8,7 @@
 //! cancellation (P13) in time. A client whose stream broke may have missed anything.
 
 use super::{events, old_compactions, options};
-use crate::facts::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::describe::ViolationKind;
 use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::facts::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
@@ -68,7 +68,6 @@ pub(crate) struct WatchChecker {
     /// One element for each compaction. It holds the compaction's log index and the oldest revision that the compaction
     /// kept.
     compactions: Vec<(u64, i64)>,
-    disturbances: ClusterInstabilityPeriods,
 }
 
 impl WatchChecker {
@@ -80,20 +79,16 @@ impl WatchChecker {
                 opening.entry(served.index).or_default().push(call.number);
             }
         }
-        let (skips, disturbances) = if opening.is_empty() {
+        let skips = if opening.is_empty() {
             Default::default()
         } else {
-            (
-                snapshot_skips(evidence.history),
-                ClusterInstabilityPeriods::of(evidence.history),
-            )
+            snapshot_skips(evidence.history)
         };
         WatchChecker {
             by_start_index: opening,
             open: Vec::new(),
             skips,
             compactions: Vec::new(),
-            disturbances,
         }
     }
 
@@ -235,6 +230,7 @@ impl WatchChecker {
     ) -> Option<WatchViolation> {
         let call = pass.evidence.run.call(watch.call);
         let (end, _) = call.returned.filter(|_| watched.left)?;
+        let disturbances = &pass.evidence.disturbances;
         // Returns when the member applied `index`, if the cluster was then stable long enough to notify the client
         // before it left.
         let known = |index| {
@@ -244,16 +240,12 @@ impl WatchChecker {
                 call.invoked.event,
             )?;
             let since_us = known.at_us.saturating_sub(SLACK_US);
-            let due_us = self
-                .disturbances
+            let due_us = disturbances
                 .first_stable_for(since_us, 2 * SLACK_US)
                 .unwrap_or(u64::MAX);
             let is_long = known.at_us.saturating_add(SLACK_US) <= end.at_us;
-            (due_us <= end.at_us
-                && self
-                    .disturbances
-                    .is_present(call.member, known.at_us, due_us)
-                || is_long && self.disturbances.is_stable_between(since_us, end.at_us))
+            (due_us <= end.at_us && disturbances.is_present(call.member, known.at_us, due_us)
+                || is_long && disturbances.is_stable_between(since_us, end.at_us))
             .then_some(known)
         };
         let describe_timing = |known: HistoryEventNumberAndTime| {
