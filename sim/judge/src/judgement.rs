@@ -6,7 +6,7 @@ use crate::property::Property;
 use crate::record::History;
 use crate::record::validation;
 use crate::rules::access::staleness::RevokedAccessStats;
-use crate::rules::gatehouse_log::ParsedHistory;
+use crate::rules::gatehouse_log;
 use crate::rules::live;
 use crate::rules::members::recovery::ForceNewClusterRecovery;
 use crate::rules::v2;
@@ -135,15 +135,10 @@ fn examine_v3(history: &History) -> Diagnosis {
 }
 
 fn examine_v3_briefly(history: &History) -> Diagnosis {
-    let finding = match ParsedHistory::parse(history) {
+    let finding = match validation::ensure_checkable(history) {
         Err(malformed) => malformed.into(),
-        Ok(_) if search::is_client_only(history) => search::check_client_only(history).into(),
-        Ok(case) => return case.check(),
+        Ok(()) if search::is_client_only(history) => search::check_client_only(history).into(),
+        Ok(()) => return gatehouse_log::check(history),
     };
     (finding, RevokedAccessStats::default())
-}
-
-#[cfg(test)]
-pub(crate) fn is_well_formed(history: &History) -> bool {
-    ParsedHistory::parse(history).is_ok()
 }

@@ -15,7 +15,10 @@ const JUDGE: &ModuleLayerTable = &[
     ("verdict", &[]),
     ("property", &[]),
     ("finding", &["property", "verdict"]),
-    ("record", &["finding", "support", "text", "verdict"]),
+    (
+        "record",
+        &["finding", "property", "support", "text", "verdict"],
+    ),
     ("generic", &["record", "support", "text", "verdict"]),
     ("model", &["record", "text"]),
     ("synthetic", &["model", "record", "support", "text"]),

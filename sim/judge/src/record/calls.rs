@@ -2,6 +2,7 @@
 
 use crate::record::words;
 use crate::record::{History, HistoryEventKind, Op, Outcome};
+use crate::support::dense_map::DenseMap;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -30,7 +31,14 @@ pub struct Call<'h> {
 
 /// Returns the calls of a well-formed history, by call number.
 pub fn read(history: &History) -> BTreeMap<u64, Call<'_>> {
-    let mut calls = BTreeMap::new();
+    in_order(history).map(|call| (call.number, call)).collect()
+}
+
+/// Returns one call for each request, in the order in which they were sent. If several requests have the same number,
+/// the response belongs to the last of them.
+pub(crate) fn in_order(history: &History) -> impl Iterator<Item = Call<'_>> {
+    let mut calls = Vec::new();
+    let mut positions = DenseMap::default();
     for (index, event) in history.events.iter().enumerate() {
         match &event.what {
             HistoryEventKind::Invoke {
@@ -52,26 +60,30 @@ pub fn read(history: &History) -> BTreeMap<u64, Call<'_>> {
                     ended_us: u64::MAX,
                     outcome: None,
                 };
-                calls.insert(*call, observed);
+                positions.insert(*call, calls.len());
+                calls.push(observed);
             }
             HistoryEventKind::Return { call, outcome } => {
-                if let Some(call) = calls.get_mut(call) {
+                if let Some(call) = positions.get(call).map(|at| &mut calls[*at]) {
                     (call.ended, call.ended_us, call.outcome) = (index, event.at_us, Some(outcome));
                 }
             }
             _ => {}
         }
     }
-    calls
+    calls.into_iter()
+}
+
+impl Call<'_> {
+    /// Describes the request, such as `alice put k on n2 at 6.120 s`.
+    pub(crate) fn request(&self) -> String {
+        let (op, at) = (words::describe_op(self.op), words::seconds(self.sent_us));
+        format!("{} {op} on n{} at {at}", self.client, self.member)
+    }
 }
 
 impl fmt::Display for Call<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (op, at) = (words::describe_op(self.op), words::seconds(self.sent_us));
-        write!(
-            f,
-            "call {} ({} {op} on n{} at {at})",
-            self.number, self.client, self.member
-        )
+        write!(f, "call {} ({})", self.number, self.request())
     }
 }

@@ -4,6 +4,8 @@
 //! no further checks. The file reader runs this validation and adds the event's position in the file to the error. The
 //! checker runs it for histories that were built in memory.
 
+use crate::finding::RunFinding;
+use crate::property::Property;
 use crate::record::operations::leaf_ops;
 use crate::record::{
     CommittedEntry, EntryAppliedEvent, Event, Header, History, HistoryEventKind, IssuedJwt, Op,
@@ -11,6 +13,7 @@ use crate::record::{
 };
 use crate::support::dense_map::DenseMap;
 use crate::text::Text;
+use crate::verdict::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 
@@ -40,6 +43,18 @@ struct SentCall {
     /// response the client used to sign its own JWT.
     gives_token: bool,
     has_ended: bool,
+}
+
+/// Returns an `Undecided` verdict if `history` is malformed or has no calls. That indicates a bug in the test harness and
+/// not in the server, so it is never a violation.
+pub(crate) fn ensure_checkable(history: &History) -> Result<(), Verdict> {
+    let is_call = |event: &Event| matches!(event.what, HistoryEventKind::Invoke { .. });
+    let defect = match validate_history(history) {
+        Ok(()) if history.events.iter().any(is_call) => return Ok(()),
+        Ok(()) => "the history contains no client call".to_owned(),
+        Err(defect) => defect,
+    };
+    Err(RunFinding::undecided(Property::History, defect).verdict)
 }
 
 /// Describes the first invalid event of `history`, if there is one.

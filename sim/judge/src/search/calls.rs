@@ -3,11 +3,12 @@
 
 use crate::model::inconclusive_errors::is_inconclusive;
 use crate::model::{Refusal, why_unexplained};
-use crate::record::calls::NEVER;
+use crate::record::calls::{Call, NEVER, in_order};
 use crate::record::operations::{is_read, leaf_ops};
 use crate::record::words;
 use crate::record::{History, HistoryEventKind, Op, Outcome, Reply, SimpleTokenSettings};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
 
 /// Outcome of a call, classified by what it tells the linearization search.
 #[derive(Clone, Copy, Debug)]
@@ -22,26 +23,12 @@ pub(super) enum CallOutcomeForLinearization<'h> {
     NoEffect,
 }
 
-/// A call as its client observed it.
+/// A call as its client observed it, with what the search assumes about it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ObservedCall<'h> {
-    pub(super) number: u64,
-    pub(super) client: &'h str,
-    pub(super) member: u64,
-    /// The token that this call presents, if any. The token is identified by the call number of the login that issued
-    /// it.
-    pub(super) token: Option<u64>,
+    pub(super) call: Call<'h>,
     /// Name of the user to whom the call's token was issued. It is empty if the call has no token.
     pub(super) user: &'h str,
-    pub(super) op: &'h Op,
-    /// Position of the call's invoke event in the history's list of events. The field `sent_us` holds the time of that
-    /// event in microseconds.
-    pub(super) sent: usize,
-    pub(super) sent_us: u64,
-    /// Position of the call's return event in the history's list of events, or [`NEVER`] if the call never returned.
-    /// The field `ended_us` holds the time of that event in microseconds.
-    pub(super) ended: usize,
-    pub(super) ended_us: u64,
     pub(super) result: CallOutcomeForLinearization<'h>,
     /// Whether the call's token may have expired or been evicted by the time that the call returned. This is estimated
     /// from the configured token lifetime and the limit on tokens per user.
@@ -55,6 +42,14 @@ pub(super) struct ObservedCall<'h> {
     pub(super) is_assumed_authorised: bool,
     /// Highest key-value revision that the call can have created. It is `i64::MAX` if no limit is known.
     pub(super) revision_max: i64,
+}
+
+impl<'h> Deref for ObservedCall<'h> {
+    type Target = Call<'h>;
+
+    fn deref(&self) -> &Call<'h> {
+        &self.call
+    }
 }
 
 /// A call that the linearization search cannot check, together with a sentence that says why.
@@ -79,42 +74,30 @@ pub(super) struct UnsupportedCall {
 /// - a call that obtains a JWT, because a JWT carries its own expiry time.
 pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, UnsupportedCall> {
     let mut calls: Vec<ObservedCall<'_>> = Vec::new();
+    let mut requests = in_order(history).peekable();
     let mut indices = BTreeMap::new();
     let mut certified = BTreeSet::new();
     let mut users: BTreeMap<u64, &str> = BTreeMap::new();
     for (event, at) in history.events.iter().enumerate() {
         match &at.what {
-            HistoryEventKind::Invoke {
-                call: number,
-                client,
-                member,
-                token,
-                op,
-            } => {
-                if let Op::Login { user, .. } = &**op {
-                    users.insert(*number, user);
+            _ if let Some(call) = requests.next_if(|call| call.sent == event) => {
+                let (number, client, op) = (call.number, call.client, call.op);
+                if let Op::Login { user, .. } = op {
+                    users.insert(number, user);
                 }
-                ensure_supported(*number, client, op, history.header.retention.is_some())?;
-                if token.is_none() && certified.contains(client) {
+                ensure_supported(number, client, op, history.header.retention.is_some())?;
+                if call.token.is_none() && certified.contains(client) {
                     return Err(UnsupportedCall {
                         sentence: format!(
                             "call {number} is authenticated by a client certificate, which the search does not support"
                         ),
-                        call: *number,
+                        call: number,
                     });
                 }
-                indices.insert(*number, calls.len());
+                indices.insert(number, calls.len());
                 calls.push(ObservedCall {
-                    number: *number,
-                    client,
-                    member: *member,
-                    token: *token,
+                    call,
                     user: "",
-                    op,
-                    sent: event,
-                    sent_us: at.at_us,
-                    ended: NEVER,
-                    ended_us: u64::MAX,
                     result: CallOutcomeForLinearization::Unknown,
                     token_may_have_expired: false,
                     token_is_used: false,
@@ -124,7 +107,7 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
                 });
             }
             HistoryEventKind::Certified { client, .. } => {
-                certified.insert(client);
+                certified.insert(client.as_str());
             }
             HistoryEventKind::Signed(signed) => {
                 return Err(UnsupportedCall {
@@ -141,7 +124,6 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
                     continue; // Unreachable: validation ensures that every return has an invoke.
                 };
                 let call = &mut calls[*index];
-                (call.ended, call.ended_us) = (event, at.at_us);
                 call.result = classify_outcome(call, outcome)?;
                 if history.header.retention.is_some() {
                     ensure_not_ended_by_compaction(call)?;
@@ -239,10 +221,10 @@ pub(super) fn with_answers_of<'h>(
     rules: SimpleTokenSettings,
 ) -> Vec<ObservedCall<'h>> {
     let mut copy: Vec<ObservedCall<'h>> = calls.to_vec();
-    for (id, call) in copy.iter_mut().enumerate() {
+    for (id, ObservedCall { call, result, .. }) in copy.iter_mut().enumerate() {
         if !set.contains(&id) {
-            (call.ended, call.ended_us) = (NEVER, u64::MAX);
-            call.result = CallOutcomeForLinearization::Unknown;
+            (call.ended, call.ended_us, call.outcome) = (NEVER, u64::MAX, None);
+            *result = CallOutcomeForLinearization::Unknown;
         }
     }
     // A rejected login whose response is dropped may have issued a token, which may have expired or evicted other

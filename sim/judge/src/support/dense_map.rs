@@ -50,10 +50,6 @@ impl<T> DenseMap<T> {
         self.get(number).is_some()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.count == 0
-    }
-
     /// Inserts a value and returns the key's previous value.
     pub(crate) fn insert(&mut self, number: u64, value: T) -> Option<T> {
         self.grow_to(number);
@@ -120,7 +116,6 @@ mod tests {
     /// Inserts the keys in order, and compares the map with a `BTreeMap` after each insertion.
     fn check(numbers: impl IntoIterator<Item = u64>) -> DenseMap<u64> {
         let (mut ours, mut plain) = (DenseMap::default(), BTreeMap::new());
-        assert!(ours.is_empty());
         for (value, number) in (0..).zip(numbers) {
             assert_eq!(ours.get(&number), plain.get(&number));
             assert_eq!(ours.insert(number, value), plain.insert(number, value));
@@ -128,7 +123,6 @@ mod tests {
             *ours.get_mut(&number).unwrap() += 1;
             *plain.get_mut(&number).unwrap() += 1;
             assert_eq!(ours[&number], plain[&number]);
-            assert!(!ours.is_empty());
         }
         let pairs: Vec<_> = plain
             .iter()

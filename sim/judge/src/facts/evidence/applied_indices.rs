@@ -43,12 +43,12 @@ impl AppliedIndices {
             .members
             .get(&call.member)
             .map_or(&[][..], Vec::as_slice);
-        let end = call.returned.map_or(usize::MAX, |(end, _)| end.event);
-        let first = steps.partition_point(|(at, _)| at.event < call.invoked.event);
+        let end = call.returned().map_or(usize::MAX, |(end, _)| end.event);
+        let first = steps.partition_point(|(at, _)| at.event < call.sent);
         let during = steps[first..].iter().take_while(|(at, _)| at.event < end);
         during
             .map(|(_, index)| *index)
-            .fold(index_before(steps, call.invoked.event), u64::max)
+            .fold(index_before(steps, call.sent), u64::max)
     }
 
     /// Returns the first history event in which `member` reports an applied index of at least `index`. The search

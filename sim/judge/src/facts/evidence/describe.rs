@@ -59,19 +59,12 @@ pub(crate) fn headline_with_call(
 
 /// Formats a call: `call 41 (mallory put /app/x on n2 at 6.120 s)`.
 pub(crate) fn call(call: &ClientCall<'_>) -> String {
-    format!(
-        "call {} ({} {} on n{} at {})",
-        call.number,
-        call.client,
-        words::describe_op(call.op),
-        call.member,
-        time(call.invoked)
-    )
+    call.to_string()
 }
 
 /// Formats a call with its outcome: `call 33 (root change-password alice on n1 at 5.100 s, acknowledged at 5.310 s)`.
 pub(crate) fn call_with_outcome(ended: &ClientCall<'_>) -> String {
-    let end = match ended.returned {
+    let end = match ended.returned() {
         Some((at, Outcome::Ok(_))) => format!(", acknowledged at {}", time(at)),
         Some((at, Outcome::Refused { .. })) => format!(", refused at {}", time(at)),
         Some((at, Outcome::Unknown { .. })) => format!(", outcome unknown at {}", time(at)),

@@ -74,7 +74,7 @@ impl IndexedHistory<'_> {
     /// Returns the earliest history event at which the member may have checked the token of `call`.
     pub(crate) fn token_presented_at(&self, call: &ClientCall<'_>) -> HistoryEventNumberAndTime {
         self.origin_of(call)
-            .map_or(call.invoked, |origin| origin.invoked)
+            .map_or(call.invoked(), |origin| origin.invoked())
     }
 
     /// If `call` is a step, returns the earliest Lock or Election call that may have caused it. The member checks the
@@ -82,26 +82,26 @@ impl IndexedHistory<'_> {
     pub(crate) fn origin_of(&self, call: &ClientCall<'_>) -> Option<&ClientCall<'_>> {
         let client = call.step_client()?;
         let calls = self.run.calls.values();
-        let earlier = calls.take_while(|origin| origin.invoked < call.invoked);
+        let earlier = calls.take_while(|origin| origin.invoked() < call.invoked());
         let origins = earlier.filter(|origin| {
             (origin.client, origin.member, origin.token) == (client, call.member, call.token)
                 && origin.op.place().is_some()
                 && origin
                     .known_outcome()
-                    .is_none_or(|(end, _)| end > call.invoked)
+                    .is_none_or(|(end, _)| end > call.invoked())
         });
-        origins.min_by_key(|origin| origin.invoked)
+        origins.min_by_key(|origin| origin.invoked())
     }
 
     /// Returns the log entry with which a member began to execute the Lock or Election call `call`.
     pub(crate) fn first_step_entry(&self, call: &ClientCall<'_>) -> Option<&AgreedLogEntry<'_>> {
-        let (end, _) = call.returned.filter(|_| call.op.place().is_some())?;
+        let (end, _) = call.returned().filter(|_| call.op.place().is_some())?;
         let later = self
             .run
             .calls
             .values()
-            .skip_while(|step| step.invoked <= call.invoked);
-        let mut during = later.take_while(|step| step.invoked < end);
+            .skip_while(|step| step.invoked() <= call.invoked());
+        let mut during = later.take_while(|step| step.invoked() < end);
         let step = during.find(|step| step.is_step_of(call))?;
         self.log.deciding_entry(step.number)
     }

@@ -138,7 +138,7 @@ impl<'h> AgreedLog<'h> {
     /// returned. Normally this is the call's return. But a request can reach the member after its client has given up,
     /// for example when a partition heals. The result is then the event in which the call's log entry was applied.
     pub(crate) fn handled_by(&self, call: &ClientCall<'_>) -> Option<HistoryEventNumberAndTime> {
-        let (returned, _) = call.returned?;
+        let (returned, _) = call.returned()?;
         let entry = self.deciding_entry(call.number);
         let applied = entry.map(|entry| entry.first_applied);
         let is_later = |applied: &HistoryEventNumberAndTime| applied.event > returned.event;

@@ -1,6 +1,6 @@
 //! Indexes a history in which members of Gatehouse have recorded their log entries.
 //!
-//! [`run`] assembles events into calls, [`log`] merges the members' records into one raft log, [`bounds`] checks each
+//! [`run`] has the table of calls, [`log`] merges the members' records into one raft log, [`bounds`] checks each
 //! call's log position against real-time order, and [`applied_indices`] tracks each member's applied index. This module
 //! reports contradictions between them.
 
@@ -87,7 +87,7 @@ impl<'h> IndexedHistory<'h> {
         &self,
         call: &ClientCall<'_>,
     ) -> Option<(i64, &AgreedLogEntry<'_>)> {
-        let Some((_, Outcome::Ok(reply))) = call.returned else {
+        let Some((_, Outcome::Ok(reply))) = call.returned() else {
             return None;
         };
         let revision = match call.op {

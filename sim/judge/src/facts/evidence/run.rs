@@ -1,11 +1,11 @@
-//! Assembles the events of a history into calls. A malformed history indicates a bug in the test harness and not in the
-//! server, so it is never reported as a violation.
+//! Adds to each call its credential, and what the members recorded while they handled it.
 
 use crate::model::{Caller, Refusal};
-use crate::record::validation::validate_history;
+use crate::record::calls::{self, Call};
 use crate::record::{Event, History, HistoryEventKind, IssuedJwt, Op, Outcome};
 use crate::support::dense_map::DenseMap;
 use std::collections::BTreeMap;
+use std::ops::Deref;
 
 /// Position of an event in the history. Positions are ordered by event number, because several events may have the same
 /// time.
@@ -30,22 +30,13 @@ pub(crate) struct ServingMemberAndLogIndex {
 /// call.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientCall<'h> {
-    pub(crate) number: u64,
-    pub(crate) client: &'h str,
-    pub(crate) member: u64,
-    /// The token that the call presented, if any. A token is identified by the call number of the login that issued it.
-    pub(crate) token: Option<u64>,
+    call: Call<'h>,
     /// Id of the caller's credential, or `None` for an anonymous caller. If the call presents a token, the id is the
     /// call number of the login that issued the token. Otherwise it is the number that the checker assigned to the
     /// client's certificate.
     pub(crate) credential: Option<u64>,
     /// Whether the presented token is a JWT.
     pub(crate) has_jwt: bool,
-    pub(crate) op: &'h Op,
-    pub(crate) invoked: HistoryEventNumberAndTime,
-    /// The history event in which the call returned, and the call's outcome. It is `None` if the history ends before
-    /// the call returns. The outcome is then unknown.
-    pub(crate) returned: Option<(HistoryEventNumberAndTime, &'h Outcome)>,
     /// The member that evaluated this call against its own state, and the log index of that state. If the call was
     /// evaluated several times, this is the last evaluation. It is `None` if no member recorded an evaluation.
     pub(crate) served: Option<ServingMemberAndLogIndex>,
@@ -58,23 +49,41 @@ pub(crate) struct ClientCall<'h> {
     pub(crate) proposed: bool,
 }
 
-impl ClientCall<'_> {
+impl<'h> Deref for ClientCall<'h> {
+    type Target = Call<'h>;
+
+    fn deref(&self) -> &Call<'h> {
+        &self.call
+    }
+}
+
+impl<'h> ClientCall<'h> {
+    pub(crate) fn invoked(&self) -> HistoryEventNumberAndTime {
+        let (event, at_us) = (self.sent, self.sent_us);
+        HistoryEventNumberAndTime { event, at_us }
+    }
+
+    /// Returns the history event in which the call returned, and the call's outcome. Returns `None` if the history ends
+    /// before the call returns.
+    pub(crate) fn returned(&self) -> Option<(HistoryEventNumberAndTime, &'h Outcome)> {
+        let (event, at_us) = (self.ended, self.ended_us);
+        Some((HistoryEventNumberAndTime { event, at_us }, self.outcome?))
+    }
+
     /// Returns the history event in which the call returned, together with the call's outcome. Returns `None` if the
     /// outcome is unknown.
     pub(crate) fn known_outcome(&self) -> Option<(HistoryEventNumberAndTime, &Outcome)> {
-        self.returned
+        self.returned()
             .filter(|(_, outcome)| !matches!(outcome, Outcome::Unknown { .. }))
     }
 
     pub(crate) fn is_ok(&self) -> bool {
-        matches!(self.returned, Some((_, Outcome::Ok(_))))
+        self.reply().is_some()
     }
 
     /// Returns the error with which the member ended a Watch or Observe stream that it had opened.
     pub(crate) fn stream_error(&self) -> Option<&str> {
-        let Some((_, Outcome::Ok(reply))) = self.returned else {
-            return None;
-        };
+        let reply = self.reply()?;
         let is_stream = self.op.is_watch() || matches!(self.op, Op::Observe { .. });
         let cancellation = reply
             .watched
@@ -147,12 +156,9 @@ pub(crate) struct ClientCallTable<'h> {
 const FIRST_CERTIFICATE_NUMBER: u64 = 1 << 62;
 
 impl<'h> ClientCallTable<'h> {
-    /// Collects the calls of `history`.
-    ///
-    /// # Errors
-    /// Returns a description of the first defect if the history is malformed or has no calls.
-    pub(crate) fn read(history: &'h History) -> Result<ClientCallTable<'h>, String> {
-        validate_history(history)?;
+    /// Collects the calls of `history`, which must be well formed.
+    pub(crate) fn read(history: &'h History) -> ClientCallTable<'h> {
+        let mut calls = calls::in_order(history).peekable();
         let mut run = ClientCallTable::default();
         for (number, event) in history.events.iter().enumerate() {
             let Event { at_us, what } = event;
@@ -160,12 +166,12 @@ impl<'h> ClientCallTable<'h> {
                 event: number,
                 at_us: *at_us,
             };
-            run.record_event(position, what);
+            match calls.next_if(|call| call.sent == number) {
+                Some(call) => run.invoke(call),
+                None => run.record_event(position, what),
+            }
         }
-        if run.calls.is_empty() {
-            return Err("the history contains no client call".to_owned());
-        }
-        Ok(run)
+        run
     }
 
     pub(crate) fn call(&self, number: u64) -> &ClientCall<'h> {
@@ -196,12 +202,6 @@ impl<'h> ClientCallTable<'h> {
     /// with the earlier events.
     fn record_event(&mut self, position: HistoryEventNumberAndTime, what: &'h HistoryEventKind) {
         match what {
-            HistoryEventKind::Invoke { .. } => self.invoke(position, what),
-            HistoryEventKind::Return { call, outcome } => {
-                if let Some(call) = self.calls.get_mut(call) {
-                    call.returned = Some((position, outcome));
-                }
-            }
             HistoryEventKind::Proposed {
                 call: number,
                 request_id,
@@ -216,7 +216,7 @@ impl<'h> ClientCallTable<'h> {
                 member,
                 call,
                 index,
-            } => self.serve(*member, *call, *index),
+            } => self.serve(position.event, *member, *call, *index),
             HistoryEventKind::Started { member, index } => {
                 self.start_indexes.insert(*member, *index);
             }
@@ -232,40 +232,25 @@ impl<'h> ClientCallTable<'h> {
         }
     }
 
-    fn invoke(&mut self, position: HistoryEventNumberAndTime, what: &'h HistoryEventKind) {
-        let HistoryEventKind::Invoke {
-            call: number,
-            client,
-            member,
-            token,
-            op,
-        } = what
-        else {
-            return;
-        };
+    fn invoke(&mut self, call: Call<'h>) {
+        let Call { client, token, .. } = call;
         let call = ClientCall {
-            number: *number,
-            client,
-            member: *member,
-            token: *token,
-            credential: token.or(self.client_certificates.get(client.as_str()).copied()),
+            call,
+            credential: token.or(self.client_certificates.get(client).copied()),
             has_jwt: token.is_some_and(|login| self.signed.contains_key(&login)),
-            op,
-            invoked: position,
-            returned: None,
             served: None,
             last_served_index: 0,
             evaluations: 0,
             proposed: false,
         };
-        self.calls.insert(*number, call);
+        self.calls.insert(call.number, call);
     }
 
-    fn serve(&mut self, member: u64, call: u64, index: u64) {
+    fn serve(&mut self, event: usize, member: u64, call: u64, index: u64) {
         let start_index = self.start_indexes.get(&member).copied().unwrap_or(0);
         // Ignore views after the call has returned: a client that gave up never saw their result.
         if let Some(call) = self.calls.get_mut(&call)
-            && call.returned.is_none()
+            && event < call.ended
         {
             call.evaluations += 1;
             // The twin, a second identical watch on the same stream, has its own view. It does not apply to this watch.

@@ -2,8 +2,8 @@
 //! behaviour and every call involved. The terminal and the HTML report share this layout.
 
 use crate::property::Property;
-use crate::record::words::{describe_op, seconds};
-use crate::record::{History, HistoryEventKind, Op, Outcome};
+use crate::record::words::seconds;
+use crate::record::{History, Op, Outcome, calls};
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -109,39 +109,18 @@ struct CallSummaryLine<'h> {
 }
 
 fn calls_of(history: &History) -> BTreeMap<u64, CallSummaryLine<'_>> {
-    let mut calls = BTreeMap::new();
-    for event in &history.events {
-        match &event.what {
-            HistoryEventKind::Invoke {
-                call,
-                client,
-                member,
-                op,
-                token,
-            } => {
-                let needs_token = client != "setup" && !matches!(**op, Op::Login { .. });
-                let is_anonymous = history.header.rules.is_some() && needs_token && token.is_none();
-                let (op, at) = (describe_op(op), seconds(event.at_us));
-                let request = format!("{client} {op} on n{member} at {at}");
-                calls.insert(
-                    *call,
-                    CallSummaryLine {
-                        request,
-                        is_anonymous,
-                        shows_error: history.header.rules.is_some(),
-                        response: None,
-                    },
-                );
-            }
-            HistoryEventKind::Return { call, outcome } => {
-                if let Some(line) = calls.get_mut(call) {
-                    line.response = Some((event.at_us, outcome));
-                }
-            }
-            _ => {}
-        }
-    }
-    calls
+    let is_real = history.header.rules.is_some();
+    let lines = calls::in_order(history).map(|call| {
+        let needs_token = call.client != "setup" && !matches!(call.op, Op::Login { .. });
+        let line = CallSummaryLine {
+            request: call.request(),
+            is_anonymous: is_real && needs_token && call.token.is_none(),
+            shows_error: is_real,
+            response: call.outcome.map(|outcome| (call.ended_us, outcome)),
+        };
+        (call.number, line)
+    });
+    lines.collect()
 }
 
 impl CallSummaryLine<'_> {
@@ -192,7 +171,7 @@ impl fmt::Display for CallSummaryLine<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{Event, Header};
+    use crate::record::{Event, Header, HistoryEventKind};
 
     /// Returns a history with `count` puts of `key`. One put is sent each millisecond, and none is answered.
     fn puts(key: &str, count: u64) -> History {

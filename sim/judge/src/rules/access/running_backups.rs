@@ -120,9 +120,7 @@ impl RunningBackup {
             }
             (Outcome::Ok(_), Some(index)) => {
                 let applied = &evidence.applied_indices;
-                let from_us = applied
-                    .first_reaching(call.member, index, call.invoked.event)?
-                    .at_us;
+                let from_us = applied.first_reaching(call.member, index, call.sent)?.at_us;
                 let stability = &evidence.disturbances;
                 let is_late =
                     end_us > from_us + SLACK_US && stability.is_stable_between(from_us, end_us);

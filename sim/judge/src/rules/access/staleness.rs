@@ -60,8 +60,8 @@ pub(crate) fn measure(
         let Some(revoked_us) = first_acknowledged_at(&answered, *since) else {
             continue;
         };
-        let sent_us = call.invoked.at_us;
-        let entries = evidence.applied_indices.max_before(call.invoked.event);
+        let sent_us = call.sent_us;
+        let entries = evidence.applied_indices.max_before(call.sent);
         staleness.calls += 1;
         staleness.max_ms = staleness
             .max_ms

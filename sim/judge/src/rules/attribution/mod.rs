@@ -116,14 +116,14 @@ pub(crate) fn wrong_decision(
 /// Returns the two calls of other users that were in flight at the same member, and were sent closest to `call`.
 fn calls_in_flight(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> Vec<u64> {
     let run = pass.evidence.run;
-    let end = |call: &ClientCall<'_>| call.returned.map_or(usize::MAX, |(end, _)| end.event);
+    let end = |call: &ClientCall<'_>| call.returned().map_or(usize::MAX, |(end, _)| end.event);
     let mut others = Vec::from_iter(run.calls.values().filter(|other| {
         other.member == call.member
-            && other.invoked.event < end(call)
-            && call.invoked.event < end(other)
+            && other.sent < end(call)
+            && call.sent < end(other)
             && !["", run.user_of(call)].contains(&run.user_of(other))
     }));
-    others.sort_by_key(|other| other.invoked.at_us.abs_diff(call.invoked.at_us));
+    others.sort_by_key(|other| other.sent_us.abs_diff(call.sent_us));
     others.iter().take(2).map(|other| other.number).collect()
 }
 
@@ -315,7 +315,7 @@ fn other_wrong_decision(
 fn had_applied(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>, index: u64) -> bool {
     pass.evidence
         .applied_indices
-        .of_member(call.member, call.invoked.event)
+        .of_member(call.member, call.sent)
         >= index
 }
 

@@ -21,11 +21,11 @@ const CHANGES_TO_GIVE_UP: usize = 8;
 pub(crate) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
     for call in pass.evidence.run.calls.values() {
         let (Op::Login { user, .. }, Some((end, Outcome::Unknown { message, .. }))) =
-            (call.op, call.returned)
+            (call.op, call.returned())
         else {
             continue;
         };
-        let is_early = end.at_us.saturating_sub(call.invoked.at_us) < REQUEST_TIMEOUT_US_MIN;
+        let is_early = end.at_us.saturating_sub(call.sent_us) < REQUEST_TIMEOUT_US_MIN;
         if message != "etcdserver: request timed out" || call.proposed || !is_early {
             continue;
         }

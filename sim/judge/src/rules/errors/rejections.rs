@@ -230,7 +230,7 @@ fn describe_valid_token(
 ) -> String {
     subjects.related_calls.push(login);
     let valid = format!("the token from login call {login} was valid throughout the call");
-    let Some((token, (end, _))) = pass.model.token(login).zip(call.returned) else {
+    let Some((token, (end, _))) = pass.model.token(login).zip(call.returned()) else {
         return valid;
     };
     let applied = pass

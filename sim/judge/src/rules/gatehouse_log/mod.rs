@@ -24,7 +24,6 @@ pub(crate) use statistics::{CallCounts, count};
 use crate::facts::disturbances::check_faults_are_known;
 use crate::facts::evidence::{ClientCallTable, IndexedHistory};
 use crate::finding::RunFinding;
-use crate::property::Property;
 use crate::record::History;
 use crate::report::findings::CheckFindings;
 use crate::rules::access::running_backups::RunningBackupChecker;
@@ -37,98 +36,78 @@ use crate::rules::locks::queues::LockQueueChecker;
 use crate::rules::members::{decision_records, probes, snapshots, stalls};
 use crate::rules::watches::delivery::WatchChecker;
 use crate::rules::{access, audit, errors, keys, leases, members, replay, tokens};
-use crate::verdict::{Verdict, VerdictKind};
+use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 
-/// A history that has passed validation, together with the calls that were assembled from its events. It is ready to be
-/// checked.
-pub(crate) struct ParsedHistory<'h> {
-    history: &'h History,
-    run: ClientCallTable<'h>,
-}
-
-impl<'h> ParsedHistory<'h> {
-    /// Assembles the history's events into calls.
-    ///
-    /// # Errors
-    /// Returns an `Undecided` verdict if the history is inconsistent or incomplete.
-    pub(crate) fn parse(history: &'h History) -> Result<ParsedHistory<'h>, Verdict> {
-        match ClientCallTable::read(history) {
-            Ok(run) => Ok(ParsedHistory { history, run }),
-            Err(defect) => Err(RunFinding::undecided(Property::History, defect).verdict),
-        }
+/// Checks the clients' calls against the events that the members recorded, such as applied log entries. Returns the
+/// verdict, and measurements of how long a revoked permission or token remained usable. `history` must be well formed.
+pub(crate) fn check(history: &History) -> (RunFinding, RevokedAccessStats) {
+    let run = &ClientCallTable::read(history);
+    let mut findings = CheckFindings::default();
+    let evidence = IndexedHistory::gather(history, run, &mut findings);
+    let log = &evidence.log;
+    decision_records::check(run, log, &mut findings);
+    probes::check(history, log, &mut findings);
+    snapshots::check(history, log, &mut findings);
+    stalls::check(history, run, log, &evidence.applied_indices, &mut findings);
+    let mut rejections = RejectedCallChecker::of(&evidence, &mut findings);
+    let mut view_reads = ReadResponseChecker::of(&evidence, &mut findings);
+    let mut watches = WatchChecker::of(&evidence);
+    let mut queues = LockQueueChecker::of(&evidence);
+    let mut observers = ElectionObserveRpcChecker::of(&evidence);
+    let mut backups = RunningBackupChecker::of(&evidence);
+    let mut missing = MissingPermissions::of(&evidence);
+    let pass = replay::replay(&evidence, &mut findings, |pass, indices, findings| {
+        view_reads.visit_state(pass, indices.clone(), findings);
+        rejections.visit_state(pass, indices.clone(), findings);
+        watches.visit_state(pass, indices.clone());
+        observers.visit_state(pass, indices.clone());
+        backups.visit_state(pass, indices.clone());
+        missing.visit_state(pass, indices.clone());
+        queues.visit_state(pass, indices, findings);
+    });
+    view_reads.finish(&pass, &mut findings);
+    watches.finish(&pass, &mut findings);
+    observers.finish(&pass, &mut findings);
+    backups.finish(&pass, &mut findings);
+    members::member_status::check(&evidence, &mut findings);
+    members::response_headers::check(&evidence, &mut findings);
+    tokens::lifetimes::check(
+        &pass,
+        pass.uses.iter().chain(&view_reads.uses),
+        &mut findings,
+    );
+    tokens::jwt_expiry::check(
+        &pass,
+        pass.uses.iter().chain(&view_reads.uses),
+        &mut findings,
+    );
+    let uses = pass.uses.iter().chain(&view_reads.uses);
+    tokens::key_rotation::check(&evidence, uses, &mut findings);
+    tokens::provider_expiry::check(&evidence, &mut findings);
+    leases::expiry::check(&pass, &mut findings);
+    errors::login_timeouts::check(&pass, &mut findings);
+    keys::retention::check(&pass, &mut findings);
+    audit::log::check(&evidence, &mut findings);
+    audit::calls::check(
+        &evidence,
+        &missing,
+        &view_reads.ended_streams,
+        &mut findings,
+    );
+    let staleness = access::staleness::measure(&evidence, &view_reads.stale, &mut findings);
+    keys::serializable_reads::recheck(&evidence, view_reads.mismatches, &mut findings);
+    let mut finding = findings.into_finding(&history.events);
+    if let (VerdictKind::Violation, Some(subjects)) = (finding.verdict.kind, &mut finding.subjects)
+    {
+        finding.verdict.explanation = state_summary::around(&evidence, &subjects.calls);
+        let users = subjects
+            .calls
+            .iter()
+            .map(|call| run.user_of(run.call(*call)));
+        let users = BTreeSet::from_iter(users.filter(|user| !user.is_empty()));
+        subjects.users = users.into_iter().map(str::to_owned).collect();
     }
-
-    /// Checks the clients' calls against the events that the members recorded, such as applied log entries. Returns the
-    /// verdict, and measurements of how long a revoked permission or token remained usable.
-    pub(crate) fn check(&self) -> (RunFinding, RevokedAccessStats) {
-        let mut findings = CheckFindings::default();
-        let evidence = IndexedHistory::gather(self.history, &self.run, &mut findings);
-        let (history, run, log) = (self.history, &self.run, &evidence.log);
-        decision_records::check(run, log, &mut findings);
-        probes::check(history, log, &mut findings);
-        snapshots::check(history, log, &mut findings);
-        stalls::check(history, run, log, &evidence.applied_indices, &mut findings);
-        let mut rejections = RejectedCallChecker::of(&evidence, &mut findings);
-        let mut view_reads = ReadResponseChecker::of(&evidence, &mut findings);
-        let mut watches = WatchChecker::of(&evidence);
-        let mut queues = LockQueueChecker::of(&evidence);
-        let mut observers = ElectionObserveRpcChecker::of(&evidence);
-        let mut backups = RunningBackupChecker::of(&evidence);
-        let mut missing = MissingPermissions::of(&evidence);
-        let pass = replay::replay(&evidence, &mut findings, |pass, indices, findings| {
-            view_reads.visit_state(pass, indices.clone(), findings);
-            rejections.visit_state(pass, indices.clone(), findings);
-            watches.visit_state(pass, indices.clone());
-            observers.visit_state(pass, indices.clone());
-            backups.visit_state(pass, indices.clone());
-            missing.visit_state(pass, indices.clone());
-            queues.visit_state(pass, indices, findings);
-        });
-        view_reads.finish(&pass, &mut findings);
-        watches.finish(&pass, &mut findings);
-        observers.finish(&pass, &mut findings);
-        backups.finish(&pass, &mut findings);
-        members::member_status::check(&evidence, &mut findings);
-        members::response_headers::check(&evidence, &mut findings);
-        tokens::lifetimes::check(
-            &pass,
-            pass.uses.iter().chain(&view_reads.uses),
-            &mut findings,
-        );
-        tokens::jwt_expiry::check(
-            &pass,
-            pass.uses.iter().chain(&view_reads.uses),
-            &mut findings,
-        );
-        let uses = pass.uses.iter().chain(&view_reads.uses);
-        tokens::key_rotation::check(&evidence, uses, &mut findings);
-        tokens::provider_expiry::check(&evidence, &mut findings);
-        leases::expiry::check(&pass, &mut findings);
-        errors::login_timeouts::check(&pass, &mut findings);
-        keys::retention::check(&pass, &mut findings);
-        audit::log::check(&evidence, &mut findings);
-        audit::calls::check(
-            &evidence,
-            &missing,
-            &view_reads.ended_streams,
-            &mut findings,
-        );
-        let staleness = access::staleness::measure(&evidence, &view_reads.stale, &mut findings);
-        keys::serializable_reads::recheck(&evidence, view_reads.mismatches, &mut findings);
-        let mut finding = findings.into_finding(&self.history.events);
-        if let (VerdictKind::Violation, Some(subjects)) =
-            (finding.verdict.kind, &mut finding.subjects)
-        {
-            finding.verdict.explanation = state_summary::around(&evidence, &subjects.calls);
-            let users = subjects
-                .calls
-                .iter()
-                .map(|call| self.run.user_of(self.run.call(*call)));
-            let users = BTreeSet::from_iter(users.filter(|user| !user.is_empty()));
-            subjects.users = users.into_iter().map(str::to_owned).collect();
-        }
-        let unknown_fault = check_faults_are_known(self.history).unwrap_or_default();
-        (unknown_fault.or(finding), staleness)
-    }
+    let unknown_fault = check_faults_are_known(history).unwrap_or_default();
+    (unknown_fault.or(finding), staleness)
 }

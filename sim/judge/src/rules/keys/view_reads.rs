@@ -111,7 +111,7 @@ impl ReadResponseChecker {
                 .first_published_beyond(member, index);
             // A restart can take the member back. The faults are healed at the time of the last response.
             let left = left.filter(|left| {
-                left.at_us.saturating_add(SLACK_US) < call.invoked.at_us
+                left.at_us.saturating_add(SLACK_US) < call.sent_us
                     && disturbances.is_stable_between(left.at_us, end.at_us.saturating_sub(1))
             });
             let reason = match left {

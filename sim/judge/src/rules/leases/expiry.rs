@@ -115,7 +115,7 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         let (renewed_index, renewed) = (entry.applied.index, entry.first_applied);
         match call.op {
             Op::LeaseGrant { lease, ttl } => {
-                let granted_ttl = match call.returned {
+                let granted_ttl = match call.returned() {
                     Some((_, Outcome::Ok(reply))) => reply.ttl,
                     _ => None,
                 };
@@ -188,16 +188,16 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         evidence: &IndexedHistory<'_>,
     ) {
         let was_in_time = |call: &&ClientCall<'_>| {
-            let due_us = call.invoked.at_us.saturating_add(RENEWAL_LEAD_US);
+            let due_us = call.sent_us.saturating_add(RENEWAL_LEAD_US);
             let decided = evidence.log.deciding_entry(call.number);
             *call.op == Op::LeaseKeepAlive { lease: id }
-                && call.invoked > lease.renewed
+                && call.invoked() > lease.renewed
                 && due_us <= expiry.first_applied.at_us
-                && call.returned.is_none_or(|(end, _)| end.at_us >= due_us)
+                && call.returned().is_none_or(|(end, _)| end.at_us >= due_us)
                 && decided.is_none_or(|entry| entry.applied.index > expiry.applied.index)
                 && self.disturbances.is_stable_at(
                     call.member,
-                    call.invoked.at_us,
+                    call.sent_us,
                     expiry.first_applied.at_us,
                 )
         };
@@ -215,7 +215,7 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
                 expiry
                     .first_applied
                     .at_us
-                    .saturating_sub(renewal.invoked.at_us)
+                    .saturating_sub(renewal.sent_us)
                     / 1000
             ),
             subjects: vec![renewal.number, lease.granted.number].into(),

@@ -30,10 +30,10 @@ pub use crate::report::live_report::{Finding, Report, ViolationImpact};
 pub use crate::report::tolerances::ToleratedServerBehaviour;
 
 use crate::facts::live::indexed_history::IndexedHistory;
+use crate::record::validation::ensure_checkable;
 use crate::record::{History, HistoryEventKind};
 use crate::report::live_findings;
 use crate::report::live_findings::FindingCollector;
-use crate::rules::gatehouse_log::ParsedHistory;
 use crate::rules::{access, leases, locks, watches};
 use crate::verdict::{Verdict, VerdictKind};
 
@@ -49,7 +49,7 @@ pub fn check(history: &History, rules: RuleSet) -> Report {
         HistoryEventKind::Signed(_) => history.header.etcd.is_none(),
         what => matches!(what, HistoryEventKind::Certified { .. }),
     };
-    if let Err(malformed) = ParsedHistory::parse(history) {
+    if let Err(malformed) = ensure_checkable(history) {
         findings.add_undecided(malformed);
     } else if history
         .events

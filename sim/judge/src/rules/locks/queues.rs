@@ -61,7 +61,7 @@ impl LockQueueChecker {
         }
         let disturbances = &evidence.disturbances;
         for call in calls {
-            let Some((end, outcome)) = call.returned else {
+            let Some((end, outcome)) = call.returned() else {
                 continue;
             };
             if matches!(outcome, Outcome::Ok(_)) || is_rejected_proclaim(call.op, outcome) {
@@ -77,7 +77,7 @@ impl LockQueueChecker {
                 checker.add_if_unanswered(evidence, call);
                 // Check only in a stable cluster: a disturbed member may clean up late, and a crashed one never does.
                 let deadline_us = end.at_us.saturating_add(SLACK_US);
-                if disturbances.is_stable_at(call.member, call.invoked.at_us, deadline_us) {
+                if disturbances.is_stable_at(call.member, call.sent_us, deadline_us) {
                     let entries = evidence.log.entries();
                     let before =
                         entries.take_while(|entry| entry.first_applied.at_us <= deadline_us);
@@ -90,7 +90,7 @@ impl LockQueueChecker {
     }
 
     fn add_if_unanswered(&mut self, evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) {
-        let Some((end, Outcome::Unknown { .. })) = call.returned else {
+        let Some((end, Outcome::Unknown { .. })) = call.returned() else {
             return;
         };
         let last_applied = |at_us: u64| {
@@ -101,7 +101,7 @@ impl LockQueueChecker {
         };
         let disturbances = &evidence.disturbances;
         let since_us = end.at_us.saturating_sub(SLACK_US);
-        if since_us >= call.invoked.at_us
+        if since_us >= call.sent_us
             && disturbances.is_stable_at(call.member, since_us.saturating_sub(SLACK_US), end.at_us)
             && let Some((earlier, last)) = last_applied(since_us).zip(last_applied(end.at_us))
         {
@@ -137,7 +137,7 @@ impl LockQueueChecker {
             };
             self.unexplained.swap_remove(at);
             let call = run.call(*number);
-            let Some((end, outcome)) = call.returned else {
+            let Some((end, outcome)) = call.returned() else {
                 continue;
             };
             let why = match (call.op, acquire_target(call.op)) {
@@ -170,7 +170,7 @@ impl LockQueueChecker {
             .flat_map(|(_, calls)| calls)
         {
             let call = run.call(*number);
-            if let Some((end, _)) = call.returned.filter(|_| has_own_key(pass, call)) {
+            if let Some((end, _)) = call.returned().filter(|_| has_own_key(pass, call)) {
                 let sentence = format!(
                     "{} was answered \"{SESSION_EXPIRED}\", but its key is still in the queue",
                     describe::call(call)
@@ -192,7 +192,7 @@ impl LockQueueChecker {
         let keys = pass.model.keys();
         for (number, revision) in self.unanswered.range(indices).flat_map(|(_, calls)| calls) {
             let call = pass.evidence.run.call(*number);
-            if let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned)
+            if let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned())
                 && let Some((earlier, last)) =
                     keys.holder_at(name, *revision).zip(keys.holder(name))
                 && earlier.create_revision == last.create_revision
@@ -224,7 +224,7 @@ impl LockQueueChecker {
         let run = pass.evidence.run;
         for number in self.abandoned.range(indices).flat_map(|(_, calls)| calls) {
             let call = run.call(*number);
-            if let Some((end, _)) = call.returned.filter(|_| is_key_leaked(pass, call)) {
+            if let Some((end, _)) = call.returned().filter(|_| is_key_leaked(pass, call)) {
                 let sentence = format!(
                     "{} ended without success at {}, but its key was still in the queue {} later",
                     describe::call(call),
@@ -252,12 +252,12 @@ fn acquire_target(op: &Op) -> Option<(&str, i64)> {
 /// The client may give up before it gets that response. The history then shows that the member skipped the call's log
 /// entry by installing a snapshot.
 fn is_unknown_to_member(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
-    let Some((_, Outcome::Unknown { message, .. })) = call.returned else {
+    let Some((_, Outcome::Unknown { message, .. })) = call.returned() else {
         return false;
     };
     let is_skipped = |entry: &AgreedLogEntry<'_>| {
         let reached = |member, index| member == call.member && index >= entry.applied.index;
-        let mut later = evidence.history.events.iter().skip(call.invoked.event);
+        let mut later = evidence.history.events.iter().skip(call.sent);
         later.find_map(|event| match &event.what {
             HistoryEventKind::Installed(to) if reached(to.member, to.index) => Some(true),
             HistoryEventKind::Applied(to) if reached(to.member, to.index) => Some(false),
@@ -277,7 +277,7 @@ fn may_be_granted(
     name: &str,
     own: &ReturnedKeyValue,
 ) -> bool {
-    let Some((end, Outcome::Unknown { .. })) = call.returned else {
+    let Some((end, Outcome::Unknown { .. })) = call.returned() else {
         return false;
     };
     let entries = pass.evidence.log.entries();
@@ -305,16 +305,16 @@ fn error_text(outcome: &Outcome) -> Option<&str> {
 /// Returns `false` if the key in the queue may come from another call. This is possible because calls with the same
 /// lock or election name and the same lease write the same key.
 fn has_own_key(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
-    let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned) else {
+    let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned()) else {
         return false;
     };
     let may_have_written = |other: &ClientCall<'_>| {
         let was_answered_before = other
             .known_outcome()
-            .is_some_and(|(at, _)| at < call.invoked);
+            .is_some_and(|(at, _)| at < call.invoked());
         other.number != call.number
             && acquire_target(other.op) == Some((name, lease))
-            && other.invoked < end
+            && other.invoked() < end
             && !was_answered_before
     };
     pass.model.keys().pair(&place_key(name, lease)).is_some()
@@ -335,7 +335,7 @@ fn may_acquire(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
 /// Whether the outcome of a lock or election call is correct for one state of the key-value store. `keys` is that
 /// state.
 fn is_explained(keys: &Keyspace, call: &ClientCall<'_>) -> bool {
-    let Some((_, outcome)) = call.returned else {
+    let Some((_, outcome)) = call.returned() else {
         return true;
     };
     let elected = |name: &str, lease: i64, elected: i64| {
@@ -393,11 +393,11 @@ fn is_key_leaked(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
     };
     let mut others = pass.evidence.run.calls.values().filter(same);
     let requested_again = others.any(|other| {
-        let has_ended = other.returned.map_or(usize::MAX, |(end, _)| end.event);
-        has_ended > call.invoked.event
+        let has_ended = other.returned().map_or(usize::MAX, |(end, _)| end.event);
+        has_ended > call.sent
     });
     let entries = pass.evidence.log.entries();
-    let mut before = entries.take_while(|entry| entry.first_applied < call.invoked);
+    let mut before = entries.take_while(|entry| entry.first_applied < call.invoked());
     let existed_before = before.any(|entry| entry.applied.kv_revision >= pair.create_revision);
     !may_be_granted(pass, call, name, pair) && !requested_again && !existed_before
 }

@@ -26,7 +26,7 @@ pub(crate) fn check(run: &ClientCallTable<'_>, log: &AgreedLog<'_>, findings: &m
                 call.evaluations,
                 call.member
             );
-            let detected_at = call.returned.map_or(call.invoked, |(end, _)| end);
+            let detected_at = call.returned().map_or(call.invoked(), |(end, _)| end);
             findings.violation(
                 detected_at.event,
                 Property::P17,
@@ -40,7 +40,7 @@ pub(crate) fn check(run: &ClientCallTable<'_>, log: &AgreedLog<'_>, findings: &m
 }
 
 fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
-    let Some((end, _)) = call.returned else {
+    let Some((end, _)) = call.returned() else {
         return;
     };
     let calls = vec![call.number];

@@ -18,7 +18,7 @@ pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
             call.op,
             Op::MoveLeader { .. } | Op::Defragment {} | Op::Health { .. } | Op::Observe { .. }
         );
-        if let Some((end, Outcome::Ok(reply))) = call.returned
+        if let Some((end, Outcome::Ok(reply))) = call.returned()
             && is_recorded
             && reply.revision == 0
         {

@@ -71,7 +71,7 @@ fn check_use(
     let signed = pass.evidence.run.signed.get(&call.token?)?;
     let entry = pass.evidence.log.deciding_entry(call.number);
     let detected_at = entry.map(|entry| entry.first_applied);
-    let detected_at = detected_at.or(call.returned.map(|(end, _)| end))?;
+    let detected_at = detected_at.or(call.returned().map(|(end, _)| end))?;
     let sent_us = pass.evidence.token_presented_at(call).at_us;
     let clocks = &pass.evidence.clocks;
     let (earliest, _) = clocks.reading_range(call.member, sent_us, detected_at.at_us.max(sent_us));
@@ -100,15 +100,14 @@ fn check_issued_ttl(
     signed: &IssuedJwt,
 ) -> Option<PropertyViolation> {
     let login = evidence.run.call(signed.call);
-    let (end, _) = login.returned?;
+    let (end, _) = login.returned()?;
     let rules = evidence.history.header.signed.as_ref();
     let rules = rules.filter(|_| matches!(login.op, Op::Login { .. }))?;
     let ttl_us = i64::try_from(rules.ttl_s).unwrap_or(i64::MAX);
     let ttl_us = ttl_us.saturating_mul(SECOND_US);
-    let (earliest, latest) =
-        evidence
-            .clocks
-            .reading_range(login.member, login.invoked.at_us, end.at_us);
+    let (earliest, latest) = evidence
+        .clocks
+        .reading_range(login.member, login.sent_us, end.at_us);
     let least = earliest.saturating_add(ttl_us) - SECOND_US - ROUNDING_US;
     let most = latest.saturating_add(ttl_us).saturating_add(ROUNDING_US);
     let property = match signed.expires_us {

@@ -72,7 +72,7 @@ fn check_use(
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
     let entry = evidence.log.deciding_entry(call.number);
     let decided = entry.map(|entry| entry.first_applied);
-    let decided = decided.or(call.returned.map(|(end, _)| end))?;
+    let decided = decided.or(call.returned().map(|(end, _)| end))?;
     let sent = evidence.token_presented_at(call);
     is_untrusted(evidence, (call.member, key), sent, decided).then(|| PropertyViolation {
         event: decided.event,
@@ -93,9 +93,9 @@ fn check_use(
 fn check_login(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<PropertyViolation> {
     let key = evidence.jwt_keys.signer(Some(call.number))?;
     let (end, _) = call
-        .returned
+        .returned()
         .filter(|_| matches!(call.op, Op::Login { .. }))?;
-    let events = call.invoked.event..=end.event;
+    let events = call.sent..=end.event;
     let loads = evidence.jwt_keys.during(call.member, events);
     let loaded = loads.last()?.signing;
     let is_wrong = loads.iter().all(|load| load.signing != key);
@@ -118,7 +118,7 @@ fn check_late_data(
     call: &ClientCall<'_>,
 ) -> Option<PropertyViolation> {
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
-    let ((end, _), (revision, write)) = (call.returned?, evidence.last_write_received(call)?);
+    let ((end, _), (revision, write)) = (call.returned()?, evidence.last_write_received(call)?);
     // While auth is disabled, a member ignores a JWT that it cannot verify, and the call is anonymous.
     let needs_token = match evidence.first_step_entry(call) {
         // `docs/auth.md`: "A call that it accepted before may still finish". A lock call waits only after it has joined.
@@ -136,7 +136,7 @@ fn check_late_data(
     };
     let is_late = needs_token
         && write.applied.auth_enabled
-        && write.first_applied > call.invoked
+        && write.first_applied > call.invoked()
         && is_untrusted(evidence, (call.member, key), write.first_applied, end);
     is_late.then(|| PropertyViolation {
         event: end.event,
@@ -165,13 +165,11 @@ fn check_watch_ends(
     // While auth is disabled, a member ignores a JWT that it cannot verify, and the caller may watch anonymously.
     let opened = evidence.log.entry(evidence.view_index(call)?);
     opened.filter(|entry| entry.applied.auth_enabled)?;
-    let loads = evidence
-        .jwt_keys
-        .during(call.member, call.invoked.event..=end.event);
+    let loads = evidence.jwt_keys.during(call.member, call.sent..=end.event);
     let last_trusting = loads.iter().rposition(|load| load.trusted.contains(&key))?;
     let removed_us = loads.get(last_trusting + 1)?.at_us;
     // A member that lost its power cannot end the streams that it had.
-    let mut events = evidence.history.events[call.invoked.event..end.event].iter();
+    let mut events = evidence.history.events[call.sent..end.event].iter();
     if events.any(|event| matches!(event.what, HistoryEventKind::Started { member, .. } if member == call.member)) {
         return None;
     }

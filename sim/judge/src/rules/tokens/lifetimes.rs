@@ -162,7 +162,7 @@ impl TokenTimeline<'_> {
         let (end, _) = call.known_outcome()?;
         let within_us = self.limits.max_refresh_delay_us.saturating_add(SLACK_US);
         // A refresh shortly before the call also counts as the refresh for this use of the token.
-        let since_us = call.invoked.at_us.checked_sub(within_us)?;
+        let since_us = call.sent_us.checked_sub(within_us)?;
         let mut due_us = end.at_us.checked_add(within_us)?;
         if !self.disturbances.is_stable_between(since_us, due_us) {
             // The report may have been lost. The member must repeat it once it has reconnected to the leader, unless it
@@ -212,8 +212,8 @@ impl TokenTimeline<'_> {
         // A refresh up to a quarter of the TTL before the use stands for that use.
         let covered_us = self.limits.max_refresh_delay_us;
         let least_us = self.limits.min_idle_us.saturating_sub(covered_us);
-        let idle_us = expired.at_us.checked_sub(call.invoked.at_us)?;
-        let since_us = call.invoked.at_us.saturating_sub(covered_us + SLACK_US);
+        let idle_us = expired.at_us.checked_sub(call.sent_us)?;
+        let since_us = call.sent_us.saturating_sub(covered_us + SLACK_US);
         if idle_us.saturating_add(ROUNDING_US) >= least_us
             || expired.at_us <= end.at_us.saturating_add(SLACK_US)
             || !self.disturbances.is_stable_between(since_us, expired.at_us)
@@ -335,8 +335,8 @@ fn presentation_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, Vec<(u64, 
     let mut presented: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
     for call in evidence.run.calls.values() {
         if let Some(login) = call.token {
-            let answered = call.returned.map_or(u64::MAX, |(end, _)| end.at_us);
-            let times = (call.invoked.at_us, answered);
+            let answered = call.returned().map_or(u64::MAX, |(end, _)| end.at_us);
+            let times = (call.sent_us, answered);
             presented.entry(login).or_default().push(times);
         }
     }

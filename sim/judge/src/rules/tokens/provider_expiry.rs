@@ -17,7 +17,7 @@ pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
         return;
     }
     for call in evidence.run.calls.values() {
-        let Some((end, _)) = call.returned else {
+        let Some((end, _)) = call.returned() else {
             continue;
         };
         let token = call.token.and_then(|login| evidence.run.signed.get(&login));
@@ -117,10 +117,9 @@ impl<'e> RunningCall<'e> {
         let since_us = self.end_us.checked_sub(SLACK_US)?;
         let expired_ms = self.expired_ms(since_us)?;
         // A member that lost its power cannot end the calls that it had.
-        let mut events =
-            self.evidence.history.events[call.invoked.event..call.returned?.0.event].iter();
+        let mut events = self.evidence.history.events[call.sent..call.returned()?.0.event].iter();
         let has_restarted = events.any(|event| matches!(event.what, HistoryEventKind::Started { member, .. } if member == call.member));
-        let began_us = call.invoked.at_us.max(self.accepted.first_applied.at_us);
+        let began_us = call.sent_us.max(self.accepted.first_applied.at_us);
         let is_stable = || {
             self.evidence.disturbances.is_stable_at(
                 call.member,

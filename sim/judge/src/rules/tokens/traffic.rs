@@ -126,14 +126,14 @@ fn check_forgery_is_answered(
     call: &ClientCall<'_>,
     findings: &mut CheckFindings,
 ) {
-    let (Some(login), Some((end, _))) = (call.token, call.returned) else {
+    let (Some(login), Some((end, _))) = (call.token, call.returned()) else {
         return;
     };
     let source = pass.evidence.run.call(login);
     let is_forged = matches!(source.op, Op::Login { .. })
-        && matches!(source.returned, Some((_, Outcome::Refused { .. })));
-    let due_us = call.invoked.at_us.saturating_add(SLACK_US);
-    let since_us = call.invoked.at_us.saturating_sub(SLACK_US);
+        && matches!(source.returned(), Some((_, Outcome::Refused { .. })));
+    let due_us = call.sent_us.saturating_add(SLACK_US);
+    let since_us = call.sent_us.saturating_sub(SLACK_US);
     if is_forged
         && call.op.is_data()
         && end.at_us > due_us
@@ -143,7 +143,7 @@ fn check_forgery_is_answered(
             "{} presented a token that no login had issued, and got no response for {} ms; a member must reject such a \
              token after one ReadIndex",
             describe::call(call),
-            end.at_us.saturating_sub(call.invoked.at_us) / 1000
+            end.at_us.saturating_sub(call.sent_us) / 1000
         );
         findings.violation(
             end.event,

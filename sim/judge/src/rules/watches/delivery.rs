@@ -167,7 +167,7 @@ impl WatchChecker {
                 end.or_else(changes).or_else(missed).or_else(options)
             });
             if let (Some((property, sentence, calls, revision)), Some((end, _))) =
-                (found, call.returned)
+                (found, call.returned())
             {
                 findings.record(PropertyViolation {
                     event: end.event,
@@ -202,7 +202,7 @@ impl WatchChecker {
         let is_compacted_error =
             |ended: &Text| Refusal::from_message(ended) == Some(Refusal::Compacted);
         let (Some((end, _)), true) = (
-            call.returned,
+            call.returned(),
             watched.ended.as_ref().is_some_and(is_compacted_error),
         ) else {
             return false;
@@ -229,16 +229,15 @@ impl WatchChecker {
         watched: &WatchCallResult,
     ) -> Option<WatchViolation> {
         let call = pass.evidence.run.call(watch.call);
-        let (end, _) = call.returned.filter(|_| watched.left)?;
+        let (end, _) = call.returned().filter(|_| watched.left)?;
         let disturbances = &pass.evidence.disturbances;
         // Returns when the member applied `index`, if the cluster was then stable long enough to notify the client
         // before it left.
         let known = |index| {
-            let known = pass.evidence.applied_indices.first_reaching(
-                call.member,
-                index,
-                call.invoked.event,
-            )?;
+            let known =
+                pass.evidence
+                    .applied_indices
+                    .first_reaching(call.member, index, call.sent)?;
             let since_us = known.at_us.saturating_sub(SLACK_US);
             let due_us = disturbances
                 .first_stable_for(since_us, 2 * SLACK_US)
@@ -290,8 +289,8 @@ impl OpenWatch {
         index: u64,
     ) {
         let call = pass.evidence.run.call(self.call);
-        let end = call.returned.map_or(usize::MAX, |(end, _)| end.event);
-        let during = call.invoked.event..end;
+        let end = call.returned().map_or(usize::MAX, |(end, _)| end.event);
+        let during = call.sent..end;
         let skip = skips.iter().find(|skip| {
             let is_over = skip.from < index && index <= skip.to;
             is_over && skip.member == call.member && during.contains(&skip.event)
@@ -432,7 +431,7 @@ fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
 }
 
 fn reply<'c>(call: &ClientCall<'c>) -> Option<&'c Reply> {
-    match call.returned {
+    match call.returned() {
         Some((_, Outcome::Ok(reply))) => Some(reply),
         _ => None,
     }

@@ -154,7 +154,7 @@ fn ignoring_a_response_is_equivalent_to_deleting_the_response_from_the_history()
         let found = calls::with_answers_of(&calls, &kept, history.header.tokens);
         for (found, expected) in found.iter().zip(&mut expected) {
             // Removing events shifts the event indices, so ignore those.
-            (expected.sent, expected.ended) = (found.sent, found.ended);
+            (expected.call.sent, expected.call.ended) = (found.sent, found.ended);
             assert_eq!(format!("{found:?}"), format!("{expected:?}"));
         }
     }

@@ -4,6 +4,7 @@
 
 use super::*;
 use crate::judgement::verdict_of;
+use crate::record::validation::ensure_checkable;
 use crate::verdict::VerdictKind;
 
 /// Returns the bytes of a short history file that the simulator recorded. The cluster in this history has one member,
@@ -71,10 +72,7 @@ fn history_file_with_timestamps_out_of_order_is_rejected() {
             assert!(read.is_none() || may_be_valid, "lines {one} and {other}");
             if let Some(history) = &read {
                 // A history that the reader accepts must also be well-formed for the checker.
-                assert!(
-                    crate::judgement::is_well_formed(history),
-                    "lines {one} and {other}"
-                );
+                assert!(ensure_checkable(history).is_ok(), "lines {one} and {other}");
             }
             rejected += u64::from(read.is_none());
         }
@@ -112,7 +110,7 @@ fn corrupted_bytes_never_cause_a_panic() {
                         byte != 0 && byte != 0xff,
                         "a file with a non-text byte at offset {at} was accepted"
                     );
-                    assert!(crate::judgement::is_well_formed(&history), "byte {at}");
+                    assert!(ensure_checkable(&history).is_ok(), "byte {at}");
                     let _any = verdict_of(&history);
                 }
             }
