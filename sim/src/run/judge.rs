@@ -6,7 +6,7 @@ use super::recorder::RunDiagnostics;
 use gatehouse_clients::findings::PlanFailure;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::{History, RuleSet};
+use gatehouse_judge::record::History;
 use gatehouse_judge::{RevokedAccessStats, diagnose, diagnose_briefly, live};
 use std::thread;
 
@@ -20,16 +20,20 @@ pub(super) fn judge(
     notes: &mut RunDiagnostics,
 ) -> (RunFinding, RevokedAccessStats) {
     let checked = run_checker(|| {
-        let diagnosis = if options.brief {
-            diagnose_briefly(history)
-        } else {
-            diagnose(history)
+        let Some(rules) = history.header.rules else {
+            return if options.brief {
+                diagnose_briefly(history)
+            } else {
+                diagnose(history)
+            };
         };
-        if options.etcd.is_some() && !diagnosis.0.is_ok() {
-            let report = notes.report.insert(live::check(history, RuleSet::Etcd));
+        let report = live::check(history, rules);
+        let finding = report.with_subjects(&report.verdict, history);
+        if !finding.is_ok() {
+            let report = notes.report.insert(report);
             (notes.failures, notes.other_failure) = PlanFailure::of_simulated_etcd(history, report);
         }
-        diagnosis
+        (finding, RevokedAccessStats::default())
     });
     checked.unwrap_or_else(|failed| {
         notes.other_failure = options.etcd.as_ref().map(|_| failed.verdict.clone());
