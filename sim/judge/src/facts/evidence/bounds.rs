@@ -5,7 +5,7 @@ use super::describe;
 use super::log::AgreedLog;
 use super::run::{ClientCall, ClientCallTable};
 use crate::property::Property;
-use crate::record::{History, HistoryEventKind, Op, Outcome};
+use crate::record::{History, HistoryEventKind, Op};
 use crate::report::findings::CheckFindings;
 use crate::support::dense_map::DenseMap;
 use std::collections::BTreeMap;
@@ -205,13 +205,8 @@ impl LogIndexHighWaterMarks {
 /// - For a watch, this is the index of the last event that the watch delivered.
 fn revealed_index(call: &ClientCall<'_>, log: &AgreedLog<'_>) -> u64 {
     let view = call.served.map(|served| served.index);
-    let last_event = match call.known_outcome() {
-        Some((_, Outcome::Ok(reply))) => reply
-            .watched
-            .as_ref()
-            .and_then(|watched| watched.changes.last()),
-        _ => None,
-    };
+    let watched = call.reply().and_then(|reply| reply.watched.as_ref());
+    let last_event = watched.and_then(|watched| watched.changes.last());
     let entry = match last_event {
         Some(event) => log
             .entries()

@@ -22,7 +22,7 @@ pub(crate) use run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
 
 use crate::facts::clocks::MemberClocks;
 use crate::facts::disturbances::ClusterInstabilityPeriods;
-use crate::record::{History, Op, Outcome, SimpleTokenSettings};
+use crate::record::{History, Op, SimpleTokenSettings};
 use crate::report::findings::CheckFindings;
 
 /// A history together with the read-only lookup structures that all checks share.
@@ -87,9 +87,7 @@ impl<'h> IndexedHistory<'h> {
         &self,
         call: &ClientCall<'_>,
     ) -> Option<(i64, &AgreedLogEntry<'_>)> {
-        let Some((_, Outcome::Ok(reply))) = call.returned() else {
-            return None;
-        };
+        let reply = call.reply()?;
         let revision = match call.op {
             Op::Lock { .. } | Op::Campaign { .. } => reply.revision,
             Op::Observe { .. } => reply.kvs.iter().map(|kv| kv.mod_revision).max()?,

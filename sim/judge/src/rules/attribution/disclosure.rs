@@ -3,7 +3,7 @@
 use crate::facts::evidence::ClientCall;
 use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::model::Refusal;
-use crate::record::{Op, Outcome, Reply};
+use crate::record::{Op, Reply};
 use crate::report::findings::PropertyViolation;
 
 /// Returns `violation`, with an added remark if the serializable read `call` returned data that was written after the
@@ -13,7 +13,7 @@ pub(crate) fn annotate(
     call: &ClientCall<'_>,
     violation: PropertyViolation,
 ) -> PropertyViolation {
-    let Some((_, Outcome::Ok(reply))) = call.known_outcome() else {
+    let Some(reply) = call.reply() else {
         return violation;
     };
     let index = call.served.map_or(0, |served| served.index);

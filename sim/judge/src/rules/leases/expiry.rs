@@ -12,7 +12,7 @@ use crate::facts::evidence::{
     AgreedLogEntry, ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe,
 };
 use crate::property::Property;
-use crate::record::{History, HistoryEventKind, Op, Outcome, SimpleTokenSettings};
+use crate::record::{History, HistoryEventKind, Op, SimpleTokenSettings};
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use std::collections::BTreeMap;
 
@@ -115,10 +115,7 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         let (renewed_index, renewed) = (entry.applied.index, entry.first_applied);
         match call.op {
             Op::LeaseGrant { lease, ttl } => {
-                let granted_ttl = match call.returned() {
-                    Some((_, Outcome::Ok(reply))) => reply.ttl,
-                    _ => None,
-                };
+                let granted_ttl = call.reply().and_then(|reply| reply.ttl);
                 let granted = TrackedLease {
                     granted: call,
                     ttl: granted_ttl.unwrap_or(*ttl),

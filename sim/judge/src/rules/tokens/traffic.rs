@@ -6,7 +6,7 @@ use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::facts::evidence::{ClientCall, describe};
 use crate::finding::Subjects;
 use crate::property::Property;
-use crate::record::{HistoryEventKind, Op, Outcome};
+use crate::record::{HistoryEventKind, Op};
 use crate::report::findings::CheckFindings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -130,8 +130,7 @@ fn check_forgery_is_answered(
         return;
     };
     let source = pass.evidence.run.call(login);
-    let is_forged = matches!(source.op, Op::Login { .. })
-        && matches!(source.returned(), Some((_, Outcome::Refused { .. })));
+    let is_forged = matches!(source.op, Op::Login { .. }) && source.is_refused();
     let due_us = call.sent_us.saturating_add(SLACK_US);
     let since_us = call.sent_us.saturating_sub(SLACK_US);
     if is_forged

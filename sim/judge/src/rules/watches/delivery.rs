@@ -15,9 +15,7 @@ use crate::facts::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHisto
 use crate::finding::Subjects;
 use crate::model::{Refusal, WatcherIdentity};
 use crate::property::Property;
-use crate::record::{
-    History, HistoryEventKind, Outcome, ReceivedWatchEvent, Reply, WatchCallResult, words,
-};
+use crate::record::{History, HistoryEventKind, ReceivedWatchEvent, WatchCallResult, words};
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use crate::rules::tokens::{jwt_expiry, key_rotation};
 use crate::text::Text;
@@ -160,8 +158,8 @@ impl WatchChecker {
                 let options = || {
                     let written = expected_changes(pass, call).filter(|_| is_complete)?;
                     let (keys, watch) = (pass.model.keys(), call.op.as_watch()?);
-                    let (_, sentence) = options::check(keys, &watch, reply(call)?, &written)?;
-                    let revision = options::wrong_revision(keys, reply(call)?, &written);
+                    let (_, sentence) = options::check(keys, &watch, call.reply()?, &written)?;
+                    let revision = options::wrong_revision(keys, call.reply()?, &written);
                     Some((Property::P11, sentence, None, revision))
                 };
                 end.or_else(changes).or_else(missed).or_else(options)
@@ -426,21 +424,14 @@ fn expected_changes(
 fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
     Some(events::first_revision(
         &call.op.as_watch()?,
-        reply(call)?.revision,
+        call.reply()?.revision,
     ))
-}
-
-fn reply<'c>(call: &ClientCall<'c>) -> Option<&'c Reply> {
-    match call.returned() {
-        Some((_, Outcome::Ok(reply))) => Some(reply),
-        _ => None,
-    }
 }
 
 /// Returns the events that a watch received and how it ended. Returns `None` if the watch was not created or its
 /// outcome is unknown.
 fn watched<'c>(call: &ClientCall<'c>) -> Option<&'c WatchCallResult> {
-    reply(call)?.watched.as_deref()
+    call.reply()?.watched.as_deref()
 }
 
 /// Returns one element for each time that a member installed a snapshot. The element holds the member's applied index

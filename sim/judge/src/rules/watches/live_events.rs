@@ -2,6 +2,7 @@
 //! be readable by the watch's user. Events that are missing at the end are no violation, because the client may have
 //! closed the watch before they arrived.
 
+use super::events;
 use crate::facts::live::indexed_history::IndexedHistory;
 use crate::facts::live::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutation};
 use crate::model::KeyRange;
@@ -97,14 +98,11 @@ impl<'e, 'h> Watch<'e, 'h> {
 
     /// Checks that the watch delivered every acknowledged put in its range, up to the revision of its last event.
     fn check_gaps(&self, findings: &mut FindingCollector) {
-        let filters_puts = self.call.op.as_watch().is_some_and(|it| it.options.no_put);
-        let Some(last) = self.events.last().filter(|_| !filters_puts) else {
+        let request = self.call.op.as_watch().filter(|it| !it.options.no_put);
+        let Some((request, last)) = request.zip(self.events.last()) else {
             return;
         };
-        let first = match self.start_revision {
-            0 => self.created_at.saturating_add(1),
-            requested => requested,
-        };
+        let first = events::first_revision(&request, self.created_at);
         for write in self.indexed.writes.iter() {
             if let (KeyOrLeaseMutation::Put { key, .. }, Some(revision)) =
                 (&write.effect, write.revision)
