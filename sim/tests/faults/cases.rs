@@ -117,6 +117,55 @@ fn header_names_exactly_the_faults_that_did_nothing() {
 }
 
 #[test]
+fn member_boots_when_the_last_fault_that_stops_it_ends() {
+    let error = |start, end| fault("disk-error", "member=# operation='sync' next=1", start, end);
+    let restart = |at| example("restart", at, at);
+    let rows = [
+        (vec![example("kill", 200, 900), restart(200)], vec![2]),
+        (
+            vec![
+                example("kill", 200, 900),
+                fault("force-new-cluster", "member=#", 400, 900),
+            ],
+            vec![4],
+        ),
+        (
+            vec![error(100, 1500), restart(300), error(800, 1000)],
+            vec![3, 10],
+        ),
+    ];
+    for (faults, tenths_of_a_second) in rows {
+        let Some(plan) = gatehouse_plan(&faults) else {
+            return;
+        };
+        let events = Observations::of(&plan).events.into_iter();
+        let boots = events.filter(|it| matches!(it.1, Event::Started { member: 3, .. }));
+        assert_eq!(
+            Vec::from_iter(boots.map(|it| it.0 / 100)),
+            tenths_of_a_second,
+            "{faults:?}"
+        );
+    }
+}
+
+#[test]
+fn latency_that_ended_during_a_cut_does_not_delay_the_backlog() {
+    let faults = [
+        example("isolate", 210, 650),
+        fault("latency", "ms=300", 300, 400),
+    ];
+    let Some(plan) = gatehouse_plan(&faults) else {
+        return;
+    };
+    let seen = Observations::of(&plan);
+    let held = seen
+        .sent("heartbeat", [1, 3])
+        .find(|it| it.sent > 310)
+        .unwrap();
+    assert!(matches!(held.arrived, Some(650..=654)), "{held:?}");
+}
+
+#[test]
 fn delay_between_members_leaves_the_latencies_of_local_reads_unchanged() {
     let Some(mut plan) = gatehouse_plan(&[]) else {
         return;

@@ -114,6 +114,7 @@ impl Model {
             }
             Kind::ForceNewCluster { .. } => {
                 self.add(vec![Alone(member)], start, FOREVER);
+                self.undo(start, |it| off(member).contains(&it.effect));
                 self.add(off(member), start, start);
                 (1..=3).filter(|it| *it != member).flat_map(off).collect()
             }

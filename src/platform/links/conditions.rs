@@ -50,6 +50,7 @@ pub(super) struct Delays {
     /// The waits before it leaves its sender. A wait that a fault has caused ends with that fault.
     pub(super) holds: Vec<(Option<LinkFaultId>, Duration)>,
     pub(super) latency: Duration,
+    latency_seed: u64,
 }
 
 pub(super) struct Conditions {
@@ -66,24 +67,14 @@ impl Conditions {
         !self.faults.iter().any(|(_, fault)| fault.blocks(link))
     }
 
-    /// Notes that a segment waits at `link`.
-    pub(super) fn hit_cuts(&mut self, link: Link) {
-        for (id, fault) in &self.faults {
-            self.hits[id.0] |= fault.blocks(link);
-        }
-    }
-
     /// Draws the delays of a segment. It takes one number from `stream`, so no fault shifts those of later segments.
     pub(super) fn delays(&mut self, link: Link, stream: &mut SeededRng) -> Delays {
-        self.hit_cuts(link);
         let mut rng = SeededRng::new(stream.next());
-        let [mut latency_rng, mut loss_rng] = [rng.next(), rng.next()].map(SeededRng::new);
-        let (mut latency, mut latency_fault) = (&self.latency, None);
+        let (latency_seed, mut loss_rng) = (rng.next(), SeededRng::new(rng.next()));
         let (mut loss, mut loss_fault) = (self.loss, None);
         let mut holds = Vec::new();
         for (id, fault) in &self.faults {
             match fault {
-                LinkFault::Latency(range) => (latency, latency_fault) = (range, Some(*id)),
                 LinkFault::Loss(rate) => (loss, loss_fault) = (*rate, Some(*id)),
                 LinkFault::Slow(links, range) if links.contains(&link) => {
                     holds.push((Some(*id), rng.duration(range)));
@@ -92,15 +83,51 @@ impl Conditions {
             }
         }
         // As with TCP's fast retransmit, each loss costs one round trip.
+        let round_trip = RETRANSMISSION_MIN.max(2 * self.latency().1.end);
         while loss_rng.chance(loss) {
-            holds.push((loss_fault, RETRANSMISSION_MIN.max(2 * latency.end)));
+            holds.push((loss_fault, round_trip));
         }
-        let lowered_loss = loss_fault.filter(|_| loss < self.loss);
-        let causes = holds.iter().map(|(cause, _)| *cause);
-        for id in causes.chain([latency_fault, lowered_loss]).flatten() {
+        if let Some(id) = loss_fault.filter(|_| loss < self.loss) {
             self.hits[id.0] = true;
         }
-        let latency = latency_rng.duration(latency);
-        Delays { holds, latency }
+        let mut delays = Delays {
+            holds,
+            latency: Duration::ZERO,
+            latency_seed,
+        };
+        self.apply(link, &mut delays);
+        delays
+    }
+
+    /// Applies the faults in force to a segment that has not left yet, and notes those that affect it.
+    pub(super) fn apply(&mut self, link: Link, delays: &mut Delays) {
+        let is_active = |id| self.faults.iter().any(|(active, _)| *active == id);
+        delays
+            .holds
+            .retain(|(cause, _)| cause.is_none_or(is_active));
+        let (latency_fault, latency) = self.latency();
+        delays.latency = SeededRng::new(delays.latency_seed).duration(latency);
+        let is_open = self.is_open(link);
+        for (id, fault) in &self.faults {
+            let mut causes = delays
+                .holds
+                .iter()
+                .map(|hold| hold.0)
+                .chain([latency_fault]);
+            self.hits[id.0] |= fault.blocks(link) || is_open && causes.any(|it| it == Some(*id));
+        }
+    }
+
+    /// Returns the latency in force, with the fault that has set it.
+    fn latency(&self) -> (Option<LinkFaultId>, &Range<Duration>) {
+        let set = self
+            .faults
+            .iter()
+            .rev()
+            .find_map(|(id, fault)| match fault {
+                LinkFault::Latency(range) => Some((Some(*id), range)),
+                _ => None,
+            });
+        set.unwrap_or((None, &self.latency))
     }
 }

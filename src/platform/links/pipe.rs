@@ -84,7 +84,7 @@ impl Pipe {
     /// Returns when the first waiting segment leaves and when madsim takes it over, unless the link is blocked.
     fn next_departure(&self) -> Option<(Instant, Instant)> {
         let segment = self.waiting.front().filter(|_| self.is_open)?;
-        let Delays { holds, latency } = &segment.delays;
+        let Delays { holds, latency, .. } = &segment.delays;
         let held: Duration = holds.iter().map(|(_, time)| time).sum();
         let leaves = self.changed.max(segment.written + held) + COALESCING;
         let travel = latency.saturating_sub(COALESCING + CARRY_TIME);
@@ -103,13 +103,8 @@ impl Pipe {
         let now = Instant::now();
         self.depart_until(now);
         (self.changed, self.is_open) = (now, conditions.is_open(self.link));
-        let is_active = |id| conditions.faults.iter().any(|(active, _)| *active == id);
         for segment in &mut self.waiting {
-            let holds = &mut segment.delays.holds;
-            holds.retain(|(cause, _)| cause.is_none_or(is_active));
-        }
-        if !self.waiting.is_empty() {
-            conditions.hit_cuts(self.link);
+            conditions.apply(self.link, &mut segment.delays);
         }
         self.set_alarm();
     }

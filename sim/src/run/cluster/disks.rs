@@ -11,10 +11,16 @@ use gatehouse::platform::{Disk, DiskActivity};
 use gatehouse_judge::record::FaultEvent;
 use std::mem::discriminant;
 use std::sync::atomic::Ordering;
+use std::sync::{MutexGuard, PoisonError};
 
 impl SimulatedCluster {
     pub(crate) fn disk_activity(&self, member: u64) -> DiskActivity {
         self.machine(member).disk().activity()
+    }
+
+    pub(super) fn disk_activity_at_boot(&self, member: u64) -> MutexGuard<'_, DiskActivity> {
+        let activity = self.server(member).disk_activity_at_boot.lock();
+        activity.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Lets a member's disk lose power after `operations` more operations, and waits for that. Returns false if the
@@ -27,7 +33,8 @@ impl SimulatedCluster {
             disk.power_cut().await;
         }
         let has_failed = self.end(id);
-        if has_failed {
+        // Several faults can be due at the same operation.
+        if has_failed && self.power_outage(member).is_none() {
             self.record(match disk.has_unsynced() {
                 true => FaultEvent::PowerFailedInCommit { member },
                 false => FaultEvent::PowerFailedBetweenCommits { member },
@@ -47,9 +54,11 @@ impl SimulatedCluster {
             Some(_) => None,
         };
         event.into_iter().for_each(|event| self.record(event));
+        let boot = *self.disk_activity_at_boot(member);
         let is_cause = |(effect, start): (DiskEffect, DiskActivity)| {
             matches!(effect, DiskEffect::Errors(..) | DiskEffect::Full(_))
                 && effect.has_hit(start, now)
+                && effect.has_hit(boot, now)
         };
         if self.has_failed_disk(member)
             && is_cause((ended, start))

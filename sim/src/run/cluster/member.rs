@@ -11,7 +11,7 @@ use gatehouse::config::{
 use gatehouse::node::MemberError;
 use gatehouse::observer::NoopObserver;
 use gatehouse::platform::links::{self, LinkFaultId};
-use gatehouse::platform::{Clock, Disk, SimClock, SimDisk};
+use gatehouse::platform::{Clock, Disk, DiskActivity, SimClock, SimDisk};
 use gatehouse::server::{MemberDependencies, MemberTlsConfig, ServerError, run_with};
 use gatehouse::state::{TokenLimits, Version};
 use gatehouse_clients::plan::{Fault, FaultKind, Plan, RandomRange};
@@ -54,6 +54,7 @@ pub(super) struct SimulatedMember {
     pub(super) power_outage: Mutex<Option<LinkFaultId>>,
     /// The event of a boot that is due although the member is out of service.
     pub(super) extra_boot: Mutex<Option<FaultEvent<'static>>>,
+    pub(super) disk_activity_at_boot: Mutex<DiskActivity>,
     /// Whether the member takes no part in the run. This is the case if its data is corrupt or lost (see `disks.rs`),
     /// or if it was removed from the cluster. It is also the case for a spare machine that has not been started.
     pub(super) out_of_service: Arc<AtomicBool>,
@@ -129,6 +130,7 @@ pub(super) fn boot_member(
         machine,
         drift_ppm,
         power_outage: Mutex::default(),
+        disk_activity_at_boot: Mutex::default(),
         extra_boot: Mutex::default(),
         out_of_service,
         spare: AtomicBool::new(false),

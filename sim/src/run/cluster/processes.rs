@@ -10,13 +10,18 @@ use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
 impl SimulatedCluster {
-    fn power_outage(&self, member: u64) -> MutexGuard<'_, Option<LinkFaultId>> {
+    pub(super) fn power_outage(&self, member: u64) -> MutexGuard<'_, Option<LinkFaultId>> {
         let outage = self.server(member).power_outage.lock();
         outage.unwrap_or_else(PoisonError::into_inner)
     }
 
     fn is_down(&self, member: u64) -> bool {
         self.machine(member).condition() == MachineRunState::Down
+    }
+
+    /// Whether a member has a process, which may be paused. Its machine stays up if the process exits by itself.
+    pub(crate) fn has_process(&self, member: u64) -> bool {
+        !self.handle.is_exit(self.machine(member).node())
     }
 
     /// Cuts a member's power. Its machine is silent, and its unsynced writes are lost or torn.
@@ -48,7 +53,7 @@ impl SimulatedCluster {
 
     /// Kills a member's process. Its machine closes the connections, and keeps the unsynced writes.
     pub(super) fn crash(&self, member: u64) -> bool {
-        let is_hit = !self.is_down(member);
+        let is_hit = self.has_process(member);
         if is_hit {
             self.record(FaultEvent::Crash { member });
             self.remove_pauses(member);
@@ -73,6 +78,7 @@ impl SimulatedCluster {
         self.restore_power(member);
         // The disk forgets a scheduled power cut when its process dies.
         self.update_disk(member);
+        *self.disk_activity_at_boot(member) = self.disk_activity(member);
         self.machine(member).start();
     }
 
@@ -97,6 +103,11 @@ impl SimulatedCluster {
         self.record(FaultEvent::Install { version, member });
         let installed = &self.server(member).version;
         installed.fetch_max(parsed.number(), Ordering::Relaxed);
+    }
+
+    /// Whether a machine is a spare that has never been started.
+    pub(crate) fn is_spare(&self, member: u64) -> bool {
+        self.server(member).spare.load(Ordering::Relaxed)
     }
 
     /// Starts a spare machine, which is not an initial member of the cluster, for the first time.

@@ -30,7 +30,7 @@ impl SimulatedCluster {
         }
         self.kill(survivor);
         self.recorder.begin_recovery(survivor, &former);
-        self.boot_unless_held(survivor);
+        self.restart(survivor);
         Some(returning)
     }
 }

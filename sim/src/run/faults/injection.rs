@@ -11,7 +11,6 @@ use gatehouse_clients::plan::{
 };
 use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::FaultEvent;
-use gatehouse_madsim::MachineRunState;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -38,7 +37,7 @@ impl Injection<'_> {
             FaultKind::Kill { member } => Effect::PoweredOff(self.pick(member)),
             FaultKind::Crash { member } => Effect::Crashed(self.pick(member)),
             FaultKind::Pause { member } => match self.pick(member) {
-                member if cluster.machine(member).condition() == MachineRunState::Down => return,
+                member if !cluster.has_process(member) => return,
                 member => Effect::Paused(member),
             },
             FaultKind::Isolate { member } => {
@@ -204,9 +203,15 @@ impl Injection<'_> {
 
     async fn lose_disk(mut self, member: &MemberSelector) {
         let (cluster, member) = (&self.context.cluster, self.pick(member));
+        if cluster.is_spare(member) {
+            return;
+        }
         self.note(cluster.disk_activity(member).used_bytes > 0);
         let outage = cluster.begin_destructive_outage(member);
         cluster.lose_disk(member);
+        if self.context.recorder.is_removed(member) {
+            return self.end_in_time(outage).await;
+        }
         self.start_in_time(member, outage, FaultEvent::RestartWithoutData { member })
             .await;
     }

@@ -17,6 +17,12 @@ use tokio::sync::mpsc::Sender;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
+/// Time between the starts of faults that are due at the same moment. Without it, the order of tasks would decide.
+const START_SPACING: Duration = Duration::from_micros(5);
+
+/// The shortest sleep of madsim.
+const SLEEP_MIN: Duration = Duration::from_millis(1);
+
 /// Spawns one task per fault of the plan. Faults that are still active when the tasks are aborted are undone by
 /// `SimulatedCluster::heal`. Each task drops its clone of `pending` when its fault is over, or has no end.
 pub(crate) fn start(context: &Arc<RunContext>, pending: &Sender<()>) -> Vec<JoinHandle<()>> {
@@ -48,7 +54,10 @@ async fn run_fault(context: Arc<RunContext>, number: usize, pending: Sender<()>)
     if let Some(label) = &fault.when.wait_for {
         context.labels.wait_returned(label).await;
     }
-    sleep(at).await;
+    // At one moment, faults first end, and then begin in the order of the plan.
+    let offset = START_SPACING.mul_f64(number as f64 + 1.0).min(SLEEP_MIN);
+    sleep(at.max(SLEEP_MIN) + offset).await;
+    let duration = duration.map(|duration| duration.saturating_sub(offset));
     let injection = Injection {
         context: &context,
         number,

@@ -231,8 +231,8 @@ mod tests {
     fn fault_stays_active_until_a_matching_end_event_or_until_all_faults_are_healed() {
         check(&[fault("clock of n2 runs 50 ppm fast")], &[false]);
         let events = [
-            fault("kill n2"),
-            fault("restart n3"),
+            fault("isolate n2"),
+            fault("rejoin n3"),
             fault("heal"),
             fault("something new"),
             HistoryEventKind::Healed,
@@ -254,6 +254,7 @@ mod tests {
             "bit rot corrupts 7 bytes on the disk of n2",
             "pause n2; crash n2; kill n2; restart n2",
             "pause n2; restart n2",
+            "kill n2; restart n3; heal; restart n2",
             "disk of n2 fails: syncs, the next 1; n2 stopped for its disk: error; restart n2",
             "disk of n2 fails: syncs, all; n2 stopped for its disk: error; restart n2; disk of n2 mended",
             "disk of n2 stalls; disk of n2 stalls; disk of n2 goes on",

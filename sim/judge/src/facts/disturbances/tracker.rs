@@ -163,7 +163,11 @@ impl<'h> ClusterStabilityTracker<'h> {
             E::DiskSlowEnded { member } => self.clear(member, DiskSlow),
             E::MirrorFault { what } => self.begin(Mirror(what)),
             E::MirrorFaultEnded { what } => self.end(Mirror(what)),
-            E::Heal | E::LiveHealAll => self.faults.retain(|fault, _| matches!(fault, Slow(_))),
+            // Each member that boots has its own event.
+            E::Heal => self
+                .faults
+                .retain(|it, _| matches!(it, Slow(_) | Member(_, Down))),
+            E::LiveHealAll => self.faults.clear(),
             E::Unknown(_) => self.begin(Unknown),
             E::Hold { ms, .. } | E::Stall(StallFault { ms, .. }) => {
                 return EventEffect::Disturbance { ms };
@@ -184,6 +188,7 @@ impl<'h> ClusterStabilityTracker<'h> {
     }
 
     fn stop(&mut self, member: u64) {
+        self.leaders.remove(&member);
         self.begin(ActiveFault::Member(member, MemberFault::Down));
         if self.removed.contains(&member) {
             self.leave(member);

@@ -65,7 +65,7 @@ fault_events! {
     Hold { member: u64, window: &'t str, ms: u64 } = "hold n{member} in {window} for {ms} ms";
     /// All members are down, and `survivor` is about to restart with `--force-new-cluster`.
     ForceNewCluster { survivor: u64 } = "force a new cluster from n{survivor}";
-    /// Ends all faults except slow links.
+    /// Ends all faults except slow links. A member stays down until its `Restart`.
     Heal = "heal";
 
     // The simulated network. Faults overlap, and each has its own end event. `links` is like `n1 <-> n2+n3`.
