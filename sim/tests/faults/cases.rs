@@ -140,11 +140,10 @@ fn member_boots_when_the_last_fault_that_stops_it_ends() {
         };
         let events = Observations::of(&plan).events.into_iter();
         let boots = events.filter(|it| matches!(it.1, Event::Started { member: 3, .. }));
-        assert_eq!(
-            Vec::from_iter(boots.map(|it| it.0 / 100)),
-            tenths_of_a_second,
-            "{faults:?}"
-        );
+        let mut boots = Vec::from_iter(boots.map(|it| it.0 / 100));
+        // A forced new cluster records two starts.
+        boots.dedup();
+        assert_eq!(boots, tenths_of_a_second, "{faults:?}");
     }
 }
 

@@ -56,9 +56,13 @@ impl SimulatedCluster {
         event.into_iter().for_each(|event| self.record(event));
         let boot = *self.disk_activity_at_boot(member);
         let is_cause = |(effect, start): (DiskEffect, DiskActivity)| {
-            matches!(effect, DiskEffect::Errors(..) | DiskEffect::Full(_))
-                && effect.has_hit(start, now)
-                && effect.has_hit(boot, now)
+            let can_stop_this_process = match effect {
+                DiskEffect::Errors(kind, Some(next)) => {
+                    boot.errors(kind).saturating_sub(start.errors(kind)) < next
+                }
+                _ => matches!(effect, DiskEffect::Errors(..) | DiskEffect::Full(_)),
+            };
+            can_stop_this_process && effect.has_hit(start, now) && effect.has_hit(boot, now)
         };
         if self.has_failed_disk(member)
             && is_cause((ended, start))
