@@ -11,6 +11,7 @@ use super::lease::LeaseExpirer;
 use super::log::RaftLogStore;
 use super::open_store::{initial_members, open, open_as};
 use super::peer::PeerTransport;
+use super::peer::log_at_start::LogAtStart;
 use super::proposal::ProposalTracker;
 use super::recovery::{self, ForceNewClusterInputs};
 use super::self_check::check_synced;
@@ -160,6 +161,7 @@ impl RunningMember {
         observer.observe(ObservedEvent::Started { id, applied });
         let boot_nonce = random_u64();
         let raft = start_raft(&config, &storage, &loaded, boot_nonce)?;
+        let log = LogAtStart::read(&storage, raft.raft.raft_log.committed, loaded.last_index)?;
         let (events, queue) = mpsc::channel(EVENTS_WAITING_MAX);
         let state = restore(&storage, loaded.image, loaded.created)?;
         if state.is_removed(config.member_id) {
@@ -214,8 +216,7 @@ impl RunningMember {
             ticks_since_removal: 0,
             deferred: DeferredEventLoopWork::default(),
         };
-        let committed = event_loop.raft.raft.raft_log.committed;
-        let peers = PeerService::new(&config, views.clone(), &common, events.clone(), committed);
+        let peers = PeerService::new(&config, views.clone(), &common, events.clone(), log);
         let startup = StartupCatchUpTracker::new(loaded.last_index);
         let node = Node::new(config, observer, events, views, statuses, common, startup);
         Ok(RunningMember {

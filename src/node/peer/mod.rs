@@ -9,6 +9,7 @@ mod connection_log;
 mod forward;
 pub(in crate::node) mod guard;
 mod lane;
+pub(in crate::node) mod log_at_start;
 mod message_info;
 mod repeated_append;
 pub(in crate::node) mod service;

@@ -2,6 +2,7 @@
 //! cannot be decoded, or is not addressed to this member, is rejected or dropped here.
 
 use super::lane::MainOrHeartbeatConnection;
+use super::log_at_start::LogAtStart;
 use super::timeouts::PeerTimeouts;
 use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::message_hooks::{self, RaftMessageRpcId};
@@ -72,9 +73,7 @@ struct PeerServiceInner {
     metrics: Arc<MemberMetrics>,
     version: Version,
     timeouts: PeerTimeouts,
-    /// Commit index that the member had on disk when it started. The member answers the `Members` RPC only after it has
-    /// applied the log up to this index.
-    committed_at_start: u64,
+    log_at_start: LogAtStart,
 }
 
 impl PeerService {
@@ -83,7 +82,7 @@ impl PeerService {
         view: WatchChannelReceiver<Arc<ReadView>>,
         common: &SharedNodeState,
         events: mpsc::Sender<EventLoopInput>,
-        committed_at_start: u64,
+        log_at_start: LogAtStart,
     ) -> PeerService {
         PeerService {
             member: Arc::new(PeerServiceInner {
@@ -96,7 +95,7 @@ impl PeerService {
                 metrics: Arc::clone(&common.metrics),
                 version: common.version,
                 timeouts: PeerTimeouts::new(config),
-                committed_at_start,
+                log_at_start,
             }),
         }
     }
@@ -206,20 +205,24 @@ impl Peer for PeerService {
         // has lost its data that it has never run. Therefore wait until the entries that were committed before the
         // restart have been applied. This needs no quorum, and the caller's deadline limits the wait.
         let PeerServiceInner {
-            view,
-            committed_at_start,
-            ..
+            view, log_at_start, ..
         } = &*self.member;
         let view = view
-            .wait_for(|view| view.applied_index() >= *committed_at_start)
+            .wait_for(|view| view.applied_index() >= log_at_start.committed)
             .await;
         let view = view.ok_or_else(|| Status::unavailable("the member is stopping"))?;
-        let members = view.state.members();
+        let members = view.state.members().map(|(id, member)| {
+            let mut member = member_record_to_pb(id, member);
+            if member.client_ur_ls.is_empty()
+                && let Some(urls) = log_at_start.published.get(&id)
+            {
+                member.client_ur_ls.clone_from(urls);
+            }
+            member
+        });
         Ok(Response::new(MembersResponse {
             cluster_id: self.member.cluster_id,
-            members: members
-                .map(|(id, member)| member_record_to_pb(id, member))
-                .collect(),
+            members: members.collect(),
         }))
     }
 
