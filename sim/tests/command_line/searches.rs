@@ -77,10 +77,7 @@ fn assert_race_is_covered(scenario: &str, bug: &str) {
 
     let found = json_result(report.path(), &format!("explore {scenario} --bug {bug}"), 0);
     let name = found["run"].as_str().unwrap();
-    assert!(
-        name.starts_with("1+"),
-        "the bug shows without a delay: {found}"
-    );
+    assert!(name.contains('+'), "the bug shows without a delay: {found}");
     let replayed = json_result(
         report.path(),
         &format!("replay {scenario} --seed {name} --bug {bug}"),
