@@ -28,7 +28,7 @@ struct JepsenVerdictJsonLine<'l> {
 /// Whether a file that begins with `prefix` holds Jepsen's events as JSON.
 pub(super) fn is_json(prefix: &[u8]) -> bool {
     let prefix = String::from_utf8_lossy(prefix);
-    let first_line = prefix.lines().next().unwrap_or_default();
+    let first_line = prefix.trim_start().lines().next().unwrap_or_default();
     !first_line.contains("gatehouse-history")
         && prefix.contains("\"process\"")
         && prefix.contains("\"type\"")

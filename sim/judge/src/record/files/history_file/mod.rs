@@ -2,7 +2,7 @@
 //!
 //! The format is JSON lines: a header, one line per event, and a trailer with the number of events. The trailer
 //! prevents a file that was truncated between two lines from passing as a shorter history. Files are untrusted input:
-//! every defect is an error with its position, and nothing is repaired or skipped.
+//! every defect is an error with its position, and nothing is repaired. Only blank lines are skipped.
 
 // The functions that encode and decode JSON are not generic. That large code is therefore compiled once, in this crate,
 // which development builds optimise.
@@ -228,17 +228,26 @@ struct LineReader<'a, R> {
 }
 
 impl<R: BufRead> LineReader<'_, R> {
+    /// Returns the next line that is not blank.
     fn next_line(&mut self) -> Result<Option<&str>, HistoryError> {
-        self.line.clear();
         let limit = u64::try_from(LINE_BYTES_MAX).unwrap_or(u64::MAX);
-        let mut limited = self.input.by_ref().take(limit);
-        limited
-            .read_until(b'\n', &mut self.line)
-            .map_err(|cause| io_error(self.file, cause))?;
-        if self.line.is_empty() {
-            return Ok(None);
+        let mut blank_bytes = 0;
+        loop {
+            self.line.clear();
+            let mut limited = self.input.by_ref().take(limit);
+            limited
+                .read_until(b'\n', &mut self.line)
+                .map_err(|cause| io_error(self.file, cause))?;
+            if self.line.is_empty() {
+                return Ok(None);
+            }
+            self.number += 1;
+            blank_bytes += self.line.len();
+            // A pipe may deliver blank lines without end.
+            if !self.line.trim_ascii().is_empty() || blank_bytes >= LINE_BYTES_MAX {
+                break;
+            }
         }
-        self.number += 1;
         decode_line(&self.line)
             .map(Some)
             .map_err(|defect| error(self.file, self.number, defect))

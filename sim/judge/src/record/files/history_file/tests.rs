@@ -484,7 +484,7 @@ fn truncated_file_or_wrong_event_count_is_rejected() {
 
 #[test]
 fn malformed_line_is_reported_with_its_line_number() {
-    assert_error(&[HEADER, ""], ":2:1: the line is empty");
+    assert_error(&[HEADER, "", "{"], ":3:1: EOF while parsing an object");
     assert_error(&[HEADER, INVOKE, "{"], ":3:1: EOF while parsing an object");
     let unknown = INVOKE.replace("auth-enable", "auth-explode");
     let text = error(format!("{HEADER}\n{unknown}\n").as_bytes());
