@@ -36,11 +36,13 @@ pub enum ToleratedServerBehaviour {
     RootRoleListsStoredGrants,
     /// A call on a range that ends before it begins is denied to a user without the role `root`.
     EmptyRangeDenied,
+    /// A call is rejected for its invalid token while authentication is off.
+    TokenRejectedWhileOff,
 }
 
 /// Defines the rule sets, etcd's and Gatehouse's, by which a history can be checked. Each row holds a server behaviour,
 /// the rule sets that tolerate it, and a description for users.
-const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 11] = [
+const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 12] = [
     (
         ToleratedServerBehaviour::OldAuthRevision,
         &[RuleSet::Etcd],
@@ -95,6 +97,11 @@ const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 11] = [
         ToleratedServerBehaviour::EmptyRangeDenied,
         &[RuleSet::Etcd],
         "empty range denied",
+    ),
+    (
+        ToleratedServerBehaviour::TokenRejectedWhileOff,
+        &[RuleSet::Etcd],
+        "token rejected while authentication was off",
     ),
 ];
 

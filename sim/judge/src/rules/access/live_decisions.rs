@@ -249,6 +249,17 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
         }
     }
 
+    /// Returns whether authentication was off in every state that the member can have had, and if so reports the call.
+    fn check_token_rejected_while_off(&self, findings: &mut FindingCollector) -> bool {
+        let is_off = self.indexed.states.cover(self.lagging)
+            && self.states(self.lagging).all(|state| !state.is_enabled());
+        if is_off && !findings.tolerate(ToleratedServerBehaviour::TokenRejectedWhileOff) {
+            let cause = self.in_context(causes::WRONG_DENIAL.into());
+            findings.add_call(cause, self.call, "authentication was off", &[]);
+        }
+        is_off
+    }
+
     /// Checks whether the server was right to deny the call with `error`. Returns `true` if the denial was reported as
     /// a violation, or was counted as a deviation that the rule set tolerates.
     fn check_denied(&self, error: Refusal, findings: &mut FindingCollector) -> bool {
@@ -259,6 +270,9 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             return true;
         }
         let is_about_token = error == Refusal::InvalidToken;
+        if is_about_token && self.check_token_rejected_while_off(findings) {
+            return true;
+        }
         if indexed.may_have_invalid_token(call) || !is_about_token && self.may_deny(self.interval) {
             return false;
         }

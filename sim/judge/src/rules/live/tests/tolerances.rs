@@ -216,3 +216,17 @@ fn anonymous_empty_txn_directly_after_auth_enable_is_tolerated_only_for_etcd() {
         crate::verdict::VerdictKind::Ok
     );
 }
+
+#[test]
+fn etcd_may_reject_a_token_while_auth_is_off() {
+    let mut script = HistoryBuilder::new();
+    script.change(&json!({"do": "auth-disable"}));
+    // This write shows that the member does not lag.
+    script.write("b", "1", 3);
+    script
+        .refused("alice", &put("a", "1"), INVALID_TOKEN)
+        .assert_tolerated(
+            ToleratedServerBehaviour::TokenRejectedWhileOff,
+            "permission/wrongly-denied",
+        );
+}
