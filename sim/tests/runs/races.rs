@@ -35,6 +35,7 @@ fn failing_run(bug: Bug) -> FinishedRun {
 #[derive(Debug, serde::Deserialize)]
 struct DiagramStep {
     at_us: u64,
+    label: String,
     text: String,
     is_blamed: bool,
 }
@@ -205,7 +206,8 @@ fn login_with_an_old_password_is_marked_and_not_the_use_of_its_token() {
 fn revoked_write_shows_its_check_and_what_fixes_the_order() {
     let run = scheduled_run("race-revoked-write", "+11", "check-at-api-layer/a");
     let lines = race(&run.history, &run.finding()).concat();
-    assert!(lines.contains("it checked the caller at auth revision 7"));
+    assert!(lines.contains("it had checked the caller earlier, at auth revision 7"));
+    assert!(diagram(&run).iter().all(|it| !it.label.contains("checked")));
     assert!(run.verdict.sentence.contains("n3 had checked the caller"));
     let order = "call 11 (revision 1) took effect before call 10 (revision 2)";
     assert!(run.verdict.explanation.concat().contains(order));

@@ -298,15 +298,17 @@ impl<'h> CallScan<'_, 'h> {
         Some(step)
     }
 
-    /// Adds to the proposal of a call that its member checked the caller on older auth data than `entry` met.
+    /// Adds to the proposal of a call that its member checked the caller on older auth data than `entry` met. The
+    /// history lacks the time of that check, so it is not drawn.
     fn mark_early_check(&mut self, number: Option<u64>, entry: &EntryAppliedEvent) {
         let checked = entry.header_auth_revision;
         let is_early =
             !entry.user.is_empty() && (1..self.previous(entry).auth_revision).contains(&checked);
         let is_proposal = |step: &&mut RaceStep| step.call == number && step.kind == "check";
         if is_early && let Some(step) = self.steps.iter_mut().rfind(is_proposal) {
-            step.text += &format!("; it checked the caller at auth revision {checked}");
-            (step.label, step.importance) = ("checked, proposes".to_owned(), Importance::Decision);
+            step.text +=
+                &format!("; it had checked the caller earlier, at auth revision {checked}");
+            step.importance = Importance::Decision;
         }
     }
 
