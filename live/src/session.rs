@@ -156,6 +156,12 @@ fn load_scenarios(
 ) -> Result<Vec<Scenario>, LiveError> {
     let mut loaded = Vec::new();
     for mut scenario in scenarios::from_files(files)? {
+        if scenario.plan.refers_to_fault_target() {
+            let file = scenario.file.display();
+            return Err(LiveError::Usage(format!(
+                "{file}: `member = {{ fault = N }}` works only in the simulator"
+            )));
+        }
         let is_checkable = has_checkable_client_step(&scenario.plan, cluster_use);
         let omitted = omitted_on_cluster(&scenario.plan, cluster_use);
         let steps = adapt(Arc::make_mut(&mut scenario.plan), cluster_use)?;

@@ -200,7 +200,8 @@ impl ClientEnvironment for LiveClusterEnvironment {
             Chosen::Named(MemberRole::Any) if !self.is_setup_done.load(Ordering::Relaxed) => {
                 self.members.leader().unwrap_or_else(|| any(rng))
             }
-            Chosen::Named(MemberRole::Any) => any(rng),
+            // A plan that refers to the member of a fault is rejected when it is loaded.
+            Chosen::Named(MemberRole::Any) | Chosen::HitBy { .. } => any(rng),
             Chosen::Named(MemberRole::Leader) => self.members.leader().unwrap_or_else(|| any(rng)),
             Chosen::Named(MemberRole::Follower) => {
                 rng.pick(&self.followers()).copied().unwrap_or(1)

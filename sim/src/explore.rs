@@ -9,7 +9,7 @@
 //!
 //! On etcd, a last round tries single stalls inside a member. They are too many to be combined with each other.
 
-use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
+use crate::run::{Caveats, FinishedRun, RunOptions, RunSpec, run, run_each};
 use gatehouse_clients::plan::{Plan, RandomRange, ScheduledCrash, Stall};
 use gatehouse_judge::verdict::VerdictKind;
 use std::ops::ControlFlow;
@@ -77,6 +77,8 @@ pub struct DelaySearchResult {
     /// Plan that reproduces the first run whose verdict was not "ok". It is the original plan plus the delays of that
     /// run. `None` if there was no such run.
     pub failing: Option<Plan>,
+    /// The limits of what the executed runs have shown.
+    pub caveats: Caveats,
 }
 
 /// Searches for delays that make the run `base` fail. Repeats the run with every combination of up to `delays_max`
@@ -112,6 +114,7 @@ pub fn explore_with_crash(
         stall_points: 0,
         is_complete: false,
         failing: None,
+        caveats: Caveats::default(),
     };
     let mut schedules = vec![Schedule::new()];
     for delays in 0..=delays_max + usize::from(may_crash) {
@@ -188,6 +191,7 @@ fn run_round(
         let schedule = pending
             .next()
             .expect("`run_each` yields one result per run, in order");
+        result.caveats.add(&run);
         flow = if run.verdict.kind == VerdictKind::Ok {
             passed.push((schedule.clone(), run.notes.delay_points));
             monitor.passed(schedule, run.notes.delay_points)

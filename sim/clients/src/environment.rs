@@ -11,6 +11,18 @@ use tonic::metadata::AsciiMetadataValue;
 
 pub use crate::deprecated::environment::*;
 
+/// One execution of a client's step, after its retries.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct FinishedStep {
+    /// Index of the client in the plan.
+    pub client: usize,
+    /// Index of the step among that client's.
+    pub step: usize,
+    /// Number of the step's last call, or `None` if the step was skipped.
+    pub call: Option<u64>,
+}
+
 /// The environment in which the clients of one run execute. It gives the clients access to the plan, the cluster and
 /// the recorder of the history. No method of this trait waits, so recording a call does not change the timing of the
 /// run.
@@ -33,12 +45,15 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// Records an event in the history.
     fn event(&self, what: HistoryEventKind);
 
-    /// Reports that the outcome of `call` differs from the `expect` field of its step. `sentence` describes the
-    /// mismatch.
+    /// Reports that the response to `call` does not fit its request. `sentence` describes the mismatch.
     fn unmet(&self, call: u64, sentence: String);
 
-    /// Receives each unmet expectation without its call and its outcome, so that runs can be compared.
+    /// Is never called.
+    #[deprecated(note = "use `note_step`")]
     fn note_unmet(&self, _expectation: String) {}
+
+    /// Receives each finished step. The environment compares its outcome with its `expect`.
+    fn note_step(&self, _step: FinishedStep) {}
 
     /// Receives each step that made no call, with the reason.
     fn note_skipped(&self, _step: String) {}

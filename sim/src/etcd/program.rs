@@ -5,7 +5,7 @@ use super::error::EtcdBuildError;
 use gatehouse_clients::findings::{CRASH, STUCK};
 use gatehouse_clients::plan::EtcdLimit;
 use gatehouse_judge::live::{covers, is_known_signature};
-use gatehouse_judge::record::SimulatedEtcd;
+use gatehouse_judge::record::{RuleSet, SimulatedEtcd};
 use std::collections::BTreeMap;
 use std::fs::DirBuilder;
 use std::io;
@@ -48,6 +48,8 @@ pub struct EtcdSettings {
     pub flags: Vec<String>,
     /// Signatures of the findings that do not count as failures, or their prefixes.
     pub ignored: Vec<String>,
+    /// The rules by which runs are checked. The default is etcd's.
+    pub rules: Option<RuleSet>,
 }
 
 /// A build of etcd that runs can use as their server.
@@ -185,7 +187,13 @@ impl Etcd {
             .iter()
             .map(|name| format!("--ignore={name}"));
         let source = ["--etcd".to_owned(), settings.source.clone()];
-        let arguments = source.into_iter().chain(flags).chain(ignored).collect();
+        let rules = settings.rules.map(|rules| format!("--rules={rules}"));
+        let arguments = source
+            .into_iter()
+            .chain(flags)
+            .chain(ignored)
+            .chain(rules)
+            .collect();
         SimulatedEtcd::new(&self.binary.version, &self.binary.go, arguments)
     }
 

@@ -126,3 +126,9 @@ pub fn race(history: &History, verdict: &impl Reported) -> Vec<String> {
         .map(|step| format!("{:>9}  {}", seconds(step.at_us), step.text))
         .collect()
 }
+
+/// Returns the numbers of the calls that [`race`] describes.
+pub fn calls_in_race(history: &History, finding: &RunFinding) -> impl Iterator<Item = u64> {
+    let steps = race::steps(history, finding, TERMINAL_STEPS_MAX);
+    steps.into_iter().filter_map(|step| step.call)
+}

@@ -6,7 +6,7 @@ use crate::run::credentials::{password, tls};
 use crate::run::recorder::{self, HistoryRecorder};
 use gatehouse::platform::Channel;
 use gatehouse_clients::calls::RecordingClient;
-use gatehouse_clients::environment::ClientEnvironment;
+use gatehouse_clients::environment::{ClientEnvironment, FinishedStep};
 use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector, Plan};
 use gatehouse_clients::rng::Rng;
@@ -75,7 +75,27 @@ impl RunContext {
             MemberSelector::Named(MemberRole::LastFollower) => {
                 self.followers().last().copied().unwrap_or(1)
             }
+            MemberSelector::HitBy { fault } => self.fault_target(
+                *fault,
+                &self.plan.fault_target(*fault).unwrap_or_default(),
+                rng,
+            ),
         }
+    }
+
+    /// Returns the member that the fault with this number hits. The first call chooses it among `members`.
+    pub(crate) fn fault_target(
+        &self,
+        fault: usize,
+        members: &MemberSelector,
+        rng: &mut Rng,
+    ) -> u64 {
+        let candidate = match members {
+            // A client rotates through a list of members. A fault happens only once, so it picks one of them at random.
+            MemberSelector::Rotate(list) => rng.one_of(list),
+            members => self.choose(members, &mut 0, rng),
+        };
+        self.recorder.fault_target_or(fault, candidate)
     }
 
     /// Returns the members that may be the target of a call or fault, without the current leader. In a single-member
@@ -127,8 +147,8 @@ impl ClientEnvironment for RunContext {
         self.recorder.unmet_expectation(call, sentence);
     }
 
-    fn note_unmet(&self, expectation: String) {
-        self.recorder.note_unmet(expectation);
+    fn note_step(&self, step: FinishedStep) {
+        self.recorder.note_step(step);
     }
 
     fn note_skipped(&self, step: String) {

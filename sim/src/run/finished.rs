@@ -1,11 +1,12 @@
 //! The result of a run.
 
 use super::recorder::RunDiagnostics;
+use gatehouse_clients::plan::ExpectedOutcome;
 use gatehouse_judge::RevokedAccessStats;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::History;
+use gatehouse_judge::record::{History, Op, Outcome};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::time::Duration;
 
@@ -83,6 +84,23 @@ impl FinishedRun {
                 .next()
                 .and_then(|it| it.subjects);
         }
+    }
+
+    /// Returns the number of calls that a member allowed or rejected while authentication was on.
+    pub fn auth_decisions(&self) -> u64 {
+        let (mut is_on, mut count) = (false, 0);
+        for call in gatehouse_judge::calls::read(&self.history).into_values() {
+            let is_answered = call
+                .outcome
+                .is_some_and(|it| ExpectedOutcome::Ok.is_decided_by(it));
+            count += u64::from(is_on && is_answered && !matches!(call.op, Op::Health { .. }));
+            if let (Op::AuthEnable {} | Op::AuthDisable {}, Some(Outcome::Ok(_))) =
+                (call.op, call.outcome)
+            {
+                is_on = *call.op == Op::AuthEnable {};
+            }
+        }
+        count
     }
 
     /// Whether this run detected its planted bug. This is true if a planted bug was enabled and the run violated a

@@ -41,7 +41,7 @@ pub(super) fn header(
     header.versions.clone_from(&plan.cluster.versions);
     header.retention = plan.cluster.retention;
     header.etcd = etcd.map(Etcd::description);
-    header.rules = etcd.map(|_| RuleSet::Etcd);
+    header.rules = etcd.map(|etcd| etcd.settings.rules.unwrap_or(RuleSet::Etcd));
     header.timing = etcd.map(|etcd| etcd_verdict::timing(plan, etcd));
     if etcd.is_some() {
         header.omitted = etcd_verdict::omitted_parts(plan);

@@ -29,6 +29,7 @@ pub(super) fn judge(
         };
         let report = live::check(history, rules);
         let finding = report.with_subjects(&report.verdict, history);
+        notes.tolerated.clone_from(&report.tolerated);
         if !finding.is_ok() {
             let report = notes.report.insert(report);
             (notes.failures, notes.other_failure) = PlanFailure::of_simulated_etcd(history, report);

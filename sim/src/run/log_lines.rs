@@ -1,10 +1,11 @@
 //! Logging for a run, with timestamps in virtual time. The subscriber writes to stderr and is installed only on the
 //! run's thread. Logging does not affect the run: the trace hash is the same with and without it.
 
+use crate::support::captured_log::MACHINE_SPANS;
 use gatehouse_madsim::logging;
 use madsim::time::TimeHandle;
 use std::io::Write;
-use tracing::Dispatch;
+use tracing::{Dispatch, Level};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
@@ -32,6 +33,16 @@ pub fn to_stderr(directives: &str) -> Dispatch {
     to(directives, || ErrorIgnoringWriter(std::io::stderr()))
 }
 
+/// Like [`to_stderr`], but each line begins with the seed of its run.
+pub fn to_stderr_with_seed(directives: &str) -> Dispatch {
+    to(directives, || {
+        // The lock keeps the lines of parallel runs apart. A run's thread is named after its seed.
+        let mut line = ErrorIgnoringWriter(std::io::LineWriter::new(std::io::stderr().lock()));
+        let _ = write!(line, "{} ", std::thread::current().name().unwrap_or("run"));
+        line
+    })
+}
+
 /// Writer that ignores I/O errors, so that a closed log pipe cannot affect a run.
 struct ErrorIgnoringWriter<W>(W);
 
@@ -53,7 +64,10 @@ where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
     // Invalid directives, which `check` rejects, disable all output.
-    let targets = targets(directives).unwrap_or_default();
+    let mut targets = targets(directives).unwrap_or_default();
+    if !targets.would_enable(MACHINE_SPANS, &Level::ERROR) {
+        targets = targets.with_target(MACHINE_SPANS, Level::ERROR);
+    }
     logging::subscriber(targets, BoxMakeWriter::new(writer))
 }
 

@@ -4,8 +4,10 @@
 //! and *collects* what only the members can tell. All of that goes into the history, which the checker then *judges*.
 
 mod batch;
+mod caveats;
 mod cluster;
 mod context;
+mod cpu_time;
 mod credentials;
 mod delay_points;
 mod delay_windows;
@@ -21,11 +23,14 @@ mod options;
 mod probes;
 mod recorder;
 mod simulation;
+mod step_outcomes;
+mod time_limit;
 mod watchdog;
 mod workload;
 
 pub use crate::sequences::SEQUENCES;
 pub use batch::{RunSpec, run_all, run_each};
+pub use caveats::Caveats;
 pub use credentials::password::PASSWORD_MARKER;
 pub use etcd_verdict::omitted_parts;
 pub use exercised::PROPERTY_SITUATIONS;
@@ -50,6 +55,7 @@ pub use crate::deprecated::run::*;
 /// Simulates `plan` with `seed`, checks the history, and returns the result.
 pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     let start = Instant::now();
+    cpu_time::start();
     let simulation = Simulation::new(plan, seed, options);
     let mut marks = match (&plan.mirror, &plan.greedy) {
         (Some(_), _) => simulation.run(phases::<MirrorWorkload>),
@@ -67,16 +73,23 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         marks.extend(gatehouse_judge::marks::count(&history));
         notes.exercised = exercised::exercised(plan, &history, &marks);
     }
+    let steps = step_outcomes::check(plan, &history, &mut notes);
     // A plan's expectations describe a run that was carried out to its end.
     if record.finding.is_ok() {
-        let step = record.unmet_expectation.filter(|_| options.checks_steps());
-        let unmet = step.or_else(|| expectations::check(plan, options.general, &history, &marks));
-        record.finding = unmet.unwrap_or_default();
+        record.finding =
+            expectations::check(plan, options.general, &history, &marks).unwrap_or_default();
+        if options.checks_steps() {
+            record.finding = record
+                .finding
+                .or(record.unmet_expectation.unwrap_or_default())
+                .or(steps);
+        }
     }
     history.finish(record.finding);
     let (finding, staleness) = judge::judge(&history, options, &mut notes);
     notes.settings = header::settings(plan, &finding);
     notes.subjects = finding.subjects;
+    notes.cpu_time = cpu_time::since_last_call();
     FinishedRun {
         scenario: plan.name.clone(),
         seed,

@@ -6,7 +6,7 @@ use super::log_lines::{DEADLOCK_PANIC, TIME_LIMIT_PANIC};
 use super::options::RunOptions;
 use super::recorder::{EVENTS_MAX, HistoryRecorder, RecordedRun};
 use super::workload::WorkloadEnvironment;
-use super::{etcd_verdict, watchdog};
+use super::{etcd_verdict, time_limit, watchdog};
 use crate::sequences;
 use crate::support::captured_log::{self, CapturedLog};
 use gatehouse::planted::{Bug, plant};
@@ -162,7 +162,8 @@ fn new_recorder(plan: &Plan, options: &RunOptions) -> HistoryRecorder {
 
 /// Returns the verdict for a run that panicked:
 ///
-/// - "stuck" if madsim aborted the run because of its time limit or a deadlock, or if a task loops without yielding;
+/// - "stuck" if madsim aborted the run because of a deadlock, or if a task loops without yielding;
+/// - "stuck" or "undecided" at the time limit;
 /// - "violation" if the server or the simulator's own code panicked.
 fn of_panic(plan: &Plan, payload: &(dyn Any + Send)) -> RunFinding {
     let text = payload.downcast_ref::<String>().map(String::as_str);
@@ -170,11 +171,7 @@ fn of_panic(plan: &Plan, payload: &(dyn Any + Send)) -> RunFinding {
         .or_else(|| payload.downcast_ref::<&str>().copied())
         .unwrap_or("a panic without a message");
     if text.starts_with(TIME_LIMIT_PANIC) {
-        let sentence = format!(
-            "the run did not finish within {} ms of virtual time",
-            plan.limit_ms
-        );
-        RunFinding::stuck(sentence)
+        time_limit::finding(plan)
     } else if text.starts_with(watchdog::LOOP_MESSAGE) {
         RunFinding::stuck(text.to_owned())
     } else if text.starts_with(DEADLOCK_PANIC) {

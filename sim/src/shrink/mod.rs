@@ -7,6 +7,7 @@
 //! still exists. Each candidate plan is therefore tried with one seed at first, and with several once runs are short.
 //! The minimised plan stores the seed with which it fails.
 
+mod premises;
 mod signature;
 
 use crate::run::{self, FinishedRun, RunOptions, RunSpec, run_each};
@@ -95,7 +96,9 @@ pub fn shrink(
         jobs,
         is_out_of_time,
         runs: 0,
+        keeps_expectations: false,
     };
+    minimiser.remove_expectations();
     if !is_out_of_time() {
         minimiser.use_brief_check_if_sufficient();
         let named = simplification::with_named_stalls(&minimiser.plan, &minimiser.run.notes.stalls);
@@ -128,9 +131,32 @@ struct PlanMinimiser<'s> {
     /// Returns `true` when the time limit is reached. Called after each run.
     is_out_of_time: &'s dyn Fn() -> bool,
     runs: u64,
+    /// Whether only the plan's own expectations show the failure.
+    keeps_expectations: bool,
 }
 
 impl PlanMinimiser<'_> {
+    /// Removes the plan's own expectations if the failure does not need them.
+    fn remove_expectations(&mut self) {
+        let general = premises::without_expectations(&self.plan);
+        if general != self.plan && self.adopt_first_failing(&[general], 0, 1).is_none() {
+            self.adopt_first_failing(
+                &[premises::without_later_calls(&self.plan, &self.run)],
+                0,
+                1,
+            );
+            self.keeps_expectations = true;
+        }
+    }
+
+    /// Whether `run` shows a mistake in its plan that the current plan lacks.
+    fn has_new_mistake(&self, run: &FinishedRun) -> bool {
+        let failure = premises::recorded_failure(run);
+        let blames = |run| premises::blames_required_call(&self.plan, run);
+        failure.is_some() && failure != premises::recorded_failure(&self.run)
+            || blames(run) && !blames(&self.run)
+    }
+
     /// Speeds up minimisation by switching to the checker's fast mode, which skips the linearizability search. The
     /// switch is made only if the fast mode still detects the failure.
     fn use_brief_check_if_sufficient(&mut self) {
@@ -191,6 +217,8 @@ impl PlanMinimiser<'_> {
     fn adopt_first_failing(&mut self, plans: &[Plan], from: usize, seeds: u64) -> Option<usize> {
         let valid = plans.iter().enumerate().skip(from);
         let valid = valid.filter(|(_, plan)| **plan != self.plan && plan.check().is_ok());
+        let valid = valid
+            .filter(|(_, plan)| !self.keeps_expectations || premises::are_kept(&self.plan, plan));
         let valid: Vec<(usize, Arc<Plan>)> = valid
             .map(|(number, plan)| (number, Arc::new(plan.clone())))
             .collect();
@@ -206,7 +234,7 @@ impl PlanMinimiser<'_> {
         run_each(valid.len() * seeds_per_plan, work, self.jobs, |mut run| {
             run_count += 1;
             run.focus_on(&self.finding);
-            if self.has_same_failure(&run) {
+            if self.has_same_failure(&run) && !self.has_new_mistake(&run) {
                 found = Some(run);
             }
             if found.is_some() || (self.is_out_of_time)() {

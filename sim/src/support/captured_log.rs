@@ -8,13 +8,17 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
-use tracing::subscriber::Interest;
+use tracing::subscriber::{Interest, NoSubscriber};
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
 
 /// Number of log lines that a failure lists.
 const LINES_SHOWN: usize = 10;
 
+/// Target of madsim's spans `node`, which has the name of a machine, and `task`, which is its child.
+pub(crate) const MACHINE_SPANS: &str = "madsim::sim::task";
+
 pub(crate) struct LogLine {
+    machine: Option<Arc<str>>,
     at_us: u64,
     level: Level,
     pub(crate) fields: BTreeMap<&'static str, String>,
@@ -61,6 +65,7 @@ impl CapturedLog {
         Dispatch::new(CapturingSubscriber {
             log: self.clone(),
             level,
+            machines: Mutex::default(),
             next: next.unwrap_or_else(Dispatch::none),
         })
     }
@@ -79,7 +84,8 @@ impl CapturedLog {
                 .flat_map(|(name, value)| [" ", name, "=", value])
                 .collect();
             let (time, message) = (words::seconds(line.at_us), line.field("message"));
-            format!("a member last logged at {time}: {message}{fields}")
+            let machine = line.machine.as_deref().unwrap_or("a member");
+            format!("{machine} last logged at {time}: {message}{fields}")
         }))
     }
 
@@ -96,6 +102,24 @@ struct CapturingSubscriber {
     log: CapturedLog,
     level: Level,
     next: Dispatch,
+    machines: Mutex<MachineNames>,
+}
+
+#[derive(Default)]
+struct MachineNames {
+    by_span: BTreeMap<u64, Option<Arc<str>>>,
+    current: Option<Arc<str>>,
+}
+
+impl CapturingSubscriber {
+    fn machines(&self) -> MutexGuard<'_, MachineNames> {
+        self.machines.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether this subscriber must number the span itself.
+    fn owns(&self, metadata: &Metadata<'_>) -> bool {
+        metadata.is_span() && metadata.target() == MACHINE_SPANS && self.next.is::<NoSubscriber>()
+    }
 }
 
 fn is_server_line(metadata: &Metadata<'_>, level: Level) -> bool {
@@ -106,7 +130,7 @@ fn is_server_line(metadata: &Metadata<'_>, level: Level) -> bool {
 
 impl Subscriber for CapturingSubscriber {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        match is_server_line(metadata, Level::DEBUG) {
+        match is_server_line(metadata, Level::DEBUG) || self.owns(metadata) {
             true => Interest::sometimes(),
             false => self.next.register_callsite(metadata),
         }
@@ -118,13 +142,14 @@ impl Subscriber for CapturingSubscriber {
     }
 
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        is_server_line(metadata, self.level) || self.next.enabled(metadata)
+        is_server_line(metadata, self.level) || self.owns(metadata) || self.next.enabled(metadata)
     }
 
     fn event(&self, event: &Event<'_>) {
         if is_server_line(event.metadata(), self.level) {
             let time = TimeHandle::try_current().map(|it| it.elapsed().as_micros());
             let mut line = LogLine {
+                machine: self.machines().current.clone(),
                 at_us: time.and_then(|it| it.try_into().ok()).unwrap_or(0),
                 level: *event.metadata().level(),
                 fields: BTreeMap::new(),
@@ -138,7 +163,23 @@ impl Subscriber for CapturingSubscriber {
     }
 
     fn new_span(&self, span: &Attributes<'_>) -> Id {
-        self.next.new_span(span)
+        let id = match self.owns(span.metadata()) {
+            true => Id::from_u64(self.machines().by_span.len() as u64 + 1),
+            false => self.next.new_span(span),
+        };
+        if span.metadata().target() == MACHINE_SPANS {
+            let names = &mut self.machines().by_span;
+            let mut name = span
+                .parent()
+                .and_then(|it| names.get(&it.into_u64())?.clone());
+            span.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+                if name.is_none() && field.name() == "name" {
+                    name = Some(format!("{value:?}").trim_matches('"').into());
+                }
+            });
+            names.insert(id.into_u64(), name);
+        }
+        id
     }
 
     fn record(&self, span: &Id, values: &Record<'_>) {
@@ -151,6 +192,10 @@ impl Subscriber for CapturingSubscriber {
 
     fn enter(&self, span: &Id) {
         self.next.enter(span);
+        let machines = &mut *self.machines();
+        if let Some(name) = machines.by_span.get(&span.into_u64()) {
+            machines.current.clone_from(name);
+        }
     }
 
     fn exit(&self, span: &Id) {

@@ -107,11 +107,8 @@ fn check_command_reports_whether_the_recorded_run_finished() {
     let report = tempfile::tempdir().unwrap();
     let text = std::fs::read_to_string(format!("../{SINGLE}")).unwrap();
     let unknown_end_note = "whether the cluster recovered after the faults";
-    let stuck = ": stuck P17: the cluster did not recover in time, or something expired too early or too late
-    property: P17 (liveness and expiry)
-    expected: the cluster recovers after faults, and tokens, leases and old revisions expire on time
-    observed: the run did not finish";
-    for (limit_ms, code, expected) in [(60_000, 0, ": ok"), (100, 3, stuck)] {
+    let unfinished = ": undecided P17: the run did not finish";
+    for (limit_ms, code, expected) in [(60_000, 0, ": ok"), (100, 5, unfinished)] {
         let plan = report.path().join(format!("limited-{limit_ms}.toml"));
         let limited = text.replacen(
             "version = 1",

@@ -4,9 +4,12 @@
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
+mod own_scenarios;
 mod pages;
 mod races;
 mod shrinking;
+#[path = "../size/mod.rs"]
+mod size;
 
 use gatehouse_judge::record::{HistoryEventKind, RaftMessageDeliveryOutcome, RaftMessageGroup};
 use gatehouse_judge::verdict::VerdictKind;
@@ -22,6 +25,16 @@ name = "small"
 name = "writer"
 member = [1, 2, 3]
 steps = [{ do = "put", key = "k", value = "v", after_ms = [50, 150], repeat = 20, timeout_ms = 500 }]
+"#;
+
+/// A plan whose call gets no response before the time limit.
+const UNANSWERED: &str = r#"
+version = 1
+name = "unanswered"
+limit_ms = 30000
+cluster.members = 1
+client = [{ name = "c", steps = [{ do = "get", key = "k", after_ms = 10, repeat = 99 }] }]
+fault = [{ kind = "pause", member = 1 }]
 "#;
 
 fn run_plan(text: &str, general: bool) -> FinishedRun {
@@ -70,14 +83,11 @@ fn verdict_is_undecided_if_a_run_has_too_few_calls() {
 
 #[test]
 fn verdict_is_stuck_if_the_run_exceeds_its_time_limit() {
-    let run = run_plan(
-        &BASE.replacen("name = \"small\"", "name = \"small\"\nlimit_ms = 2000", 1),
-        false,
-    );
+    let run = run_plan(UNANSWERED, false);
     assert_eq!(verdict(&run), (VerdictKind::Stuck, Some("P17")));
     assert_eq!(
         run.verdict.sentence,
-        "the run did not finish within 2000 ms of virtual time"
+        "the run did not finish within 30000 ms of virtual time (limit_ms)"
     );
     assert!(
         !run.history.events.is_empty(),
@@ -339,8 +349,7 @@ fn recording_raft_messages_does_not_change_the_trace_hash() {
 
 #[test]
 fn history_records_whether_the_run_completed_or_got_stuck() {
-    let limited = BASE.replacen("name = \"small\"", "name = \"small\"\nlimit_ms = 2000", 1);
-    let stuck = run_plan(&limited, false);
+    let stuck = run_plan(UNANSWERED, false);
     let checked = gatehouse_judge::verdict_of(&stuck.history);
     assert_eq!(checked.kind, VerdictKind::Stuck);
     assert_eq!(checked.sentence, stuck.verdict.sentence);

@@ -10,7 +10,7 @@ mod retry;
 mod revisions;
 
 use crate::calls::{CallParams, CallTransport, CompletedCall, RecordingClient};
-use crate::environment::ClientEnvironment;
+use crate::environment::{ClientEnvironment, FinishedStep};
 use crate::plan::{DEFAULT_SESSION, MemberSelector, PlanStep, TIMEOUT_MS};
 use crate::rng::{Rng, RngPurpose};
 use crate::token::ClientToken;
@@ -74,7 +74,7 @@ pub async fn run(
     number: u64,
 ) {
     let plan = Arc::clone(environment.plan());
-    let planned = &plan.clients[planned];
+    let (index, planned) = (planned, &plan.clients[planned]);
     let mut client = ClientRunner {
         caller: RecordingClient::new(&environment, name, planned.certificate.as_deref()),
         members: planned.member.clone(),
@@ -86,15 +86,21 @@ pub async fn run(
         revisions: SeenRevisions::default(),
         environment,
     };
-    for (position, step) in (1..).zip(&planned.steps) {
+    for (position, step) in planned.steps.iter().enumerate() {
         for _ in 0..step.times() {
-            client.step(position, step).await;
+            let call = client.step(step).await;
+            client.environment.note_step(FinishedStep {
+                client: index,
+                step: position,
+                call,
+            });
         }
     }
 }
 
 impl ClientRunner {
-    async fn step(&mut self, position: usize, step: &PlanStep) {
+    /// Runs `step` once, and returns the number of its last call, if it made one.
+    async fn step(&mut self, step: &PlanStep) -> Option<u64> {
         let environment = Arc::clone(&self.environment);
         let (labels, when) = (environment.labels(), &step.when);
         if let Some(label) = &when.wait_for_start {
@@ -127,29 +133,18 @@ impl ClientRunner {
         }
         labels.sent(when.label.as_ref());
         let completed = self.perform(step, borrowed).await;
-        if let Some(expected) = when.expect
-            && !expected.met_by(&completed.outcome)
-        {
-            let (client, op) = (self.caller.name(), words::describe_op(&step.op));
-            let expects = format!("expects the outcome \"{}\" for {op}", expected.name());
-            let message = format!(
-                "client \"{client}\", call {}: the scenario {expects}, but the call was {}",
-                completed.number,
-                words::outcome(&completed.outcome)
-            );
-            environment.note_unmet(format!("step {position} of client \"{client}\" {expects}"));
-            environment.unmet(completed.number, message);
-        }
         labels.returned(when.label.as_ref(), completed.token);
+        Some(completed.number)
     }
 
-    fn skip(&self, step: &PlanStep, reason: &str) {
+    fn skip(&self, step: &PlanStep, reason: &str) -> Option<u64> {
         let (client, op) = (self.caller.name(), words::describe_op(&step.op));
         self.environment
             .note_skipped(format!("{op} of client \"{client}\", because {reason}"));
         self.environment
             .labels()
             .returned(step.when.label.as_ref(), None);
+        None
     }
 
     /// Makes the call that `step` describes, and retries the call if the client has `retry` set. `borrowed` is a token

@@ -13,6 +13,7 @@ mod etcd;
 mod expected_bug;
 mod extra_check;
 mod fault;
+mod fault_targets;
 mod greedy;
 mod jwt;
 mod mirror;
@@ -433,12 +434,13 @@ impl ClientSpec {
     }
 }
 
-/// Selects the member that a call or fault targets: `2`, `[1, 3]` (round-robin), `"any"`, `"leader"`, `"follower"` or
-/// `"last-follower"`.
+/// Selects the member that a call or fault targets: `2`, `[1, 3]` (round-robin), `"any"`, `"leader"`, `"follower"`,
+/// `"last-follower"` or `{ fault = 1 }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     untagged,
-    expecting = "expected a member's number, a list of numbers, \"any\", \"leader\", \"follower\" or \"last-follower\""
+    deny_unknown_fields,
+    expecting = "expected a member's number, a list of numbers, \"any\", \"leader\", \"follower\", \"last-follower\" or { fault = N }"
 )]
 pub enum MemberSelector {
     /// The member with this number.
@@ -447,6 +449,11 @@ pub enum MemberSelector {
     Rotate(Vec<u64>),
     /// Selects the member by its raft role at the time of the call or fault, for example the current leader.
     Named(MemberRole),
+    /// The member that a fault hits. It is chosen once, when the fault or a reference to it first needs it.
+    HitBy {
+        /// Position of the fault in the plan, from 1.
+        fault: usize,
+    },
 }
 
 impl Default for MemberSelector {

@@ -163,6 +163,8 @@ pub enum ExpectedOutcome {
     InvalidToken,
     /// The call is rejected with `Unavailable`.
     Unavailable,
+    /// The watch is created, and its member cancels it before the client stops listening.
+    Cancelled,
 }
 
 impl ExpectedOutcome {
@@ -174,21 +176,44 @@ impl ExpectedOutcome {
             ExpectedOutcome::Denied => "denied",
             ExpectedOutcome::InvalidToken => "invalid-token",
             ExpectedOutcome::Unavailable => "unavailable",
+            ExpectedOutcome::Cancelled => "cancelled",
         }
     }
 
-    /// Returns whether `outcome` satisfies this expectation. Two kinds of calls satisfy every expectation: a call whose
-    /// outcome is unknown, and a call that was never sent because the member was unreachable.
+    /// Returns whether `outcome` can be compared with this expectation. That is not so if it is unknown, if the member
+    /// was unreachable, or if a watch that should be cancelled has lost its stream.
+    pub fn is_decided_by(self, outcome: &Outcome) -> bool {
+        match outcome {
+            Outcome::Unknown { code, .. } => {
+                self == ExpectedOutcome::Unavailable && code == "Unavailable"
+            }
+            Outcome::Refused { message, .. } => {
+                self == ExpectedOutcome::Unavailable || !message.starts_with(UNSENT)
+            }
+            Outcome::Ok(reply) => {
+                self != ExpectedOutcome::Cancelled
+                    || reply
+                        .watched
+                        .as_ref()
+                        .is_some_and(|it| it.left || it.ended.is_some())
+            }
+        }
+    }
+
+    /// Returns whether `outcome` satisfies this expectation, or does not [decide](Self::is_decided_by) it.
     pub fn met_by(self, outcome: &Outcome) -> bool {
         let (code, message) = match outcome {
+            _ if !self.is_decided_by(outcome) => return true,
             Outcome::Unknown { .. } => return true,
+            Outcome::Ok(reply) if self == ExpectedOutcome::Cancelled => {
+                return reply.watched.as_ref().is_some_and(|it| it.ended.is_some());
+            }
             Outcome::Ok(_) => return self == ExpectedOutcome::Ok,
-            Outcome::Refused { message, .. } if message.starts_with(UNSENT) => return true,
             Outcome::Refused { code, message } => (code.as_str(), message.as_str()),
         };
         let is_refusal = |refusal| Refusal::from_message(message) == Some(refusal);
         match self {
-            ExpectedOutcome::Ok => false,
+            ExpectedOutcome::Ok | ExpectedOutcome::Cancelled => false,
             ExpectedOutcome::Refused => true,
             ExpectedOutcome::Denied => code == "PermissionDenied",
             ExpectedOutcome::InvalidToken => is_refusal(Refusal::InvalidToken),
@@ -320,6 +345,7 @@ mod tests {
             ExpectedOutcome::Denied,
             ExpectedOutcome::InvalidToken,
             ExpectedOutcome::Unavailable,
+            ExpectedOutcome::Cancelled,
         ] {
             let written = toml::Value::try_from(expected).unwrap();
             assert_eq!(written.as_str(), Some(expected.name()));

@@ -63,7 +63,10 @@ impl ShrinkablePlanSection {
     fn without(self, plan: &Plan, removed: &Range<usize>) -> Plan {
         let mut plan = plan.clone();
         match self {
-            ShrinkablePlanSection::Faults => remove_range(&mut plan.faults, removed),
+            ShrinkablePlanSection::Faults => {
+                plan.detach_faults(removed);
+                remove_range(&mut plan.faults, removed);
+            }
             ShrinkablePlanSection::Windows => remove_range(&mut plan.windows, removed),
             ShrinkablePlanSection::Clients => remove_range(&mut plan.clients, removed),
             ShrinkablePlanSection::Setup => remove_range(&mut plan.setup, removed),

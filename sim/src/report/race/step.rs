@@ -36,7 +36,7 @@ pub(in crate::report) struct RaceStep {
     /// Whether the step belongs to the call that the verdict blames.
     pub(super) is_blamed: bool,
     #[serde(skip)]
-    pub(super) call: Option<u64>,
+    pub(in crate::report) call: Option<u64>,
     #[serde(skip)]
     pub(super) importance: Importance,
     /// Position of the step's event in the history, which orders steps of the same time.

@@ -97,11 +97,8 @@ impl Injection<'_> {
     }
 
     fn pick(&mut self, members: &MemberSelector) -> u64 {
-        match members {
-            // A client rotates through a list of members. A fault happens only once, so it picks one of them at random.
-            MemberSelector::Rotate(list) => self.rng.one_of(list),
-            members => self.context.choose(members, &mut 0, &mut self.rng),
-        }
+        self.context
+            .fault_target(self.number + 1, members, &mut self.rng)
     }
 
     fn peers(&self, member: u64) -> Vec<u64> {

@@ -9,12 +9,12 @@
 //! member stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its
 //! data directory cannot start again under its old identity".
 
-use super::{auth_difference, no_progress};
+use super::{auth_difference, no_progress, plan_mistakes};
 use crate::run::cluster::{SimulatedCluster, client_keepalive};
 use crate::run::context::RunContext;
 use gatehouse::pb::etcdserverpb::HashKvResponse;
 use gatehouse_clients::calls::{CallParams, CompletedCall, RecordingClient, code_name};
-use gatehouse_clients::plan::{ExternalJwt, JwtConfig, LivenessCheck, Plan, SimpleTokenConfig};
+use gatehouse_clients::plan::{ExternalJwt, JwtConfig, LivenessCheck, Plan};
 use gatehouse_clients::token::ClientToken;
 use gatehouse_judge::finding::{RunFinding, Subjects};
 use gatehouse_judge::property::Property;
@@ -105,9 +105,6 @@ pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 
-/// Error message for a login when the cluster has reached its token limit.
-const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
-
 /// etcd's error message for a JWT with an outdated auth revision. The liveness check can receive this error if a
 /// delayed auth change takes effect just after the check has obtained its JWT.
 const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
@@ -120,7 +117,7 @@ const ISSUED_TTL_S: u64 = 3_600;
 /// again. Then it records a hash of each member's state, all taken at the same applied index.
 ///
 /// # Errors
-/// Returns an error if a step does not succeed within its time limit, or if the plan's token limit prevents a login.
+/// Returns an error if a step does not succeed within its time limit, or if the plan itself prevents the check.
 pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), RunFinding> {
     let healed_at = Instant::now();
     let members: Vec<_> = (1..=context.cluster.size())
@@ -157,10 +154,11 @@ pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), RunFinding> {
     }
     let (clients, context) = (context.cluster.clients(), Arc::clone(context));
     let probed = clients.spawn(async move { record_hashes(&context, token).await });
-    probed
-        .await
-        .unwrap_or_else(|error| Err(format!("cannot read the members' state hashes: {error}")))
-        .map_err(timed_out)
+    probed.await.unwrap_or_else(|error| {
+        Err(timed_out(format!(
+            "cannot read the members' state hashes: {error}"
+        )))
+    })
 }
 
 /// Checks that every running learner serves a serializable read.
@@ -324,13 +322,8 @@ impl LivenessCheckClient {
                 }
             };
             if self.healed_at.elapsed() >= self.limits.service {
-                let is_limited =
-                    self.context.plan.tokens.total_max < SimpleTokenConfig::default().total_max;
-                if is_limited
-                    && matches!(op, Op::Login { .. })
-                    && last_error.contains(TOO_MANY_REQUESTS)
-                {
-                    return Err(token_limit_reached(&self.context.plan));
+                if let Outcome::Refused { message, .. } = &completed.outcome {
+                    plan_mistakes::check(&self.context.plan, op, message)?;
                 }
                 let sentence = format!(
                     "n{} did not serve \"{}\" within {} s after all faults were healed; the last attempt, call {}, failed with {last_error}",
@@ -371,7 +364,8 @@ fn get_all(serializable: bool) -> Op {
 async fn record_hashes(
     context: &Arc<RunContext>,
     mut token: Option<ClientToken>,
-) -> Result<(), String> {
+) -> Result<(), RunFinding> {
+    let timed_out = |sentence| no_progress::finding(context, sentence);
     let mut hashes_by_index: BTreeMap<u64, BTreeMap<u64, HashKvResponse>> = BTreeMap::new();
     let (start, limits) = (Instant::now(), LivenessCheckTimeouts::of(&context.plan));
     // Last time at which all members responded.
@@ -387,9 +381,9 @@ async fn record_hashes(
             (*member, caller.unwrap_or_else(|| hash_client(context)))
         });
         for task in request_hashes(by_member, token.as_ref(), limits.call) {
-            let (member, caller, hashes) = task
-                .await
-                .map_err(|error| format!("cannot read the members' state hashes: {error}"))?;
+            let (member, caller, hashes) = task.await.map_err(|error| {
+                timed_out(format!("cannot read the members' state hashes: {error}"))
+            })?;
             callers.insert(member, caller);
             match hashes {
                 Ok(hashes) => {
@@ -401,6 +395,9 @@ async fn record_hashes(
                 Err(status) => {
                     let (code, message) = (code_name(&status), status.message());
                     statuses.push(format!("n{member}: {code} \"{message}\""));
+                    if all_responded_at.elapsed() >= limits.service {
+                        plan_mistakes::check(&context.plan, &Op::HashKv {}, message)?;
+                    }
                     // A missing token also needs a login: auth may have been enabled since the last attempt.
                     let needs_login = message == INVALID_TOKEN || token.is_none();
                     login_member = needs_login.then_some(member).or(login_member);
@@ -419,17 +416,19 @@ async fn record_hashes(
                     auth_difference::annotate(&context.recorder, [*first, *member]);
                 }
             }
-            return await_learners(context, *index, limits.service).await;
+            return await_learners(context, *index, limits.service)
+                .await
+                .map_err(timed_out);
         }
         if answered == members.len() {
             all_responded_at = Instant::now();
         }
         if all_responded_at.elapsed() >= limits.service || start.elapsed() >= limits.same_index {
-            return Err(format!(
+            return Err(timed_out(format!(
                 "the members did not report the same applied index within {} s after the workload ended ({})",
                 start.elapsed().as_secs(),
                 statuses.join(", ")
-            ));
+            )));
         }
         if let (Some(member), Some(user)) = (login_member, &context.plan.liveness) {
             token = log_in(context, member, user).await;
@@ -566,14 +565,4 @@ fn probe_event(member: u64, hashes: &HashKvResponse) -> HistoryEventKind {
         auth_hash: hashes.auth_hash,
         digest: hashes.digest,
     }
-}
-
-/// Reports that the liveness check cannot log in. `docs/auth.md`: "At that limit, a login is refused with `too many
-/// requests`, unless it replaces one of the user's tokens."
-fn token_limit_reached(plan: &Plan) -> RunFinding {
-    let limit = plan.tokens.total_max;
-    let sentence = format!(
-        "the liveness check needs one token per member, but tokens.total_max = {limit} is too low"
-    );
-    RunFinding::undecided(Property::P17, sentence)
 }

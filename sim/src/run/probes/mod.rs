@@ -8,6 +8,7 @@ mod invalid_requests;
 pub(super) mod liveness;
 mod metrics;
 pub(super) mod no_progress;
+mod plan_mistakes;
 pub(super) mod resources;
 pub(super) mod server_log;
 mod session;

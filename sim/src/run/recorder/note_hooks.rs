@@ -3,6 +3,7 @@
 use super::notes::InjectedDelay;
 use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, micros, now_us};
 use gatehouse::window::ServerDelayPoint;
+use gatehouse_clients::environment::FinishedStep;
 use gatehouse_clients::plan::{InjectedStall, RunVariation, ScheduledCrash};
 use gatehouse_judge::record::{Annotation, AnnotationKind};
 use std::time::Duration;
@@ -118,12 +119,15 @@ impl HistoryRecorder {
         self.record().collector.notes.omitted.insert(part);
     }
 
-    pub(crate) fn note_unmet(&self, expectation: String) {
-        self.record()
-            .collector
-            .notes
-            .unmet_expectations
-            .insert(expectation);
+    pub(crate) fn note_step(&self, step: FinishedStep) {
+        let record = &mut *self.record();
+        record.collector.notes.steps.push((step, record.calls));
+    }
+
+    /// Returns the member that has been chosen for `fault`. If there is none yet, `candidate` becomes that member.
+    pub(crate) fn fault_target_or(&self, fault: usize, candidate: u64) -> u64 {
+        let targets = &mut self.record().collector.fault_targets;
+        *targets.entry(fault).or_insert(candidate)
     }
 
     pub(crate) fn note_stall(&self, stall: InjectedStall) {

@@ -3,9 +3,11 @@
 //! print this data.
 
 use gatehouse::state::State;
+use gatehouse_clients::environment::FinishedStep;
 use gatehouse_clients::findings::PlanFailure;
 use gatehouse_clients::plan::{InjectedStall, RngReseedPoint, RunVariation};
 use gatehouse_judge::finding::Subjects;
+use gatehouse_judge::live::ToleratedServerBehaviour;
 use gatehouse_judge::record::Annotation;
 use gatehouse_judge::verdict::Verdict;
 use madsim::time::TimeHandle;
@@ -47,6 +49,15 @@ pub struct RunDiagnostics {
     pub(crate) omitted: BTreeSet<String>,
     /// The expectations of steps that were not met, in words that do not depend on the timing.
     pub unmet_expectations: BTreeSet<String>,
+    /// The clients' steps in the order in which they finished, each with the number of calls that had begun by then.
+    pub(crate) steps: Vec<(FinishedStep, u64)>,
+    /// The steps that never succeeded and the expectations that were never decided, each with a reason.
+    pub untested: BTreeMap<String, String>,
+    /// The number of calls that showed each behaviour which only etcd's rules allow.
+    pub tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
+    /// CPU time that the process and its children have used since the previous run ended. Of parallel runs, only the
+    /// sum is exact.
+    pub cpu_time: Duration,
     /// The stalls of etcd, in the order in which they began.
     pub stalls: Vec<InjectedStall>,
     /// Ids of the properties whose [situation](crate::run::PROPERTY_SITUATIONS) occurred. Empty for a run on etcd.
@@ -90,6 +101,7 @@ pub(crate) struct RunDiagnosticsCollector {
     pub(crate) notes: RunDiagnostics,
     pub(super) annotations: Vec<Annotation>,
     pub(super) pending_branches: VecDeque<RngReseedPoint>,
+    pub(super) fault_targets: BTreeMap<usize, u64>,
     pub(super) inspect_at: Option<Duration>,
 }
 

@@ -258,6 +258,15 @@ impl Plan {
                 .iter()
                 .try_for_each(|member| self.check_member(field, *member)),
             MemberSelector::Named(_) => Ok(()),
+            MemberSelector::HitBy { fault } => match self.fault_target(*fault) {
+                None | Some(MemberSelector::HitBy { .. }) => invalid(
+                    field,
+                    format!(
+                        "there is no fault {fault} with a `member` of its own; faults are numbered from 1"
+                    ),
+                ),
+                Some(_) => Ok(()),
+            },
         }
     }
 

@@ -1,7 +1,7 @@
 //! Validates the fields that say how a step is sent, such as `in_flight` and `json`.
 
 use super::{CheckResult, invalid};
-use crate::plan::{ClientSpec, PlanStep};
+use crate::plan::{ClientSpec, ExpectedOutcome, PlanStep};
 use gatehouse_judge::record::Op;
 
 /// Maximum number of calls that one step sends at once.
@@ -44,6 +44,9 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
     }
     if when.resume && !step.op.is_watch() {
         return invalid(format!("{field}, resume"), "only a watch can be resumed");
+    }
+    if when.expect == Some(ExpectedOutcome::Cancelled) && !step.op.is_watch() {
+        return invalid(format!("{field}, expect"), "only a watch can be cancelled");
     }
     let has_revision = step.op.is_get()
         || step.op.is_watch() && !when.resume

@@ -1,0 +1,71 @@
+//! References to the member that a fault hits: `member = { fault = 1 }`.
+
+use super::{FaultKind, MemberSelector, Plan};
+use std::ops::Range;
+
+impl Plan {
+    /// Returns the field `member` of the fault with this number, counted from 1.
+    pub fn fault_target(&self, fault: usize) -> Option<MemberSelector> {
+        match self.faults.get(fault.checked_sub(1)?)?.kind.clone() {
+            FaultKind::Join { member } => Some(MemberSelector::One(member)),
+            mut kind => target_mut(&mut kind).cloned(),
+        }
+    }
+
+    /// Whether a client, step or fault selects the member that a fault hits.
+    pub fn refers_to_fault_target(&self) -> bool {
+        let mut plan = self.clone();
+        plan.selectors_mut()
+            .any(|it| matches!(it, MemberSelector::HitBy { .. }))
+    }
+
+    /// Prepares the removal of the faults at the indexes `removed`. A reference to one of them becomes that fault's own
+    /// selector, and later references are renumbered.
+    pub(crate) fn detach_faults(&mut self, removed: &Range<usize>) {
+        let targets = Vec::from_iter(removed.clone().map(|at| self.fault_target(at + 1)));
+        for selector in self.selectors_mut() {
+            if let MemberSelector::HitBy { fault } = selector
+                && let Some(offset) = fault.checked_sub(removed.start + 1)
+            {
+                match targets.get(offset) {
+                    Some(target) => *selector = target.clone().unwrap_or_default(),
+                    None => *fault -= removed.len(),
+                }
+            }
+        }
+    }
+
+    fn selectors_mut(&mut self) -> impl Iterator<Item = &mut MemberSelector> {
+        let clients = self.clients.iter_mut().flat_map(|client| {
+            let steps = client.steps.iter_mut().flat_map(|it| &mut it.when.member);
+            steps.chain([&mut client.member])
+        });
+        let setup = self.setup.iter_mut().flat_map(|it| &mut it.when.member);
+        let faults = self.faults.iter_mut().map(|it| &mut it.kind);
+        clients.chain(setup).chain(faults.filter_map(target_mut))
+    }
+}
+
+fn target_mut(kind: &mut FaultKind) -> Option<&mut MemberSelector> {
+    match kind {
+        FaultKind::Kill { member, .. }
+        | FaultKind::Crash { member, .. }
+        | FaultKind::Restart { member, .. }
+        | FaultKind::Pause { member, .. }
+        | FaultKind::Resume { member, .. }
+        | FaultKind::CutOff { member, .. }
+        | FaultKind::CutPeers { member, .. }
+        | FaultKind::Isolate { member, .. }
+        | FaultKind::ClockDrift { member, .. }
+        | FaultKind::ClockJump { member, .. }
+        | FaultKind::PowerCut { member, .. }
+        | FaultKind::DiskRot { member, .. }
+        | FaultKind::DiskLoss { member, .. }
+        | FaultKind::DiskError { member, .. }
+        | FaultKind::DiskFull { member, .. }
+        | FaultKind::DiskStall { member, .. }
+        | FaultKind::DiskSlow { member, .. }
+        | FaultKind::ForceNewCluster { member, .. } => Some(member),
+        _ => None,
+    }
+}

@@ -1,0 +1,176 @@
+//! Compares the outcomes of the clients' steps with their `expect`, and finds the steps that tested nothing.
+//!
+//! An expectation assumes that the steps before it did what they say. If one of those failed, the run is undecided. A
+//! wrong guess about which steps matter therefore never turns a violation into `ok`.
+
+use super::recorder::RunDiagnostics;
+use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep};
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::operations::is_auth_change;
+use gatehouse_judge::property::Property;
+use gatehouse_judge::record::{History, Op, Outcome};
+use gatehouse_judge::{calls, words};
+use std::collections::BTreeSet;
+
+/// Returns the first unmet expectation. Lists all of them in `notes`, and the steps that tested nothing.
+pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) -> RunFinding {
+    let steps = outcomes(plan, history, notes);
+    let succeeded = steps.iter().filter(|it| it.has_succeeded());
+    let succeeded = BTreeSet::from_iter(succeeded.map(|it| (it.client, it.position)));
+    let mut failed = Vec::from_iter(steps.iter().filter(|it| {
+        matches!(it.step.when.expect, None | Some(ExpectedOutcome::Ok))
+            && !succeeded.contains(&(it.client, it.position))
+    }));
+    let (mut finding, mut tested) = (RunFinding::default(), BTreeSet::new());
+    let mut untested = Vec::new();
+    for it in &steps {
+        match it.step.when.expect.zip(it.outcome) {
+            None if it.has_succeeded() => {
+                tested.insert(it.position);
+            }
+            Some((expected, outcome)) if !expected.met_by(outcome) => {
+                let premises = failed.iter().filter(|other| it.rests_on(other));
+                let Some(premise) = premises.max_by_key(|other| it.awaits(other)) else {
+                    finding = finding.or(it.violation(expected, notes));
+                    tested.insert(it.position);
+                    // This failure is reported, so it excuses nothing.
+                    failed.retain(|other| other.position != it.position);
+                    continue;
+                };
+                let reason = format!(
+                    "it rests on {}, which {}",
+                    premise.name(plan),
+                    premise.result()
+                );
+                // Like `[expect]`, the order of the steps describes a run without chosen delays or crashes.
+                if finding.is_ok() && !plan.variation.has_schedule() {
+                    let sentence = format!(
+                        "the `expect` of {} was not checked: {reason}",
+                        it.name(plan)
+                    );
+                    finding = RunFinding::undecided(Property::Coverage, sentence);
+                }
+                untested.push((it, reason));
+            }
+            Some((expected, outcome)) if expected.is_decided_by(outcome) => {
+                tested.insert(it.position);
+            }
+            _ => untested.push((it, format!("it {}", it.result()))),
+        }
+    }
+    untested.retain(|(it, _)| tested.insert(it.position));
+    notes.untested.extend(
+        untested
+            .into_iter()
+            .map(|(it, reason)| match it.step.when.expect {
+                None => (format!("{} never succeeded", it.name(plan)), reason),
+                Some(_) => (
+                    format!("the `expect` of {} was never decided", it.name(plan)),
+                    reason,
+                ),
+            }),
+    );
+    finding
+}
+
+struct StepOutcome<'r> {
+    step: &'r PlanStep,
+    /// Indexes of the client and of the step in the plan.
+    position: (usize, usize),
+    /// Name of the client, or of its copy.
+    client: &'r str,
+    /// Number of the call. A skipped step has that of the latest call.
+    call: u64,
+    /// Number of the latest call when the step ended.
+    latest_call: u64,
+    /// `None` if the step was skipped.
+    outcome: Option<&'r Outcome>,
+}
+
+fn outcomes<'r>(
+    plan: &'r Plan,
+    history: &'r History,
+    notes: &RunDiagnostics,
+) -> Vec<StepOutcome<'r>> {
+    let calls = calls::read(history);
+    Vec::from_iter(notes.steps.iter().map(|(finished, latest_call)| {
+        let call = finished.call.and_then(|number| calls.get(&number));
+        let client = &plan.clients[finished.client];
+        StepOutcome {
+            step: &client.steps[finished.step],
+            position: (finished.client, finished.step),
+            client: call.map_or(client.name.as_str(), |call| call.client),
+            call: finished.call.unwrap_or(*latest_call),
+            latest_call: *latest_call,
+            outcome: call.and_then(|call| call.outcome),
+        }
+    }))
+}
+
+impl StepOutcome<'_> {
+    fn has_succeeded(&self) -> bool {
+        matches!(self.outcome, Some(Outcome::Ok(_)))
+    }
+
+    fn awaits(&self, other: &StepOutcome<'_>) -> bool {
+        let label = other.step.when.label.as_deref();
+        self.step.awaited().any(|awaited| Some(awaited) == label)
+    }
+
+    /// Whether this step may have had the expected outcome if `failed` had succeeded.
+    fn rests_on(&self, failed: &StepOutcome<'_>) -> bool {
+        use ExpectedOutcome::{Cancelled, Denied, InvalidToken};
+        let (op, is_own) = (&failed.step.op, self.position.0 == failed.position.0);
+        if failed.call > self.latest_call || is_own && failed.position >= self.position {
+            return false;
+        }
+        if self.awaits(failed) || is_auth_change(op) {
+            return true;
+        }
+        // Access to a key does not depend on other calls to keys, except through the keys of a lease.
+        let is_plain =
+            |op: &Op| op.is_get() || op.is_watch() || op.as_put().is_some_and(|put| put.lease == 0);
+        if matches!(
+            self.step.when.expect,
+            Some(Denied | InvalidToken | Cancelled)
+        ) && is_plain(op)
+        {
+            return false;
+        }
+        let is_refused = failed
+            .outcome
+            .is_some_and(|it| ExpectedOutcome::Ok.is_decided_by(it));
+        // A call without a response may also have held up its client, or let its token expire.
+        !is_refused || !op.is_get() && (is_own || !matches!(op, Op::Login { .. }))
+    }
+
+    fn name(&self, plan: &Plan) -> String {
+        let (client, op) = (
+            &plan.clients[self.position.0].name,
+            words::describe_op(&self.step.op),
+        );
+        format!("step {} of client \"{client}\" ({op})", self.position.1 + 1)
+    }
+
+    fn result(&self) -> String {
+        match self.outcome {
+            None => "was skipped".to_owned(),
+            Some(Outcome::Ok(_)) => "lost its stream".to_owned(),
+            Some(Outcome::Refused { message, .. }) => format!("was refused: {message}"),
+            Some(Outcome::Unknown { message, .. }) => format!("has an unknown outcome: {message}"),
+        }
+    }
+
+    fn violation(&self, expected: ExpectedOutcome, notes: &mut RunDiagnostics) -> RunFinding {
+        let (client, call, number) = (self.client, self.call, self.position.1 + 1);
+        let op = words::describe_op(&self.step.op);
+        let expects = format!("expects the outcome \"{}\" for {op}", expected.name());
+        let unmet = format!("step {number} of client \"{client}\" {expects}");
+        notes.unmet_expectations.insert(unmet);
+        let outcome = self.outcome.map(words::outcome).unwrap_or_default();
+        let sentence = format!(
+            "client \"{client}\", call {call}: the scenario {expects}, but the call was {outcome}"
+        );
+        RunFinding::violation(Property::Scenario, sentence).about(vec![call])
+    }
+}
