@@ -34,7 +34,7 @@ const DEFAULT_SHRINK_SECONDS: u64 = 30;
 /// Without scenarios, it generates plans until the time limit or Ctrl-C. It ends with a table that has one finding for
 /// each cause of failure.
 #[derive(Debug, Parser)]
-#[command(name = "gatehouse-live", version = env!("GATEHOUSE_VERSION"), after_help = EXIT_CODES)]
+#[command(name = "gatehouse-live", version = env!("GATEHOUSE_VERSION"), max_term_width = 80, after_help = EXIT_CODES)]
 pub(crate) struct Args {
     /// Simulator scenarios to run, by name or file
     pub(crate) scenarios: Vec<PathBuf>,

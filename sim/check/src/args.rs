@@ -7,7 +7,7 @@ const EXIT_CODES: &str = "Exit codes of `check`: 0 ok, 1 violation, 2 wrong usag
 
 /// Checks recorded histories of any system for linearizability and for races in authorisation
 #[derive(Debug, clap::Parser)]
-#[command(name = "gatehouse-check", version = env!("GATEHOUSE_VERSION"), after_help = EXIT_CODES)]
+#[command(name = "gatehouse-check", version = env!("GATEHOUSE_VERSION"), max_term_width = 80, after_help = EXIT_CODES)]
 pub enum CheckCommand {
     /// Checks histories, and prints a verdict for each
     Check {

@@ -15,7 +15,7 @@ const EXIT_CODES: &str = "Exit codes: 0 done; 1 a score is below its minimum, or
 ///
 /// Without a command, it tests all mutants of the auth code and a sample of the others.
 #[derive(Debug, Parser)]
-#[command(name = "cargo mutate", bin_name = "cargo mutate", after_help = EXIT_CODES, args_conflicts_with_subcommands = true)]
+#[command(name = "cargo mutate", bin_name = "cargo mutate", max_term_width = 80, after_help = EXIT_CODES, args_conflicts_with_subcommands = true)]
 pub(crate) struct MutantsArgs {
     #[command(flatten)]
     pub(crate) search: SearchArgs,

@@ -47,6 +47,8 @@ pub(crate) struct ValidatedArgs {
     /// Whether to print the details of every run. If false, details are printed only for runs whose verdict is not
     /// "ok".
     pub(crate) details: bool,
+    /// Whether a failure is printed with its proof.
+    pub(crate) verbose: bool,
 }
 
 impl ValidatedArgs {
@@ -93,6 +95,7 @@ impl ValidatedArgs {
             keep_trace: compared.keep_trace,
             backwards: compared.backwards,
             details: false,
+            verbose: false,
         })
     }
 
@@ -131,7 +134,10 @@ impl ValidatedArgs {
             general: self.general,
             brief: false,
             keep_trace: self.keep_trace,
-            log: self.log.as_deref().map(log_lines::to_stderr),
+            log: self.log.as_deref().map(match self.details {
+                true => log_lines::to_stderr,
+                false => log_lines::to_stderr_with_seed,
+            }),
             inspect_at: None,
             loop_limit: None,
             etcd: self.etcd.clone(),
@@ -198,7 +204,7 @@ impl ValidatedArgs {
 }
 
 /// Returns the directory for builds of etcd.
-fn etcd_cache() -> Result<PathBuf, CommandError> {
+pub(crate) fn etcd_cache() -> Result<PathBuf, CommandError> {
     let below = |variable: &str, path: &str| {
         let value = std::env::var_os(variable).filter(|value| !value.is_empty())?;
         Some(PathBuf::from(value).join(path))

@@ -4,6 +4,7 @@ use crate::cli::error::CommandError;
 use crate::cli::options::EtcdOptions;
 use crate::cli::progress::print_stderr;
 use crate::cli::quoting::quoted;
+use clap::{Args as _, FromArgMatches as _};
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_sim::etcd::{Etcd, EtcdBuildError, EtcdSettings};
 use gatehouse_sim::fuzz::{
@@ -28,6 +29,7 @@ pub(crate) fn prepare(
     source.clone_into(&mut settings.source);
     settings.flags.clone_from(&options.etcd_flag);
     settings.ignored.clone_from(&options.ignore);
+    settings.rules = options.rules;
     let etcd = Arc::new(Etcd::build(settings, cache, &print_stderr)?);
     if options.etcd_flag.is_empty() {
         return Ok(etcd);
@@ -101,6 +103,29 @@ pub(crate) fn adapted<'e>(
             parts.join("; ")
         )),
     }
+}
+
+/// Returns the options of a stored run, if a file from elsewhere can be trusted with them. They must name a release,
+/// because a checkout can hold any code, and the flags must have numbers or booleans as values, not paths.
+pub(crate) fn stored_options(etcd: &SimulatedEtcd) -> Option<EtcdOptions> {
+    let command = EtcdOptions::augment_args(clap::Command::new("").no_binary_name(true));
+    let command = command.arg(clap::Arg::new("bug").long("bug"));
+    let options =
+        EtcdOptions::from_arg_matches(&command.try_get_matches_from(&etcd.arguments).ok()?).ok()?;
+    let source = options.etcd.as_deref()?;
+    let mut numbers = source.trim_start_matches('v').split('.');
+    let is_release = numbers.all(|it| it.parse::<u16>().is_ok()) && !Path::new(source).exists();
+    let is_plain = |flag: &String| {
+        let value = flag.rsplit_once('=').map_or("true", |(_, value)| value);
+        let is_number = value
+            .trim_end_matches(['h', 'm', 's'])
+            .parse::<u64>()
+            .is_ok();
+        flag.starts_with("--")
+            && !flag.contains('/')
+            && (is_number || value.parse::<bool>().is_ok())
+    };
+    (is_release && options.etcd_flag.iter().all(is_plain)).then_some(options)
 }
 
 /// Returns the arguments that select `etcd`, quoted for a shell and each preceded by a space.

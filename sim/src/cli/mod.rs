@@ -15,9 +15,11 @@ mod progress;
 mod quoting;
 mod report_directory;
 mod results_file;
+mod run_log;
 mod run_name;
+mod seed_args;
 
-use args::{ExploreArgs, SeedArgs, SimulatorArgs, SimulatorCommand};
+use args::{ExploreArgs, SimulatorArgs, SimulatorCommand};
 use checked_args::ValidatedArgs;
 use clap::Parser as _;
 use commands::{
@@ -27,8 +29,10 @@ use commands::{
 use error::CommandError;
 use gatehouse_check::closed_stdout;
 use gatehouse_clients::abbreviate::abbreviated;
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_sim::etcd::EtcdBuildError;
 use rustix::process::{Signal, set_parent_process_death_signal};
+use seed_args::SeedArgs;
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
@@ -106,6 +110,7 @@ fn print_clap_output(clap_error: &clap::Error) -> u8 {
 }
 
 fn execute(mut args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, CommandError> {
+    args.apply_seed_profile().map_err(CommandError::Usage)?;
     let options = args.options();
     if options.compared.end_with_parent {
         set_parent_process_death_signal(Some(Signal::KILL)).map_err(io::Error::from)?;
@@ -114,6 +119,7 @@ fn execute(mut args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, 
     if let Some(source) = args.baseline() {
         checked.add_baseline(source, &options)?;
     }
+    let mut stored_failure = None;
     if let Some(
         SimulatorCommand::Replay { what, .. }
         | SimulatorCommand::Why { what, .. }
@@ -121,7 +127,7 @@ fn execute(mut args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, 
         | SimulatorCommand::Explore(ExploreArgs { what, .. }),
     ) = &mut args.command
     {
-        commands::history_plan::resolve(what, &mut checked)?;
+        stored_failure = commands::history_plan::resolve(what, &mut checked)?;
     }
     // The other commands store nothing there, or must find their results again.
     let stores_histories = matches!(
@@ -137,7 +143,7 @@ fn execute(mut args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, 
         checked.report = report_directory::writable_or_temporary(checked.report)?;
     }
     let is_checkout = checked.etcd.as_ref().is_some_and(|etcd| etcd.is_checkout());
-    match dispatch(args.command, checked, out)? {
+    match dispatch(args.command, checked, stored_failure.as_ref(), out)? {
         ExitStatus::Undecided if is_checkout => Ok(ExitStatus::Untestable),
         exit => Ok(exit),
     }
@@ -146,6 +152,7 @@ fn execute(mut args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, 
 fn dispatch(
     command: Option<SimulatorCommand>,
     checked: ValidatedArgs,
+    stored_failure: Option<&Verdict>,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     match command {
@@ -159,7 +166,7 @@ fn dispatch(
             verbose,
             until,
             ..
-        }) => replay::execute(&what, verbose, until, checked, out),
+        }) => replay::execute(&what, verbose, until, stored_failure, checked, out),
         Some(SimulatorCommand::Why { what, .. }) => why::execute(&what, &checked, out),
         Some(SimulatorCommand::Explore(command)) => explore::execute(&command, &checked, out),
         Some(SimulatorCommand::Shrink { what, minutes, .. }) => {

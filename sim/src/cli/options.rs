@@ -1,6 +1,7 @@
 //! Options that are shared between commands, in groups that each command can include separately.
 
 pub(crate) use gatehouse_check::options::{JepsenOptions, OutputFormat, OutputOptions};
+use gatehouse_judge::record::RuleSet;
 use std::path::PathBuf;
 
 /// All command-line options that several commands share. The options are divided into groups, and some commands accept
@@ -52,6 +53,9 @@ pub(crate) struct EtcdOptions {
     /// be repeated
     #[arg(long, value_name = "FINDING", requires = "etcd")]
     pub(crate) ignore: Vec<String>,
+    /// Rules by which etcd is checked: etcd, or the stricter gatehouse [default: etcd]
+    #[arg(long, value_name = "RULES", requires = "etcd")]
+    pub(crate) rules: Option<RuleSet>,
 }
 
 /// Command-line option that compares two builds of etcd.

@@ -1,14 +1,19 @@
 //! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
 use crate::cli::member_states::{self, MemberSummary};
+use crate::cli::run_name::is_generated;
 pub(crate) use gatehouse_check::output::{json_line, print_explanation, print_wrapped};
 use gatehouse_clients::findings::{Triage, triage_all};
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::live::ToleratedServerBehaviour;
 use gatehouse_judge::marks::CoverageCounts;
-use gatehouse_judge::record::SimulatedEtcd;
+use gatehouse_judge::record::{History, SimulatedEtcd};
+use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::report::{calls_in_race, race};
 use gatehouse_sim::run::{COMMIT, FinishedRun};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
@@ -49,6 +54,12 @@ struct RunJsonLine<'r> {
     /// The parts of the plan that the run lacks.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     omitted: &'r [String],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    untested: Option<&'r BTreeMap<String, String>>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    tolerated: &'r BTreeMap<ToleratedServerBehaviour, u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cpu_ms: Option<u128>,
 }
 
 /// Formats the hash of a run's event trace as 16 hex digits.
@@ -63,40 +74,52 @@ pub(crate) fn json_run(
     run: &FinishedRun,
     history: Option<&Path>,
 ) -> io::Result<()> {
-    json_line(
-        out,
-        &RunJsonLine {
-            scenario: &run.scenario,
-            seed: run.seed,
-            verdict: run.verdict.kind,
-            property: run.verdict.property.as_deref(),
-            trace_hash: format_hash(run.trace_hash),
-            ops: run.ops,
-            virtual_ms: run.virtual_time.as_millis(),
-            wall_ms: run.wall_time.as_millis(),
-            bug: run.bug,
-            marks: &run.marks,
-            exercised: &run.notes.exercised,
-            staleness_ms: run.staleness.max_ms,
-            staleness_entries: run.staleness.max_entries,
-            sentence: &run.verdict.sentence,
-            calls: &run.verdict.calls,
-            explanation: &run.verdict.explanation,
-            history: history.map(|path| path.display().to_string()),
-            commit: COMMIT,
-            variation: &run.history.header.variation,
-            members: member_states::summaries(run),
-            etcd: run.history.header.etcd.as_ref(),
-            omitted: &run.history.header.omitted,
-            findings: run
-                .notes
-                .failures
-                .iter()
-                .map(|failure| failure.signature.as_str())
-                .collect(),
-            triage: triage_of(run),
-        },
-    )
+    json_line(out, &run_line(run, history))
+}
+
+/// Returns the line of [`json_run`] for a file of results, which also has the CPU time.
+pub(crate) fn stored_line(run: &FinishedRun, history: Option<&Path>) -> io::Result<Vec<u8>> {
+    let (mut bytes, mut line) = (Vec::new(), run_line(run, history));
+    line.cpu_ms = Some(run.notes.cpu_time.as_millis());
+    json_line(&mut bytes, &line).map(|()| bytes)
+}
+
+fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r> {
+    RunJsonLine {
+        scenario: &run.scenario,
+        seed: run.seed,
+        verdict: run.verdict.kind,
+        property: run.verdict.property.as_deref(),
+        trace_hash: format_hash(run.trace_hash),
+        ops: run.ops,
+        virtual_ms: run.virtual_time.as_millis(),
+        wall_ms: run.wall_time.as_millis(),
+        bug: run.bug,
+        marks: &run.marks,
+        exercised: &run.notes.exercised,
+        staleness_ms: run.staleness.max_ms,
+        staleness_entries: run.staleness.max_entries,
+        sentence: &run.verdict.sentence,
+        calls: &run.verdict.calls,
+        explanation: &run.verdict.explanation,
+        history: history.map(|path| path.display().to_string()),
+        commit: COMMIT,
+        variation: &run.history.header.variation,
+        members: member_states::summaries(run),
+        etcd: run.history.header.etcd.as_ref(),
+        omitted: &run.history.header.omitted,
+        findings: run
+            .notes
+            .failures
+            .iter()
+            .map(|failure| failure.signature.as_str())
+            .collect(),
+        triage: triage_of(run),
+        untested: Some(&run.notes.untested)
+            .filter(|it| !it.is_empty() && !is_generated(&run.scenario)),
+        tolerated: &run.notes.tolerated,
+        cpu_ms: None,
+    }
 }
 
 /// Returns the triage of each finding of a run on etcd.
@@ -105,13 +128,38 @@ pub(crate) fn triage_of(run: &FinishedRun) -> BTreeMap<&str, Triage> {
     triage_all(&run.notes.failures, etcd.map(|etcd| etcd.version.as_str()))
 }
 
-/// Prints the lines of [`gatehouse_sim::report::race`] below a heading, or nothing if there are none.
-pub(crate) fn print_race(out: &mut impl Write, race: &[String]) -> io::Result<()> {
+/// Prints a verdict with its cause and its race. The proof is left out if the race shows the calls, unless `with_proof`.
+pub(crate) fn print_finding(
+    out: &mut impl Write,
+    history: &History,
+    finding: &RunFinding,
+    with_proof: bool,
+) -> io::Result<()> {
+    let (verdict, header) = (&finding.verdict, &history.header);
+    let (mut summary, race) = (
+        VerdictSummary::new(verdict, history),
+        race(history, finding),
+    );
+    let details = summary.details.len();
+    if !with_proof && verdict.kind == VerdictKind::Violation {
+        let shown =
+            BTreeSet::from_iter(calls_in_race(history, finding).map(|call| format!("call {call}")));
+        summary.details.retain(|(label, _)| !shown.contains(label));
+    }
+    print_wrapped(
+        out,
+        format_args!("{} seed {}: {summary}", header.scenario, header.run_name()),
+    )?;
     if !race.is_empty() {
         writeln!(out, "    the race:")?;
     }
-    race.iter()
-        .try_for_each(|line| print_wrapped(out, format_args!("    {line}")))
+    for line in race {
+        print_wrapped(out, format_args!("    {line}"))?;
+    }
+    match summary.details.len() == details {
+        true => print_explanation(out, verdict),
+        false => Ok(()),
+    }
 }
 
 /// Summary of one run, with the fields that the results table needs.
@@ -156,19 +204,19 @@ struct ResultsRow {
 /// bug.
 #[derive(Default)]
 pub(crate) struct ResultsTable {
-    /// Whether the table's time columns show CPU time, which is the sum of the durations of the individual runs. If
-    /// false, they show elapsed time.
+    /// Whether the table's time columns show CPU time instead of elapsed time.
     shows_cpu_time: bool,
     rows: Vec<ResultsRow>,
+    /// The lines to print below some rows, by the name of the row.
+    pub(crate) captions: BTreeMap<String, String>,
     marks: CoverageCounts,
     /// Number of runs whose verdict was not "ok".
-    failed: u64,
+    pub(crate) failed: u64,
 }
 
 impl ResultsTable {
-    /// Creates a table whose time columns show CPU time instead of elapsed time. CPU time is the sum of the durations
-    /// of the individual runs. Use this table to combine results from several invocations of `fuzz`, or from several
-    /// machines.
+    /// Creates a table whose time columns show CPU time instead of elapsed time. The caller passes it as the runs'
+    /// `wall_time`.
     pub(crate) fn with_cpu_time() -> ResultsTable {
         ResultsTable {
             shows_cpu_time: true,
@@ -265,6 +313,9 @@ impl ResultsTable {
                 row.wall.as_secs_f64(),
                 per_minute(row.seeds, row.wall),
             )?;
+            if let Some(caption) = self.captions.get(&row.name) {
+                print_wrapped(out, format_args!("    {caption}"))?;
+            }
         }
         if !show_missed {
             return Ok(());

@@ -1,8 +1,11 @@
-//! Stores histories in the report directory, for every failing run and for the first run of each scenario.
+//! Stores histories in the report directory, for every failing run and for the first run of each scenario. A stored
+//! failure is never replaced by another run.
 
 use super::progress::print_stderr;
+use super::run_log;
 use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict_of;
 use gatehouse_sim::plan::{self, Plan, scenarios, text};
 use gatehouse_sim::run::{FinishedRun, plan_hash};
 use std::collections::BTreeSet;
@@ -16,6 +19,7 @@ pub(crate) struct ReportDirectory {
     directory: PathBuf,
     seen: BTreeSet<(String, Option<&'static str>)>,
     written: BTreeSet<PathBuf>,
+    failed: BTreeSet<(String, Option<&'static str>, String)>,
 }
 
 impl ReportDirectory {
@@ -34,15 +38,29 @@ impl ReportDirectory {
             directory,
             seen: BTreeSet::new(),
             written: BTreeSet::new(),
+            failed: BTreeSet::new(),
         })
     }
 
-    /// Writes the run's history to a file if the run failed, or if it is the first run of its scenario. Returns the
+    /// Logs the run, and writes its history to a file if it failed, or if it is the first of its scenario. Returns the
     /// path of the file, or `None` if no file was written.
     pub(crate) fn store_if_needed(
         &mut self,
         run: &FinishedRun,
     ) -> Result<Option<PathBuf>, HistoryError> {
+        let history = self.store_history(run)?;
+        // The pass of one plan must not hide the failure of another plan with the same name.
+        let name = (run.scenario.clone(), run.bug, run.name());
+        if run.verdict.kind != VerdictKind::Ok {
+            self.failed.insert(name);
+        } else if self.failed.contains(&name) {
+            return Ok(history);
+        }
+        run_log::append(&self.directory, run, history.as_deref())?;
+        Ok(history)
+    }
+
+    fn store_history(&mut self, run: &FinishedRun) -> Result<Option<PathBuf>, HistoryError> {
         let first = self.seen.insert((run.scenario.clone(), run.bug));
         if !first && run.verdict.kind == VerdictKind::Ok {
             return Ok(None);
@@ -56,12 +74,21 @@ impl ReportDirectory {
             .replace('@', "-c");
         let server = super::etcd::file_suffix(run.history.header.etcd.as_ref());
         let name = format!("{}-{seed}{bug}{server}", run.scenario);
-        let path = self.reserve_path(&name);
-        if load_history(&path)
-            .is_ok_and(|stored| stored.header.plan_hash != run.history.header.plan_hash)
-        {
-            self.back_up(&path, &name)?;
-        }
+        let path = loop {
+            let path = self.reserve_path(&name);
+            match load_history(&path) {
+                // `twice` keeps traces, in a temporary directory, and finds them by their names.
+                Ok(stored) if stored == run.history || !run.trace.is_empty() => {}
+                Ok(stored) if verdict_of(&stored).kind != VerdictKind::Ok => continue,
+                Ok(stored) if stored.header.plan_hash != run.history.header.plan_hash => {
+                    self.back_up(&path, &name)?
+                }
+                // A later release may have stored this failure.
+                Err(_) if path.is_file() => continue,
+                _ => {}
+            }
+            break path;
+        };
         save_history(&path, &run.history)?;
         if !run.trace.is_empty() {
             let file = path.with_extension("trace");
@@ -191,7 +218,7 @@ mod tests {
     #[test]
     fn history_of_a_different_plan_is_backed_up_before_being_overwritten() {
         let directory = tempfile::TempDir::new().unwrap();
-        for (key, files) in [("a", 1), ("a", 1), ("b", 2)] {
+        for (key, files) in [("a", 2), ("a", 2), ("b", 3)] {
             let text = format!(
                 "version = 1\nname = 'mine'\n[[client]]\nname = 'c'\nsteps = [{{ do = 'get', key = '{key}' }}]"
             );

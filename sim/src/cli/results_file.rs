@@ -1,7 +1,7 @@
 //! The results file of a fuzz session (one invocation of `fuzz`), in the report directory. It has one JSON line per
 //! run, in seed order, so that an interrupted session can be resumed.
 
-use super::output::{RunSummary, json_run};
+use super::output::{RunSummary, stored_line};
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{Event, History, HistoryEventKind, SimulatedEtcd};
@@ -36,6 +36,9 @@ pub(crate) struct StoredRunResult {
     ops: u64,
     virtual_ms: u64,
     wall_ms: u64,
+    /// It is 0 in the results of earlier releases.
+    #[serde(default)]
+    pub(crate) cpu_ms: u64,
     pub(crate) marks: CoverageCounts,
     /// One bit for each row of [`PROPERTY_SITUATIONS`], because a campaign holds all its runs in memory.
     #[serde(default, deserialize_with = "property_bits")]
@@ -86,6 +89,7 @@ impl StoredRunResult {
             ops: history.events.iter().filter(is_call).count() as u64,
             virtual_ms: history.events.last().map_or(0, |event| event.at_us / 1_000),
             wall_ms: 0,
+            cpu_ms: 0,
             marks: marks::count(history),
             exercised: 0,
             variation: header.variation.clone(),
@@ -103,6 +107,11 @@ impl StoredRunResult {
             calls: self.calls.clone(),
             explanation: self.explanation.clone(),
         }
+    }
+
+    /// Returns the file name of the history, which stays valid if the directory is moved.
+    pub(crate) fn history_name(&self) -> Option<&std::ffi::OsStr> {
+        self.history.as_deref()?.file_name()
     }
 
     pub(crate) fn commit(&self) -> Option<&str> {
@@ -162,9 +171,7 @@ impl FuzzResultsFile {
     /// Appends the result of a run to the file, as one line. The line is written with a single write call, so that a
     /// partly written line is unlikely.
     pub(crate) fn add(&mut self, run: &FinishedRun, history: Option<&Path>) -> io::Result<()> {
-        let mut line = Vec::new();
-        json_run(&mut line, run, history)?;
-        self.0.write_all(&line)
+        self.0.write_all(&stored_line(run, history)?)
     }
 }
 

@@ -1,5 +1,7 @@
-//! The name of a run on the command line: a seed, optionally followed by a variation, as in `7/120:3`.
+//! The name of a run on the command line: a seed, optionally followed by a variation, as in `7/120:3`. The name
+//! of a generated run begins with its profile, as in `disk:7`.
 
+use gatehouse_sim::fuzz::FuzzProfile;
 use gatehouse_sim::plan::RunVariation;
 use std::str::FromStr;
 
@@ -13,6 +15,29 @@ use std::str::FromStr;
 pub(crate) struct SimulationRunId {
     pub(crate) seed: u64,
     pub(crate) variation: RunVariation,
+}
+
+/// Returns the word that names the run `name` of a generated plan.
+pub(crate) fn generated(profile: FuzzProfile, name: impl std::fmt::Display) -> String {
+    format!("{}:{name}", profile.name())
+}
+
+/// Splits the profile, if there is one, from the name of a run.
+pub(crate) fn split_profile(word: &str) -> (Option<FuzzProfile>, &str) {
+    let parts = word
+        .split_once(':')
+        .map(|(profile, rest)| (FuzzProfile::named(profile), rest));
+    parts
+        .filter(|(profile, _)| profile.is_some())
+        .unwrap_or((None, word))
+}
+
+/// Whether `scenario` is the name of the generated plans of a profile.
+pub(crate) fn is_generated(scenario: &str) -> bool {
+    scenario
+        .strip_prefix("fuzz-")
+        .and_then(FuzzProfile::named)
+        .is_some()
 }
 
 impl From<u64> for SimulationRunId {

@@ -6,6 +6,8 @@
 mod batch;
 mod fuzzing;
 mod histories;
+mod kept_failures;
+mod output;
 mod plan_results;
 mod reports;
 mod searches;
@@ -571,7 +573,7 @@ fn unusable_report_directory_is_rejected_before_any_run() {
     let report = tempfile::tempdir().unwrap();
     let file = report.path().join("file");
     std::fs::write(&file, "").unwrap();
-    for arguments in [&["run", "--all"][..], &["replay", "1"]] {
+    for arguments in [&["run", "--all"][..], &["replay", "default:1"]] {
         let output = simulate(&file, arguments);
         assert_eq!(output.status.code(), Some(2), "{arguments:?}");
         let expected = format!("gatehouse-sim: {}: ", file.display());

@@ -4,7 +4,7 @@ use super::{json_lines, simulate, stdout};
 use std::path::Path;
 
 /// Writes a plan of one put that is expected to end as `expect`, with the further `fields`. Returns its path.
-fn write_put_plan(directory: &Path, name: &str, expect: &str, fields: &str) -> String {
+pub(super) fn write_put_plan(directory: &Path, name: &str, expect: &str, fields: &str) -> String {
     let put =
         format!("{{ do = 'put', key = 'a', value = '1', after_ms = 100, expect = '{expect}' }}");
     let plan = format!(

@@ -4,11 +4,11 @@ use super::{command, json_lines, simulate, stderr, stdout};
 use std::path::Path;
 use std::process::{Command, Output};
 
-fn run_line(report: &Path, line: &str) -> Output {
+pub(super) fn run_line(report: &Path, line: &str) -> Output {
     simulate(report, &Vec::from_iter(line.split(' ')))
 }
 
-fn assert_has(text: &str, parts: &[&str]) {
+pub(super) fn assert_has(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "`{part}` is missing from:\n{text}");
     }
@@ -302,7 +302,7 @@ fn report_tells_a_generated_plan_from_its_edited_copy() {
     let failing = "version = 1\nname = 'fuzz-v2'\n[[client]]\nname = 'c'\n\
                    steps = [{ do = 'get', key = 'k', expect = 'denied' }]";
     std::fs::write(file("fuzz-v2-1.toml"), failing).unwrap();
-    assert_has(&page(), &["replay 1 --profile v2"]);
+    assert_has(&page(), &["replay v2:1"]);
     simulate(
         report.path(),
         &["run", &file("fuzz-v2-1.toml"), "--seed", "1"],

@@ -3,7 +3,7 @@
 use super::reporter::describe_run;
 use super::selection::{PlanSource, SelectedPlanAndSeed, select_run, single_bug};
 use super::{CommandError, ExitStatus};
-use crate::cli::args::{ExploreArgs, SeedShard};
+use crate::cli::args::ExploreArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
 use crate::cli::explore_log::ExploreProgressFile;
@@ -12,6 +12,8 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, triage_of};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::{ReportDirectory, bug_suffix, keep_plan, write_plan};
+use crate::cli::run_log;
+use crate::cli::seed_args::SeedShard;
 use gatehouse_clients::findings::Triage;
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
@@ -20,7 +22,8 @@ use gatehouse_sim::explore::{
     DelaySearchCallbacks, DelaySearchResult, Schedule, explore_with_crash,
 };
 use gatehouse_sim::plan::{self, Plan};
-use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, omitted_parts, run};
+use gatehouse_sim::report::race;
+use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, run};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -51,6 +54,9 @@ struct ExploreCommandJsonOutput<'e> {
     /// The parts of the plan that every run lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     omitted: Vec<String>,
+    /// The steps that tested nothing, and tolerated behaviour.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
 }
 
 struct ExploreCommandMonitor<'m> {
@@ -105,29 +111,10 @@ pub(crate) fn execute(
         .bug
         .map(|bug| bug.slug())
         .or(spec.plan.bug.as_deref());
-    let mut monitor = ExploreCommandMonitor {
-        args,
-        shard: command.shard,
-        log: open_log(command, args, &spec, bug)?,
-        interrupt: InterruptFlag::install()?,
-        progress: ProgressDisplay::new(0, None, 1, true),
-        delays: 0,
-        write_result: Ok(()),
-    };
-    if command.resume && monitor.log.resumed.is_empty() {
-        let directory = args.report.display();
-        print_stderr(&format!(
-            "nothing to resume in {directory}; starting from the beginning"
-        ));
+    let mut result = search(command, args, &spec, bug)?;
+    if result.is_complete {
+        repeat_logged_failures(&spec, bug, args, &mut directory)?;
     }
-    let mut result = explore_with_crash(
-        &spec,
-        (command.delays.into(), command.crashes > 0),
-        args.jobs,
-        &mut monitor,
-    );
-    monitor.progress.clear();
-    monitor.write_result?;
     // The search used the checker's fast mode, so repeat the failing run to get the full explanation.
     let failing = result.failing.take().map(Arc::new);
     let failed = (failing.as_ref()).map(|plan| run(plan, spec.seed, &spec.options));
@@ -163,7 +150,8 @@ pub(crate) fn execute(
         run: failed.as_ref().map(FinishedRun::name),
         history,
         triage: failed.as_ref().map(triage_of).unwrap_or_default(),
-        omitted: Vec::from_iter(args.etcd.iter().flat_map(|_| omitted_parts(&spec.plan))),
+        notes: result.caveats.lines().collect(),
+        omitted: result.caveats.omitted,
     };
     print_result(out, &output, failed.as_ref(), &selected, (command, args))?;
     Ok(match (bug, &failed) {
@@ -171,6 +159,65 @@ pub(crate) fn execute(
         (Some(_), None) if result.is_complete => ExitStatus::Violation,
         _ => ExitStatus::of(output.verdict),
     })
+}
+
+fn search(
+    command: &ExploreArgs,
+    args: &ValidatedArgs,
+    spec: &RunSpec,
+    bug: Option<&str>,
+) -> io::Result<DelaySearchResult> {
+    let mut monitor = ExploreCommandMonitor {
+        args,
+        shard: command.shard,
+        log: open_log(command, args, spec, bug)?,
+        interrupt: InterruptFlag::install()?,
+        progress: ProgressDisplay::new(0, None, 1, true),
+        delays: 0,
+        write_result: Ok(()),
+    };
+    if command.resume && monitor.log.resumed.is_empty() {
+        let directory = args.report.display();
+        print_stderr(&format!(
+            "nothing to resume in {directory}; starting from the beginning"
+        ));
+    }
+    let bound = (command.delays.into(), command.crashes > 0);
+    let mut result = explore_with_crash(spec, bound, args.jobs, &mut monitor);
+    monitor.progress.clear();
+    // The record of an earlier search lacks the outcomes of the steps.
+    if command.resume {
+        result
+            .caveats
+            .add(&run(&spec.plan, spec.seed, &spec.options));
+    }
+    monitor.write_result.map(|()| result)
+}
+
+/// Repeats the schedules with which earlier searches failed, so that `report` has their latest results.
+fn repeat_logged_failures(
+    spec: &RunSpec,
+    bug: Option<&str>,
+    args: &ValidatedArgs,
+    directory: &mut ReportDirectory,
+) -> Result<(), CommandError> {
+    for old in run_log::read(&args.report)?.runs {
+        if (&old.scenario, old.seed, old.bug.as_deref()) == (&spec.plan.name, spec.seed, bug)
+            && old.verdict != VerdictKind::Ok
+            && let Ok(variation) = old.variation.parse()
+        {
+            let plan = Plan {
+                variation,
+                ..Plan::clone(&spec.plan)
+            };
+            if let Some(history) =
+                directory.store_if_needed(&run(&plan.into(), spec.seed, &spec.options))?
+            {
+                keep_plan(&history, &spec.plan)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Stores the plan of a failing run. The name of a run has its delays but not its stall, so a run with a stall is
@@ -253,6 +300,13 @@ fn print_result(
         (OutputFormat::Text, Some(run)) => print_failure(out, output, run, selected, args)?,
         (OutputFormat::Text, None) => print_bound(out, output, command.shard)?,
     }
+    for note in output
+        .notes
+        .iter()
+        .filter(|_| output.verdict != VerdictKind::Violation)
+    {
+        writeln!(out, "{}: {note}", output.scenario)?;
+    }
     let mut omitted = output.omitted.iter();
     omitted.try_for_each(|part| writeln!(out, "{}: left out of all runs: {part}", output.scenario))
 }
@@ -282,7 +336,9 @@ fn print_failure(
         "schedule {} fails, with {delays}{crash}",
         output.schedules
     )?;
-    for delay in run.notes.delays.iter().filter(|delay| delay.is_scheduled) {
+    let shown = race(&run.history, &run.finding()).concat();
+    let scheduled = run.notes.delays.iter().filter(|delay| delay.is_scheduled);
+    for delay in scheduled.filter(|delay| !shown.contains(&delay.description)) {
         writeln!(
             out,
             "    at {}, {}",
@@ -337,9 +393,14 @@ fn print_bound(
         0 => String::new(),
         points => format!(", or with 1 stall ({points} stall points)"),
     };
+    let but = if output.notes.is_empty() && output.omitted.is_empty() {
+        ""
+    } else {
+        ", but:"
+    };
     writeln!(
         out,
-        "no violation in {schedules}{shard} with up to {delays} of {delay_ms} ms{crash} ({delay_points} delay points){stalls}"
+        "no violation in {schedules}{shard} with up to {delays} of {delay_ms} ms{crash} ({delay_points} delay points){stalls}{but}"
     )?;
     match output.bug {
         Some(bug) => writeln!(out, "no schedule found the planted bug: {bug}"),

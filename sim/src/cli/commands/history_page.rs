@@ -4,6 +4,7 @@ use super::history_plan::{StoredPlan, find_plan};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
 use crate::cli::quoting::quoted;
+use crate::cli::run_name;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::History;
@@ -54,7 +55,7 @@ pub(super) fn replay_commands(file: &Path, history: &History, args: &ValidatedAr
         return Vec::from_iter(plan.is_file().then_some(command));
     }
     let plan_args = match find_plan(file, header) {
-        Some(StoredPlan::Generated(profile, _)) => format!("{name} --profile {}", profile.name()),
+        Some(StoredPlan::Generated(profile, _)) => run_name::generated(profile, name),
         Some(StoredPlan::File(plan)) => format!("{} --seed {name}", quoted(&plan)),
         Some(StoredPlan::Scenario) => format!("{name} --scenario {}", header.scenario),
         None => format!("PLAN.toml --seed {name}"),

@@ -2,13 +2,17 @@
 
 use super::CommandError;
 use crate::cli::args::PlanSelectionArgs;
-use crate::cli::checked_args::{ValidatedArgs, bugs_by_slug};
+use crate::cli::checked_args::{ValidatedArgs, bugs_by_slug, etcd_cache};
 use crate::cli::etcd;
+use crate::cli::progress::print_stderr;
+use crate::cli::quoting::quoted;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::Header;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::verdict_of;
 use gatehouse_sim::fuzz::{self, ETCD_PROFILES, FuzzProfile};
 use gatehouse_sim::plan::{self, Plan, scenarios};
-use gatehouse_sim::run::plan_hash;
+use gatehouse_sim::run::{COMMIT, plan_hash};
 use std::path::{Path, PathBuf};
 
 pub(super) enum StoredPlan {
@@ -53,14 +57,15 @@ pub(super) fn find_plan(file: &Path, header: &Header) -> Option<StoredPlan> {
         .or_else(|| scenario().map(|_| StoredPlan::Scenario))
 }
 
-/// If `selection` names a history file, replaces it by that run's plan and seed, and applies its `--bug` and `--general`.
+/// If `selection` names a history file, replaces it by that run's plan and seed, and applies its options. Returns
+/// its verdict if it has failed.
 pub(crate) fn resolve(
     selection: &mut PlanSelectionArgs,
     args: &mut ValidatedArgs,
-) -> Result<(), CommandError> {
+) -> Result<Option<Verdict>, CommandError> {
     let file = PathBuf::from(&selection.what);
     if file.extension() != Some("jsonl".as_ref()) {
-        return Ok(());
+        return Ok(None);
     }
     let usage = |problem: &str| CommandError::Usage(format!("{}: {problem}", file.display()));
     if selection.seed.is_some() || selection.scenario.is_some() || selection.profile.is_some() {
@@ -68,14 +73,41 @@ pub(crate) fn resolve(
             "a history cannot be used with --seed, --scenario or --profile",
         ));
     }
-    let header = load_history(&file)?.header;
+    let history = load_history(&file)?;
+    let (verdict, header) = (verdict_of(&history), history.header);
     if header.rules.is_some() && header.etcd.is_none() {
         return Err(usage("the simulator cannot repeat a run on a real cluster"));
     }
-    // A file must not select the code that is built and executed.
-    if header.etcd.is_some() && args.etcd.is_none() {
-        let options = etcd::arguments(header.etcd.as_ref());
-        return Err(usage(&format!("this is a run on etcd; add{options}")));
+    if header.commit.as_deref() != COMMIT {
+        let [stored, own] =
+            [header.commit.as_deref(), COMMIT].map(|it| it.unwrap_or("unknown").escape_debug());
+        print_stderr(&format!(
+            "{} is from commit {stored}, but this build is from commit {own}, so the run may differ",
+            file.display()
+        ));
+    }
+    let stored_etcd = etcd::arguments(header.etcd.as_ref());
+    if let (Some(stored), None) = (&header.etcd, &args.etcd) {
+        let options = etcd::stored_options(stored)
+            .filter(|_| args.bugs.is_empty())
+            .ok_or_else(|| {
+                let given = Vec::from_iter(std::env::args_os().skip(1).map(quoted)).join(" ");
+                usage(&format!(
+                    "this is a run on etcd; if you trust its options, run: {} {given}{stored_etcd}",
+                    args.program
+                ))
+            })?;
+        let source = options.etcd.as_deref().unwrap_or_default();
+        args.etcd = Some(etcd::prepare(source, &options, &etcd_cache()?)?);
+    }
+    if let Some(stored) = header
+        .etcd
+        .as_ref()
+        .filter(|_| header.etcd != args.simulated_etcd())
+    {
+        print_stderr(&format!(
+            "the stored run had another etcd or other options: {stored},{stored_etcd}"
+        ));
     }
     if let (Some(slug), None) = (&header.bug, &args.bug_name) {
         args.bugs = bugs_by_slug(slug).map_err(|problem| usage(&problem))?;
@@ -92,5 +124,5 @@ pub(crate) fn resolve(
             (selection.what, selection.seed) = (plan.display().to_string(), Some(name))
         }
     }
-    Ok(())
+    Ok(Some(verdict).filter(|it| it.kind != VerdictKind::Ok))
 }

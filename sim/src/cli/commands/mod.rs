@@ -10,6 +10,7 @@ pub(crate) mod fuzz;
 mod history_page;
 pub(crate) mod history_plan;
 pub(crate) mod mutant_worker;
+mod plan_notes;
 pub(crate) mod replay;
 pub(crate) mod report;
 mod reporter;

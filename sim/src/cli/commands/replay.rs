@@ -8,6 +8,7 @@ use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::member_states;
 use crate::cli::report_directory::keep_plan;
+use gatehouse_judge::verdict::Verdict;
 use gatehouse_sim::run::run;
 use std::io::Write;
 use std::time::Duration;
@@ -20,13 +21,19 @@ pub(crate) fn execute(
     plan_args: &PlanSelectionArgs,
     verbose: bool,
     until: Option<Duration>,
+    stored_failure: Option<&Verdict>,
     mut args: ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     if verbose && args.log.is_none() {
         args.log = Some(VERBOSE_LOG_FILTER.to_owned());
     }
-    args.details = true;
+    if until.is_some() && args.etcd.is_some() {
+        return Err(CommandError::Usage(
+            "--until cannot be used with a run on etcd".to_owned(),
+        ));
+    }
+    (args.details, args.verbose) = (true, verbose);
     args.jobs = 1;
     let selected = select_run(plan_args, &args)?;
     let bugs = args.bug_runs();
@@ -45,6 +52,25 @@ pub(crate) fn execute(
         let history = report.add_run(&run, &selected.replay_args(&run))?;
         if let Some(history) = history {
             keep_plan(&history, &spec.plan)?;
+        }
+        if let Some(stored) = stored_failure {
+            let is_same = |it: &Verdict| (it.kind, &it.property) == (stored.kind, &stored.property);
+            let result = match is_same(&run.verdict)
+                || run.notes.failures.iter().any(|it| is_same(&it.verdict))
+            {
+                true => "repeated",
+                false => {
+                    "did not repeat; its history is kept. One run does not confirm a fix, so try other seeds too"
+                }
+            };
+            let (kind, property) = (
+                stored.kind.word(),
+                stored.property.as_deref().unwrap_or_default(),
+            );
+            report.warn(
+                &format!("the stored failure ({kind} {property}) {result}"),
+                ExitStatus::Success,
+            );
         }
         if let Some(until) = until {
             report.print_text(&member_states::text(&spec.plan, &run, until))?;

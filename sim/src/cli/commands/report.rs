@@ -6,16 +6,16 @@ use super::history_page::write_page;
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::{JepsenOptions, OutputFormat};
-use crate::cli::output::{ResultsTable, json_line, print_race, print_wrapped};
+use crate::cli::output::{ResultsTable, json_line, print_finding, print_wrapped};
 use crate::cli::progress::print_stderr;
 use crate::cli::results_file::{RESULTS_SUFFIX, StoredRunResult};
+use crate::cli::run_log;
 use gatehouse_check::check::{AnyHistory, find_histories, read_history};
 use gatehouse_check::report::report_jepsen;
 use gatehouse_clients::abbreviate::abbreviated;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::{Header, History};
-use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{assess, diagnose};
 use gatehouse_sim::report;
@@ -23,7 +23,8 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 #[derive(Serialize)]
 struct ReportCommandJsonOutput<'p> {
@@ -91,12 +92,7 @@ fn report_history(
             },
         )?,
         OutputFormat::Text => {
-            let summary = VerdictSummary::new(verdict, history);
-            print_wrapped(
-                out,
-                format_args!("{} seed {}: {summary}", header.scenario, header.run_name()),
-            )?;
-            print_race(out, &race)?;
+            print_finding(out, history, finding, false)?;
             if !race.is_empty() {
                 writeln!(out, "    calls and faults in brief:")?;
             }
@@ -119,24 +115,15 @@ fn add_histories(
 ) -> Result<(), CommandError> {
     let has_search = campaign.clean_runs().next().is_some();
     let has_search_passed = campaign.status().exit_status() == ExitStatus::Success;
-    let known = campaign
-        .runs
-        .iter()
-        .filter_map(|run| run.history.as_deref()?.file_name());
+    let known = campaign.runs.iter().filter_map(|it| it.history_name());
     let known = BTreeSet::from_iter(known.map(OsStr::to_owned));
     let passed = campaign
         .clean_runs()
         .filter(|run| run.verdict == VerdictKind::Ok);
-    let passed = passed.filter_map(|run| run.history.as_deref()?.file_name());
+    let passed = passed.filter_map(|it| it.history_name());
     let passed = BTreeSet::from_iter(passed.map(OsStr::to_owned));
-    let mut files = files_with_suffix(directory, ".jsonl")?;
-    let has_own_files = !files.is_empty();
-    // Subdirectories of a report directory belong to other commands, such as the canaries of the nightly run.
-    let others = find_histories(&[directory.to_owned()])
-        .unwrap_or_default()
-        .into_iter();
-    files
-        .extend(others.filter(|file| !has_own_files || file.extension() != Some("jsonl".as_ref())));
+    let (files, has_own_files) = history_files(directory)?;
+    let mut latest = run_log::read(directory)?;
     for file in files {
         let name = file.file_name().unwrap_or_default();
         // The failing run of an edited plan may have replaced the history of a run that passed.
@@ -154,6 +141,13 @@ fn add_histories(
             }
             continue;
         }
+        if latest.outdated.contains(name) {
+            print_stderr(&format!(
+                "skipping {}: its run has a later result",
+                file.display()
+            ));
+            continue;
+        }
         let mut run = match read_history(&file, jepsen, &|_| None) {
             Ok(AnyHistory::Native(history)) => {
                 let (finding, _) = diagnose(&history);
@@ -169,14 +163,8 @@ fn add_histories(
             Ok(AnyHistory::Jepsen(history)) => {
                 let verdict = report_jepsen(&file, &history, jepsen, args.format, out)?;
                 let header = Header::new(file.to_string_lossy(), 0);
-                StoredRunResult::from_history(
-                    &History {
-                        header,
-                        events: Vec::new(),
-                    },
-                    verdict,
-                    None,
-                )
+                let events = Vec::new();
+                StoredRunResult::from_history(&History { header, events }, verdict, None)
             }
             // A report directory may also hold logs and notes.
             Err(error)
@@ -189,9 +177,29 @@ fn add_histories(
         };
         // Stored histories are a sample of the runs, so their coverage says nothing.
         run.marks.clear();
+        let logged = latest
+            .runs
+            .iter()
+            .find(|it| it.history.is_some() && it.history_name() == run.history_name());
+        run.cpu_ms = logged.map_or(0, |it| it.cpu_ms);
         campaign.runs.extend(Some(run).filter(|_| !is_known));
     }
+    latest.runs.retain(|run| run.history.is_none());
+    campaign.runs.append(&mut latest.runs);
     Ok(())
+}
+
+/// Returns the files that may be histories, and whether `directory` itself has `.jsonl` files.
+fn history_files(directory: &Path) -> std::io::Result<(Vec<PathBuf>, bool)> {
+    let mut files = files_with_suffix(directory, ".jsonl")?;
+    let has_own_files = !files.is_empty();
+    // Subdirectories of a report directory belong to other commands, such as the canaries of the nightly run.
+    let others = find_histories(&[directory.to_owned()])
+        .unwrap_or_default()
+        .into_iter();
+    files
+        .extend(others.filter(|file| !has_own_files || file.extension() != Some("jsonl".as_ref())));
+    Ok((files, has_own_files))
 }
 
 /// Prints the first stored run of each group of failures.
@@ -247,10 +255,11 @@ fn summarise_directory(
     let missed = Vec::from_iter(missed.map(|(name, _)| name.as_str()));
     if args.format == OutputFormat::Text {
         let mut table = ResultsTable::with_cpu_time();
-        campaign
-            .runs
-            .iter()
-            .for_each(|run| table.add(&run.summary(), 1));
+        for run in &campaign.runs {
+            let mut summary = run.summary();
+            summary.wall_time = Duration::from_millis(run.cpu_ms);
+            table.add(&summary, 1);
+        }
         table.print(out, false)?;
         if let Some(sentence) = campaign.status().empty_plans() {
             writeln!(out, "{sentence}")?;

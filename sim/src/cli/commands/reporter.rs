@@ -1,32 +1,32 @@
 //! Prints and stores the results of a batch of runs.
 
 use super::batch_status::BatchStatus;
+use super::plan_notes::PlanNotes;
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{
-    ResultsTable, RunSummary, format_hash, json_run, print_explanation, print_race, print_wrapped,
+    ResultsTable, RunSummary, format_hash, json_run, print_finding, print_wrapped,
 };
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::quoting::quoted;
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_clients::findings::{FindingTable, PlanFailure, Reproduction, Triage};
-use gatehouse_clients::plural::counted;
-use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::report::race;
 use gatehouse_sim::run::{COMMIT, FinishedRun};
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+const OVERVIEW_NOTES_MAX: usize = 10;
+
 /// Prints and stores run results as they arrive, and summarises them at the end.
 pub(crate) struct RunReporter<'r, W: Write> {
     args: &'r ValidatedArgs,
     out: &'r mut W,
     directory: ReportDirectory,
-    table: ResultsTable,
+    pub(super) table: ResultsTable,
     progress: ProgressDisplay,
     jobs: u32,
     /// The most severe status of the warnings.
@@ -39,8 +39,9 @@ pub(crate) struct RunReporter<'r, W: Write> {
     /// The failures of the last run that are better examples of their cause than those in `findings` were.
     pub(super) new_examples: Vec<PlanFailure>,
     runs: u128,
-    /// The number of runs that lacked a part of their plan, by the plan's name and that part.
-    omitted: BTreeMap<(String, String), u64>,
+    pub(super) notes: PlanNotes,
+    /// Whether the batch has all scenarios, whose notes may be too many to list.
+    pub(super) is_overview: bool,
     /// Whether this batch of runs is expected to reach all of the following:
     ///
     /// - every coverage point (a rare situation whose occurrences the simulator counts);
@@ -73,7 +74,8 @@ impl<'r, W: Write> RunReporter<'r, W> {
             findings,
             new_examples: Vec::new(),
             runs: 0,
-            omitted: BTreeMap::new(),
+            notes: PlanNotes::default(),
+            is_overview: false,
             expects_full_coverage: false,
         })
     }
@@ -93,7 +95,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
             self.status.add(&RunSummary::of(run));
         }
         self.table.add(&RunSummary::of(run), self.jobs);
-        self.add_omitted(run);
+        self.notes.add(run, self.expects_full_coverage);
         let is_known = self.add_findings(run, replay_args, history.as_deref());
         // In a large batch, the table of findings replaces their verdicts.
         let is_in_table = is_known || self.expects_full_coverage && !run.notes.failures.is_empty();
@@ -129,20 +131,6 @@ impl<'r, W: Write> RunReporter<'r, W> {
         };
         self.progress.advance(note);
         Ok(history)
-    }
-
-    fn add_omitted(&mut self, run: &FinishedRun) {
-        let omitted = &run.history.header.omitted;
-        // Each seed has its own generated plan, so the numbers of their faults mean nothing together.
-        let parts = match self.expects_full_coverage && run.scenario.starts_with("fuzz-") {
-            true => &["a step or a fault that never happened or had no effect".to_owned()]
-                [..omitted.len().min(1)],
-            false => omitted,
-        };
-        for part in parts {
-            let key = (run.scenario.clone(), part.clone());
-            *self.omitted.entry(key).or_default() += 1;
-        }
     }
 
     /// Counts the failures of a run on etcd. Returns whether it has some, and earlier runs have had all their causes.
@@ -208,13 +196,16 @@ impl<'r, W: Write> RunReporter<'r, W> {
         self.progress.clear();
         if self.args.format == OutputFormat::Text {
             self.table.print(self.out, self.expects_full_coverage)?;
-            for ((scenario, part), runs) in &self.omitted {
-                writeln!(
-                    self.out,
-                    "{scenario}: left out of {}: {part}",
-                    counted(*runs, "run")
-                )?;
+            let mut notes = self.notes.lines();
+            if self.is_overview && notes.len() > OVERVIEW_NOTES_MAX {
+                notes = vec![format!(
+                    "{} notes on steps and faults are not shown; `run SCENARIO` prints them",
+                    notes.len()
+                )];
             }
+            notes
+                .iter()
+                .try_for_each(|it| print_wrapped(self.out, it))?;
             if let Some(sentence) = self.status.empty_plans() {
                 writeln!(self.out, "{sentence}")?;
             }
@@ -272,14 +263,7 @@ pub(super) fn describe_run(
     let failures = &run.notes.failures;
     let further = run.findings_on_etcd().into_iter().skip(1);
     for (at, finding) in std::iter::once(run.finding()).chain(further).enumerate() {
-        let verdict = &finding.verdict;
-        let summary = VerdictSummary::new(verdict, &run.history);
-        print_wrapped(
-            out,
-            format_args!("{} seed {}: {summary}", run.scenario, run.name()),
-        )?;
-        print_race(out, &race(&run.history, &finding))?;
-        print_explanation(out, verdict)?;
+        print_finding(out, &run.history, &finding, args.verbose)?;
         if let Some(failure) = failures.get(at) {
             writeln!(
                 out,

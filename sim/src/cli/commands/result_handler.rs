@@ -11,6 +11,7 @@ use crate::cli::args::FuzzArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::report_directory::write_plan;
 use crate::cli::results_file::FuzzResultsFile;
+use crate::cli::run_name;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
@@ -63,7 +64,7 @@ impl<'s> FuzzResultHandler<'s> {
             self.session.profile,
             self.args.generator(self.session.profile)?,
         );
-        let history = report.add_run(run, &format!("{} --profile {}", run.seed, profile.name()))?;
+        let history = report.add_run(run, &run_name::generated(profile, run.seed))?;
         if let Some(history) = history
             .as_ref()
             .filter(|_| run.verdict.kind != VerdictKind::Ok)

@@ -2,20 +2,33 @@
 
 use super::baseline::BaselineComparison;
 use super::reporter::RunReporter;
+use super::selection::load;
 use super::{CommandError, ExitStatus};
-use crate::cli::args::SeedArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::interrupt::InterruptFlag;
+use crate::cli::options::OutputFormat;
 use crate::cli::progress::print_stderr;
 use crate::cli::quoting::quoted;
 use crate::cli::report_directory::keep_plan;
+use crate::cli::run_name;
+use crate::cli::seed_args::SeedArgs;
+use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::plan::Plan;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
-use gatehouse_sim::run::{RunSpec, run_all};
+use gatehouse_sim::run::{FinishedRun, RunSpec, run_all};
 use std::io::Write;
 use std::ops::ControlFlow;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+/// The races that the README introduces. They come first in a run of all scenarios.
+const RACES: [&str; 4] = [
+    "race-login",
+    "race-stale-follower",
+    "race-token-lag",
+    "race-revoked-write",
+];
 
 /// Loads the scenarios in `files`. If there are none, loads all scenarios that can run on the selected server.
 pub(crate) fn scenarios(
@@ -24,7 +37,10 @@ pub(crate) fn scenarios(
 ) -> Result<Vec<Scenario>, CommandError> {
     let loaded = match files {
         [] => scenarios::all()?,
-        _ => scenarios::from_files(files)?,
+        _ => files
+            .iter()
+            .map(|file| load(file, args))
+            .collect::<Result<_, _>>()?,
     };
     let mut usable = Vec::new();
     for mut scenario in loaded {
@@ -81,7 +97,18 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let scenarios = scenarios(files, args)?;
+    let generated = seed_args.profile().zip(seed_args.given());
+    let generated =
+        generated.map(|(profile, seeds)| [run_name::generated(profile, seeds.start()).into()]);
+    let files = generated.as_ref().map_or(files, |it| it);
+    let mut scenarios = scenarios(files, args)?;
+    let rank = |it: &Scenario| {
+        RACES
+            .iter()
+            .position(|race| *race == it.plan.name && files.is_empty())
+    };
+    scenarios.sort_by_key(|it| rank(it).unwrap_or(RACES.len()));
+    let races = scenarios.iter().filter(|it| rank(it).is_some());
     // A given file may have the name of a scenario, but another plan.
     let may_be_edited = !files.is_empty();
     let mut work = run_specs(&scenarios, seed_args, args);
@@ -92,8 +119,12 @@ pub(crate) fn execute(
     let mut report = RunReporter::new(args, work.len(), None, out)?;
     // A single scenario is not expected to reach every coverage point.
     report.expects_full_coverage = scenarios.len() > 1;
-    let mut files = files.iter().zip(&work);
-    let mut failure = None;
+    report.is_overview = !may_be_edited;
+    report.table.captions = races
+        .map(|it| (it.plan.name.clone(), it.plan.why.clone()))
+        .collect();
+    let (interrupt, mut files) = (InterruptFlag::install()?, files.iter().zip(&work));
+    let (mut stored, mut auth_decisions) = (Ok(()), 0);
     let mut comparison = BaselineComparison::new(args);
     run_all(&work, args.jobs, |run| {
         comparison.iter_mut().for_each(|it| it.add(&run));
@@ -103,39 +134,89 @@ pub(crate) fn execute(
         if may_be_edited && let Some(comparison) = &mut comparison {
             comparison.require_whole_plan(&spec.plan, &run);
         }
-        let replay_args = format!("{} --seed {}", quoted(file), run.name());
-        let stored = report
-            .add_run(&run, &replay_args)
-            .and_then(|history| match history {
-                Some(history) if may_be_edited || run.verdict.kind != VerdictKind::Ok => {
-                    Ok(keep_plan(&history, &spec.plan)?)
-                }
-                _ => Ok(()),
-            });
-        match stored {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(error) => {
-                failure = Some(error);
-                ControlFlow::Break(())
-            }
+        auth_decisions += run.auth_decisions();
+        stored = add_run(&mut report, &run, (file, &spec.plan), may_be_edited);
+        match stored.is_err() || interrupt.is_set() {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
         }
     });
-    if let Some(failure) = failure {
-        return Err(failure);
+    stored?;
+    let (runs, mut least_exit) = (work.len() - files.len(), ExitStatus::Success);
+    if runs < work.len() {
+        least_exit = ExitStatus::Undecided;
+        report.warn(
+            &format!("interrupted after {runs} of {} runs", work.len()),
+            least_exit,
+        );
     }
     if let Some(comparison) = comparison {
-        let (work, interrupt) = (
-            |number: usize| work[number].clone(),
-            InterruptFlag::install()?,
-        );
+        let work = |number: usize| work[number].clone();
         let outcome = comparison.finish(&work, &mut report, true, &|| interrupt.is_set())?;
         report.finish()?;
-        return Ok(outcome.print(args, out)?);
+        return Ok(outcome.print(args, out)?.worse(least_exit));
     }
     let has_missed_bug = !report.found_bugs.values().any(|is_found| *is_found);
+    let totals = totals(&report, runs, auth_decisions);
+    let (has_bug, has_races) = (
+        !report.found_bugs.is_empty(),
+        !report.table.captions.is_empty(),
+    );
     let exit = report.finish()?;
-    if let ([scenario], [bug, ..]) = (&scenarios[..], &args.bugs[..])
-        && has_missed_bug
+    if args.format == OutputFormat::Text {
+        writeln!(out, "{}: {totals}", verdict_word(exit, has_bug))?;
+        if has_races && !has_bug && args.etcd.is_none() {
+            writeln!(
+                out,
+                "next, see a race fail: {} explore race-login --bug authn-changepw-toctou/a",
+                args.program
+            )?;
+        }
+    }
+    if has_missed_bug {
+        suggest_explore(&scenarios, args);
+    }
+    Ok(exit)
+}
+
+fn add_run(
+    report: &mut RunReporter<'_, impl Write>,
+    run: &FinishedRun,
+    (file, plan): (&Path, &Plan),
+    may_be_edited: bool,
+) -> Result<(), CommandError> {
+    let replay_args = format!("{} --seed {}", quoted(file), run.name());
+    match report.add_run(run, &replay_args)? {
+        Some(history) if may_be_edited || run.verdict.kind != VerdictKind::Ok => {
+            Ok(keep_plan(&history, plan)?)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn totals(report: &RunReporter<'_, impl Write>, runs: usize, auth_decisions: u64) -> String {
+    let failed = match report.table.failed {
+        0 => String::new(),
+        failed => format!("{failed} not ok, "),
+    };
+    let (runs, notes) = (counted(runs as u64, "run"), report.notes.summary());
+    let decisions = counted(auth_decisions, "auth decision");
+    format!("{runs}, {failed}{decisions} checked{notes}")
+}
+
+fn verdict_word(exit: ExitStatus, has_bug: bool) -> &'static str {
+    match exit {
+        ExitStatus::Success if has_bug => "planted bug found",
+        ExitStatus::Success => "ok",
+        ExitStatus::Violation if !has_bug => "violation",
+        ExitStatus::Stuck => "stuck",
+        ExitStatus::Undecided => "undecided",
+        _ => "failed",
+    }
+}
+
+fn suggest_explore(scenarios: &[Scenario], args: &ValidatedArgs) {
+    if let ([scenario], [bug, ..]) = (scenarios, &args.bugs[..])
         && scenario.plan.race.from.is_some()
     {
         let (program, file) = (&args.program, quoted(&scenario.file));
@@ -145,5 +226,4 @@ pub(crate) fn execute(
              (and then with --crashes 1)"
         ));
     }
-    Ok(exit)
 }

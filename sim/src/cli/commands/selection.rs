@@ -3,8 +3,9 @@
 use super::CommandError;
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::progress::print_stderr;
 use crate::cli::quoting::quoted;
-use crate::cli::run_name::SimulationRunId;
+use crate::cli::run_name::{SimulationRunId, generated, split_profile};
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::FuzzProfile;
 use gatehouse_sim::plan::Plan;
@@ -70,9 +71,7 @@ impl SelectedPlanAndSeed {
     pub(crate) fn replay_args(&self, run: &FinishedRun) -> String {
         match &self.source {
             PlanSource::File(file) => format!("{} --seed {}", quoted(file), run.name()),
-            PlanSource::Generated(profile) => {
-                format!("{} --profile {}", run.name(), profile.name())
-            }
+            PlanSource::Generated(profile) => generated(*profile, run.name()),
         }
     }
 }
@@ -86,10 +85,21 @@ pub(crate) fn select_run(
     args: &ValidatedArgs,
 ) -> Result<SelectedPlanAndSeed, CommandError> {
     let usage = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
-    match (
-        plan_args.what.parse::<SimulationRunId>(),
-        &plan_args.scenario,
-    ) {
+    let (named, what) = split_profile(&plan_args.what);
+    if named.is_some() && (plan_args.scenario.is_some() || plan_args.profile.or(named) != named) {
+        return usage(
+            "the name of a generated run cannot be used with --scenario or another --profile",
+        );
+    }
+    match (what.parse::<SimulationRunId>(), &plan_args.scenario) {
+        // The plan of a generated run, with another seed.
+        (Ok(_), None) if named.is_some() && plan_args.seed.is_some() => {
+            SelectedPlanAndSeed::of_scenario(
+                load(plan_args.what.as_ref(), args)?,
+                plan_args.seed.clone(),
+                args,
+            )
+        }
         (Ok(_), _) if plan_args.seed.is_some() => {
             usage("--seed cannot be used if the positional argument is a seed")
         }
@@ -97,7 +107,10 @@ pub(crate) fn select_run(
             SelectedPlanAndSeed::of_scenario(scenarios::named(scenario)?, Some(name), args)
         }
         (Ok(name), None) => {
-            let profile = plan_args.profile.unwrap_or(FuzzProfile::Default);
+            let profile = named.or(plan_args.profile).unwrap_or_else(|| {
+                print_stderr(&format!("running default:{what}, the plan of the profile default; for another profile, write PROFILE:{what}"));
+                FuzzProfile::Default
+            });
             let plan = args.generator(profile)?(name.seed);
             Ok(SelectedPlanAndSeed::new(
                 &plan,
@@ -107,9 +120,7 @@ pub(crate) fn select_run(
         }
         // The argument looks like a seed, but is out of range or malformed.
         (Err(problem), _)
-            if plan_args
-                .what
-                .starts_with(|c: char| c.is_ascii_digit() || c == '-')
+            if what.starts_with(|c: char| c.is_ascii_digit() || c == '-')
                 && !Path::new(&plan_args.what).exists() =>
         {
             usage(&format!(
@@ -125,13 +136,22 @@ pub(crate) fn select_run(
             usage("--profile requires a seed as the argument, not a plan file")
         }
         (Err(_), None) => {
-            let mut scenarios = scenarios::from_files(&[PathBuf::from(&plan_args.what)])?;
-            let scenario = scenarios
-                .pop()
-                .expect("a plan file contains exactly one plan");
+            let scenario = load(plan_args.what.as_ref(), args)?;
             SelectedPlanAndSeed::of_scenario(scenario, plan_args.seed.clone(), args)
         }
     }
+}
+
+/// Loads a scenario, or generates the plan of a run such as `disk:17`.
+pub(super) fn load(file: &Path, args: &ValidatedArgs) -> Result<Scenario, CommandError> {
+    let (profile, seed) = split_profile(file.to_str().unwrap_or_default());
+    let Some((profile, seed)) = profile.zip(seed.parse().ok()) else {
+        return Ok(scenarios::from_files(&[file.to_owned()])?.remove(0));
+    };
+    let mut plan = args.generator(profile)?(seed);
+    plan.seeds = vec![seed];
+    let (file, plan) = (file.to_owned(), Arc::new(plan));
+    Ok(Scenario { file, plan })
 }
 
 /// Returns the planted bug that `--bug` selects, for a `command` that can enable only one.

@@ -13,8 +13,9 @@ use crate::cli::progress::print_stderr;
 use crate::cli::quoting::quoted;
 use crate::cli::report_directory::{ReportDirectory, bug_suffix, write_plan};
 use gatehouse_clients::findings::{Reproduction, ShrunkPlanStats};
+use gatehouse_judge::property::Property;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::plan::{Plan, scenarios};
+use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{FinishedRun, run};
 use gatehouse_sim::shrink::{LONGEST, MinimisedPlan, after, can_shrink, shrink};
 use serde::Serialize;
@@ -62,6 +63,7 @@ pub(crate) fn execute(
 ) -> Result<ExitStatus, CommandError> {
     let SelectedPlanAndSeed { plan, seed, .. } = select_run(plan_args, args)?;
     let bug = single_bug(args, "shrink")?;
+    let interrupt = InterruptFlag::install()?;
     let run = run(&plan, seed, &args.options(bug));
     if !can_shrink(&run) {
         let verdict = &run.verdict;
@@ -72,7 +74,6 @@ pub(crate) fn execute(
         );
         return Err(CommandError::Usage(problem));
     }
-    let interrupt = InterruptFlag::install()?;
     let is_timed_out = after(time_limit.unwrap_or(LONGEST));
     let saved = match shrink_and_save(&plan, &run, args, &|| is_timed_out() || interrupt.is_set())?
     {
@@ -82,6 +83,14 @@ pub(crate) fn execute(
             return Ok(ExitStatus::Nondeterminism);
         }
     };
+    if interrupt.is_set() || is_timed_out() {
+        print_stderr("stopped early; the smallest plan so far is saved, and can be shrunk again");
+    }
+    if saved.property.as_deref() == Some(Property::Scenario.id()) {
+        print_stderr(
+            "only an `expect` of the plan fails, so all steps that may justify it are kept",
+        );
+    }
     match args.format {
         OutputFormat::Json => json_line(out, &saved)?,
         OutputFormat::Text => writeln!(out, "{}", saved.text(args))?,
@@ -92,7 +101,7 @@ pub(crate) fn execute(
 /// Minimises a failing `plan` and saves the result. `failed` is the run in which the plan failed. Minimisation ends
 /// early if `should_stop` returns true.
 ///
-/// The result is saved in `scenarios/found`. If a planted bug was enabled, the server is etcd or the source tree is not
+/// The result is saved in `./scenarios/found`. If a planted bug was enabled, the server is etcd or `./scenarios` is not
 /// writable, it is saved in the report directory instead.
 pub(crate) fn shrink_and_save(
     plan: &Plan,
@@ -165,7 +174,7 @@ fn destinations(
     if failed.bug.is_some() || args.etcd.is_some() {
         return vec![beside_history];
     }
-    let directory = scenarios::directory().join("found");
+    let directory = PathBuf::from("scenarios/found");
     vec![PlanFileDestination { directory, name }, beside_history]
 }
 

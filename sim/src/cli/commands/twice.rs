@@ -3,12 +3,12 @@
 //! everything and executes two runs at a time, in reverse order.
 
 use super::{CommandError, ExitStatus};
-use crate::cli::args::SeedArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use crate::cli::report_directory::bug_suffix;
+use crate::cli::seed_args::SeedArgs;
 use gatehouse_sim::fuzz::FuzzProfile;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
@@ -85,6 +85,13 @@ pub(crate) fn execute(
     let scratch = ScratchDirectory::new(args)?;
     let seeds = seed_arguments(seed_args);
     let [first, second] = run_children(&command_args, &seeds, args, &scratch)?;
+    if first.len() != second.len() || first.is_empty() {
+        let (one, other) = (first.len(), second.len());
+        return Err(CommandError::Usage(format!(
+            "cannot compare the two child processes: one reported {one} runs and the other {other}; use the `run` \
+             command to investigate"
+        )));
+    }
     for (one, other) in first.iter().zip(&second) {
         if one != other {
             print_mismatch(one, other, args, out)?;
@@ -96,13 +103,6 @@ pub(crate) fn execute(
         if args.format == OutputFormat::Json {
             json_line(out, one)?;
         }
-    }
-    if first.len() != second.len() || first.is_empty() {
-        let (one, other) = (first.len(), second.len());
-        return Err(CommandError::Usage(format!(
-            "cannot compare the two child processes: one reported {one} runs and the other {other}; use the `run` \
-             command to investigate"
-        )));
     }
     if args.format == OutputFormat::Text {
         writeln!(

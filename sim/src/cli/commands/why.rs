@@ -5,11 +5,10 @@ use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
-use crate::cli::output::{json_line, print_race, print_wrapped};
+use crate::cli::output::{json_line, print_finding};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_check::file_error::with_path;
-use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
 use gatehouse_sim::run::{FinishedRun, SEQUENCES, run};
@@ -64,6 +63,7 @@ pub(crate) fn execute(
         let problem = "a sequence has no branches to compare; `replay --verbose` prints its steps";
         return Err(CommandError::Usage(format!("{}\n{problem}", run.verdict)));
     }
+    let plan_file = directory.store_with_plan(&run, &spec.plan)?;
     let jobs = u32::try_from(args.jobs).unwrap_or(1);
     let mut progress = ProgressDisplay::up_to(RUNS_ESTIMATE, jobs, args.log.is_some());
     let explained = explain(&spec, &run, args.jobs, &mut || {
@@ -77,7 +77,6 @@ pub(crate) fn execute(
             return Ok(ExitStatus::Nondeterminism);
         }
     };
-    let plan_file = directory.store_with_plan(&run, &spec.plan)?;
     let replay = format!(
         "{} replay {}{}",
         args.program,
@@ -126,12 +125,7 @@ fn print_explanation(
     explanation: &FailureExplanation,
     replay: &str,
 ) -> io::Result<()> {
-    let summary = VerdictSummary::new(&run.verdict, &run.history);
-    print_wrapped(
-        out,
-        format_args!("{} seed {}: {summary}", run.scenario, run.name()),
-    )?;
-    print_race(out, &report::race(&run.history, &run.finding()))?;
+    print_finding(out, &run.history, &run.finding(), false)?;
     if let Some(delay) = &explanation.decisive_delay {
         let BranchComparison {
             branches,

@@ -3,6 +3,7 @@
 use super::row::{BugDetectionResult, is_detected_by_expected_property};
 use crate::cli::args::BugsCommandArgs;
 use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::run_name;
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::run::{FinishedRun, RunSpec, run_each};
@@ -21,7 +22,10 @@ pub(super) fn search(
     args: &ValidatedArgs,
 ) -> BugDetectionResult {
     let start = Instant::now();
-    let profile = FuzzProfile::showing(bug);
+    let profile = bugs_args
+        .seeds
+        .profile()
+        .unwrap_or(FuzzProfile::showing(bug));
     let seeds = bugs_args.seeds.given().unwrap_or(DEFAULT_SEEDS);
     let first = *seeds.start();
     let work = |number: usize| {
@@ -57,7 +61,7 @@ pub(super) fn search(
     });
     let again = found
         .as_ref()
-        .map(|run| format!("{} --profile {}", run.seed, profile.name()));
+        .map(|run| run_name::generated(profile, run.seed));
     BugDetectionResult {
         runs,
         runs_found: usize::from(found.is_some()),

@@ -2,9 +2,9 @@
 //! the first seed detects by luck from one that most seeds detect.
 
 use super::row::{BugDetectionResult, is_detected_by_expected_property};
-use crate::cli::args::SeedArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::commands::run::seeds;
+use crate::cli::seed_args::SeedArgs;
 use gatehouse::planted::Bug;
 use gatehouse_sim::plan::scenarios::Scenario;
 use gatehouse_sim::run::{FinishedRun, RunSpec, run_all};

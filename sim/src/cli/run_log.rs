@@ -1,0 +1,72 @@
+//! The log of the runs in a report directory. Histories are kept for few passing runs, and outlive a fix, so only the log
+//! tells how many runs there were, and which result of each is the latest.
+
+use super::output::stored_line;
+use super::results_file::StoredRunResult;
+use super::run_name::is_generated;
+use gatehouse_check::file_error::with_path;
+use gatehouse_judge::history_file::HistoryError;
+use gatehouse_sim::run::FinishedRun;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::path::Path;
+
+/// The extension keeps the file out of `*.jsonl`, by which scripts select histories.
+const FILE: &str = "runs.ndjson";
+
+#[derive(Default)]
+pub(crate) struct LatestRuns {
+    pub(crate) runs: Vec<StoredRunResult>,
+    /// File name of each history whose run has a later result.
+    pub(crate) outdated: BTreeSet<OsString>,
+}
+
+pub(super) fn append(
+    directory: &Path,
+    run: &FinishedRun,
+    history: Option<&Path>,
+) -> Result<(), HistoryError> {
+    // `fuzz` has its own results files.
+    if is_generated(&run.scenario) && history.is_none() {
+        return Ok(());
+    }
+    let file = directory.join(FILE);
+    let log = File::options().create(true).append(true).open(&file);
+    // One write keeps the lines of parallel commands apart.
+    log.and_then(|mut log| log.write_all(&stored_line(run, history)?))
+        .map_err(|cause| HistoryError::Io { file, cause })
+}
+
+pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
+    let file = directory.join(FILE);
+    if !file.is_file() {
+        return Ok(LatestRuns::default());
+    }
+    let (mut latest, mut outdated) = (BTreeMap::new(), BTreeSet::new());
+    for line in BufReader::new(File::open(&file).map_err(with_path(&file))?).split(b'\n') {
+        // A killed command can leave half a line. If that run failed, its history still counts.
+        if let Ok(mut run) = serde_json::from_slice::<StoredRunResult>(&line?) {
+            // Coverage is required only of generated plans.
+            (run.marks, run.exercised) = Default::default();
+            outdated.extend(run.history_name().map(ToOwned::to_owned));
+            let server = run.etcd.as_ref().map(|etcd| etcd.arguments.clone());
+            latest.insert(
+                (
+                    run.scenario.clone(),
+                    run.bug.clone(),
+                    run.seed,
+                    run.variation.clone(),
+                    server,
+                ),
+                run,
+            );
+        }
+    }
+    for name in latest.values().filter_map(StoredRunResult::history_name) {
+        outdated.remove(name);
+    }
+    let runs = latest.into_values().collect();
+    Ok(LatestRuns { runs, outdated })
+}

@@ -1,0 +1,138 @@
+//! Tests that a failure is kept, can be passed on, and counts until it has passed.
+
+use super::plan_results::write_put_plan;
+use super::reports::{assert_has, run_line};
+use super::{assert_rejected, command, json_lines, simulate, stderr, stdout};
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs::{read_to_string, write};
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
+#[test]
+fn replay_at_another_commit_keeps_the_failure_and_says_whether_it_repeated() {
+    let report = tempfile::tempdir().unwrap();
+    let found = run_line(
+        report.path(),
+        "run race-restart --bug token-table-volatile --format json",
+    );
+    let history = json_lines(&found)[0]["history"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    assert_has(
+        &stderr(&simulate(report.path(), &["replay", &history])),
+        &[") repeated"],
+    );
+    let text = read_to_string(history).unwrap();
+    let (header, events) = text.split_once('\n').unwrap();
+    let mut header: serde_json::Value = header.parse().unwrap();
+    (header["commit"], header["bug"]) = ("0a60c8b3".into(), ().into());
+    // Blank lines are harmless.
+    let text = format!("\n{header}\n \r\n{events}\n");
+    let file = report.path().join("race-restart-1.jsonl");
+    write(&file, &text).unwrap();
+    let on_file = |command| simulate(report.path(), &[command, file.to_str().unwrap()]);
+    assert_has(
+        &stderr(&on_file("replay")),
+        &["from commit 0a60c8b3", "did not repeat"],
+    );
+    assert_eq!(read_to_string(&file).unwrap(), text);
+    assert_eq!(on_file("check").status.code(), Some(1));
+}
+
+#[test]
+fn report_counts_the_latest_result_of_every_run() {
+    let report = tempfile::tempdir().unwrap();
+    for (expect, seeds, code, summary) in [
+        ("ok", "1..5", 0, "5 of 5 runs passed"),
+        ("denied", "2..3", 1, "2 of 5 runs failed"),
+        ("ok", "2", 1, "1 of 5 runs failed"),
+        ("ok", "1..3", 0, "5 of 5 runs passed"),
+    ] {
+        let plan = write_put_plan(report.path(), "mine", expect, "");
+        simulate(report.path(), &["run", &plan, "--seeds", seeds]);
+        let output = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert!(
+            !stdout(&output).contains(" 0.00 s"),
+            "no CPU time: {output:?}"
+        );
+        assert_has(
+            &read_to_string(report.path().join("summary.md")).unwrap(),
+            &[summary],
+        );
+    }
+}
+
+#[test]
+fn one_word_names_a_generated_run() {
+    let report = tempfile::tempdir().unwrap();
+    let hash = |line| {
+        json_lines(&run_line(report.path(), &format!("{line} --format json")))[0]["trace_hash"]
+            .clone()
+    };
+    let expected = hash("replay 2 --profile v2");
+    for line in [
+        "replay v2:2",
+        "replay v2:2 --seed 2",
+        "run v2:2",
+        "run --seed v2:2",
+        "fuzz --seed v2:2",
+        "twice --seed v2:2",
+    ] {
+        assert_eq!(hash(line), expected, "{line}");
+    }
+    assert_has(
+        &stderr(&run_line(report.path(), "replay 2")),
+        &["default:2"],
+    );
+    assert_rejected(
+        report.path(),
+        &["replay", "v2:2", "--profile", "disk"],
+        "another --profile",
+    );
+    assert_rejected(
+        report.path(),
+        &["run", "race-login", "--seed", "v2:2"],
+        "generated run",
+    );
+}
+
+#[test]
+fn sigterm_keeps_the_results() {
+    for (line, code, result) in [
+        ("run race-login --seeds 1..9999", 5, "\nundecided: "),
+        ("fuzz --profile v2 --minutes 5", 0, "summary: "),
+        ("explore race-login --delays 3", 5, "--resume continues"),
+        (
+            "shrink token-lag --bug token-activation-lag",
+            0,
+            "shrunk.toml",
+        ),
+    ] {
+        let report = tempfile::tempdir().unwrap();
+        let mut command = command(report.path(), &Vec::from_iter(line.split(' ')));
+        command.args(["--log-level", "info", "--jobs", "1"]);
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut log = BufReader::new(child.stderr.take().unwrap()).lines();
+        log.next().unwrap().unwrap();
+        kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
+        drop(log);
+        let output = child.wait_with_output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{line}");
+        assert_has(&stdout(&output), &[result]);
+    }
+}
+
+#[test]
+fn shrink_writes_only_below_the_working_directory() {
+    let directory = tempfile::tempdir().unwrap();
+    let plan = write_put_plan(directory.path(), "mine", "denied", "");
+    let mut shrink = command("out".as_ref(), &["shrink", &plan, "--format", "json"]);
+    let output = shrink.current_dir(&directory).output().unwrap();
+    assert_eq!(json_lines(&output)[0]["plan"], "out/mine-1-shrunk.toml");
+}

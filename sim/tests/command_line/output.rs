@@ -1,0 +1,93 @@
+//! Tests of what the text output says, and of what it leaves out.
+
+use super::reports::{assert_has, run_line};
+use super::{command, simulate, stderr, stdout};
+use std::fs::{create_dir, write};
+
+#[test]
+fn run_and_explore_name_the_parts_that_tested_nothing() {
+    let report = tempfile::tempdir().unwrap();
+    let file = report.path().join("plan.toml");
+    let plan = "version = 1\nname = 'idle'\ncluster.members = 1\n\
+        fault = [{ kind = 'crash', member = 1, wait_for = 'a' }, { kind = 'heal', at_ms = 9000 }]\n\
+        [[client]]\nname = 'c'\nsteps = [{ do = 'role-delete', role = 'r', label = 'a' },\
+        { do = 'get', key = 'k', after_ms = 50, expect = 'denied' }]";
+    write(&file, plan).unwrap();
+    for (command, verdict) in [("run", "without effect: 3"), ("explore", ", but:")] {
+        let parts = [
+            "step 1 of client \"c\" (role-delete r) never succeeded; it was refused",
+            "step 2 of client \"c\" (get k) was never decided",
+            "fault 2 (heal), which never happened",
+            verdict,
+        ];
+        assert_has(
+            &stdout(&simulate(report.path(), &[command, file.to_str().unwrap()])),
+            &parts,
+        );
+    }
+}
+
+#[test]
+fn run_of_all_scenarios_begins_with_the_races_and_ends_with_the_total() {
+    let directory = tempfile::tempdir().unwrap();
+    let scenarios = directory.path().join("scenarios");
+    create_dir(&scenarios).unwrap();
+    write(scenarios.join("a.toml"), "version = 1\nname = 'a'").unwrap();
+    write(
+        scenarios.join("b.toml"),
+        include_str!("../../../scenarios/race-login.toml"),
+    )
+    .unwrap();
+    let text = stdout(
+        &command(directory.path(), &["run"])
+            .current_dir(&directory)
+            .output()
+            .unwrap(),
+    );
+    let [_, row, why, .., total, next] = Vec::from_iter(text.lines())[..] else {
+        panic!("{text}");
+    };
+    assert!(
+        row.starts_with("race-login") && why.contains("old password"),
+        "{text}"
+    );
+    assert_eq!(total, "ok: 2 runs, 10 auth decisions checked");
+    assert_has(next, &["explore race-login"]);
+}
+
+#[test]
+fn failure_has_its_proof_only_with_verbose() {
+    let report = tempfile::tempdir().unwrap();
+    let replay = "replay race-revoked-write --seed 1+11 --bug check-at-api-layer/a";
+    for (flag, has_proof) in [("", false), (" --verbose", true)] {
+        let text = stdout(&run_line(report.path(), &format!("{replay}{flag}")));
+        assert_has(&text, &["observed:", "the race:", "again:"]);
+        for proof in ["no order explains", "call 10:"] {
+            assert_eq!(text.contains(proof), has_proof, "{text}");
+        }
+    }
+}
+
+#[test]
+fn log_lines_name_their_seed_and_their_member() {
+    let report = tempfile::tempdir().unwrap();
+    let log = stderr(&run_line(
+        report.path(),
+        "run race-login --seeds 1..2 --log-level gatehouse::node=info",
+    ));
+    assert_has(&log, &["seed-1 [", "seed-2 ["]);
+    assert!(
+        log.lines()
+            .all(|it| it.starts_with("seed-") && it.contains("name=\"n")),
+        "{log}"
+    );
+}
+
+#[test]
+fn help_fits_80_columns() {
+    for name in ["--general", "run", "fuzz", "replay", "bugs"] {
+        let help = stdout(&simulate("".as_ref(), &[name, "--help"]));
+        assert_has(&help, &["Usage:"]);
+        assert!(help.lines().all(|it| it.chars().count() <= 80), "{help}");
+    }
+}
