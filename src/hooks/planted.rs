@@ -515,6 +515,20 @@ bugs! {
     RestoredDigestLacksValues = "restored-digest-lacks-values" [P34 P26],
     /// The response to an auth change has no header.
     AuthResponseLacksHeader = "auth-response-lacks-header" [P1],
+    /// A read that finds no key is never answered.
+    UnansweredReadA = "unanswered-read/a" [P22],
+    /// A read that finds no key fails with `no leader`.
+    UnansweredReadB = "unanswered-read/b" [P22],
+    /// An error that should have the gRPC code `NotFound` has `InvalidArgument`.
+    WrongErrorCode = "wrong-error-code" [P1],
+    /// A lease is granted for one second more than requested.
+    LeaseTimingA = "lease-timing/a" [P17],
+    /// LeaseTimeToLive reports the full TTL as the remaining time.
+    LeaseTimingB = "lease-timing/b" [P17],
+    /// The leader expires leases one second late.
+    LeaseTimingC = "lease-timing/c" [P17],
+    /// A watch event does not name the lease of its key.
+    WatchEventLacksLease = "watch-event-lacks-lease" [P11],
 }
 
 impl Bug {

@@ -68,8 +68,13 @@ pub trait ClientEnvironment: Send + Sync + 'static {
         None
     }
 
-    /// Returns whether the members are a simulated etcd. Only its checks read the remaining time of a lease, and the single
-    /// responses on a watch stream.
+    /// Returns whether the members are simulated. Only then are the remaining time of a lease and the single responses on
+    /// a watch stream recorded.
+    fn is_simulated(&self) -> bool {
+        self.is_simulated_etcd()
+    }
+
+    /// Returns whether the members are a simulated etcd.
     fn is_simulated_etcd(&self) -> bool {
         false
     }

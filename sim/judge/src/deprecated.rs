@@ -574,18 +574,19 @@ fn freeze_generated(history: &record::History) -> History {
 fn freeze(history: &record::History) -> Result<History, (usize, serde_json::Error)> {
     let header = freeze_header(&history.header).map_err(|cause| (1, cause))?;
     let events = (2..).zip(&history.events);
-    // These events only explain a verdict, or their result is put into the last event.
+    // These events only add details, or their result is put into the last event.
     let events = events.filter(|(_, event)| {
         !matches!(
             event.what,
             record::HistoryEventKind::Annotations { .. }
                 | record::HistoryEventKind::Found { .. }
                 | record::HistoryEventKind::Workload { .. }
+                | record::HistoryEventKind::WatchStream { .. }
         )
     });
     let events = events.map(|(line, event)| convert(event).map_err(|cause| (line, cause)));
     let mut events: Vec<history::Event> = events.collect::<Result<_, _>>()?;
-    let found = crate::workloads::check(history);
+    let found = crate::workloads::check(history, &mut Default::default());
     if let Some(history::What::Over { failure }) = events.last_mut().map(|event| &mut event.what)
         && !found.is_ok()
     {
@@ -598,6 +599,7 @@ fn freeze(history: &record::History) -> Result<History, (usize, serde_json::Erro
 fn freeze_header(header: &record::Header) -> serde_json::Result<Header> {
     convert(&record::Header {
         leader_restarts_leases: false,
+        limits: None,
         versions: Vec::new(),
         omitted: Vec::new(),
         plan_hash: None,

@@ -5,7 +5,9 @@ use crate::finding::RunFinding;
 use crate::property::Property;
 use crate::record::History;
 use crate::record::validation;
+use crate::report::coverage::RuleCoverage;
 use crate::rules::access::staleness::RevokedAccessStats;
+use crate::rules::errors::answers;
 use crate::rules::gatehouse_log;
 use crate::rules::live;
 use crate::rules::members::recovery::ForceNewClusterRecovery;
@@ -52,93 +54,123 @@ pub fn assess_briefly(history: &History) -> Judgement {
 
 /// Checks a run like [`assess`], and also returns the subjects of the verdict.
 pub fn diagnose(history: &History) -> (RunFinding, RevokedAccessStats) {
-    diagnose_with(history, examine_v3)
+    let found = Diagnosis::of(history);
+    (found.finding, found.staleness)
 }
 
 /// Checks a run like [`assess_briefly`], and also returns the subjects of the verdict.
 pub fn diagnose_briefly(history: &History) -> (RunFinding, RevokedAccessStats) {
-    diagnose_with(history, examine_v3_briefly)
+    let found = Diagnosis::briefly(history);
+    (found.finding, found.staleness)
 }
 
-type Diagnosis = (RunFinding, RevokedAccessStats);
-
-fn judgement((RunFinding { verdict, .. }, staleness): Diagnosis) -> Judgement {
+fn judgement(
+    (RunFinding { verdict, .. }, staleness): (RunFinding, RevokedAccessStats),
+) -> Judgement {
     Judgement { verdict, staleness }
 }
 
-fn diagnose_with(history: &History, examine: fn(&History) -> Diagnosis) -> Diagnosis {
-    if let Some(rules) = history.header.rules {
-        let report = live::check(history, rules);
-        return (
-            report.with_subjects(&report.verdict, history),
-            RevokedAccessStats::default(),
-        );
-    }
-    let of_calls = match workloads::has_all_calls(history) {
-        true => match validation::validate_history(history) {
-            Ok(()) => Diagnosis::default(),
-            Err(defect) => (
-                RunFinding::undecided(Property::History, defect),
-                RevokedAccessStats::default(),
-            ),
-        },
-        false => with_recovery(history, examine),
-    };
-    let (finding, staleness) = followed_by(of_calls, || workloads::check(history));
-    (finding.or(history.recorded_finding()), staleness)
+/// All results of checking a run. The other functions of this module return parts of it.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Diagnosis {
+    /// The finding that decides the run.
+    pub finding: RunFinding,
+    /// Measurements of how long a revoked permission or token remained usable.
+    pub staleness: RevokedAccessStats,
+    /// The cases that each rule has judged and excused.
+    pub coverage: RuleCoverage,
+    /// One finding for each cause, if the history is that of etcd or of a real cluster.
+    pub report: Option<live::Report>,
 }
 
-/// Adds the result of a further check. The check is skipped after a violation.
-fn followed_by((first, staleness): Diagnosis, check: impl FnOnce() -> RunFinding) -> Diagnosis {
-    match first.verdict.kind {
-        VerdictKind::Violation => (first, staleness),
-        _ => (first.or(check()), staleness),
+impl Diagnosis {
+    /// Checks a run as [`assess`] describes.
+    pub fn of(history: &History) -> Diagnosis {
+        Diagnosis::new(history, true)
     }
-}
 
-/// Checks a history that may contain a restart with `--force-new-cluster`.
-///
-/// The function `examine` checks the events before that restart, or all events if there is no such restart. The events
-/// after the restart are checked as a separate history. They must also satisfy property P25 (forced recovery): the new
-/// cluster keeps every entry that the restarted member had applied, and accepts no token from before the restart.
-fn with_recovery(history: &History, examine: fn(&History) -> Diagnosis) -> Diagnosis {
-    let Some(recovery) = ForceNewClusterRecovery::find(history) else {
-        return with_v2(history, examine);
-    };
-    let before = recovery.former_history();
-    let former = before.map(|before| with_v2(&before, examine));
-    // The search for a linearization is left out, because it cannot explain why all tokens became invalid.
-    followed_by(former.unwrap_or_default(), || {
-        match recovery.recovered_history() {
-            Ok(after) => examine_v3_briefly(&after).0,
-            Err(finding) => finding,
+    /// Checks a run as [`assess_briefly`] describes.
+    pub fn briefly(history: &History) -> Diagnosis {
+        Diagnosis::new(history, false)
+    }
+
+    fn new(history: &History, searches: bool) -> Diagnosis {
+        let mut it = Diagnosis::default();
+        if let Some(rules) = history.header.rules {
+            let report = it.report.insert(live::check(history, rules));
+            it.finding = report.with_subjects(&report.verdict, history);
+            it.coverage.merge(&report.coverage);
+            return it;
         }
-    })
-}
-
-/// Checks a history that may contain calls to etcd's v2 API. The v2 calls are checked on their own, and the function
-/// `examine` checks all other events.
-fn with_v2(history: &History, examine: fn(&History) -> Diagnosis) -> Diagnosis {
-    let Some(split) = v2::split(history) else {
-        return examine(history);
-    };
-    let rest = split.rest.as_ref().map(examine).unwrap_or_default();
-    followed_by(rest, || split.check_v2())
-}
-
-fn examine_v3(history: &History) -> Diagnosis {
-    let (mut finding, staleness) = examine_v3_briefly(history);
-    if !search::is_client_only(history) {
-        finding.verdict = search::cross_check(history, finding.verdict);
+        if !workloads::has_all_calls(history) {
+            it.check_with_recovery(history, searches);
+        } else if let Err(defect) = validation::validate_history(history) {
+            it.finding = RunFinding::undecided(Property::History, defect);
+        }
+        let is_checkable = it.finding.is_ok() && !search::is_client_only(history);
+        it.add(|coverage| workloads::check(history, coverage));
+        it.finding = it.finding.or(history.recorded_finding());
+        // A missing answer can be the consequence of any other failure.
+        if is_checkable && it.finding.verdict.kind != VerdictKind::Stuck {
+            it.add(|coverage| answers::check(history, coverage).unwrap_or_default());
+        }
+        it
     }
-    (finding, staleness)
+
+    /// Adds the result of a further check. The check is skipped after a violation.
+    fn add(&mut self, check: impl FnOnce(&mut RuleCoverage) -> RunFinding) {
+        if self.finding.verdict.kind != VerdictKind::Violation {
+            self.finding = std::mem::take(&mut self.finding).or(check(&mut self.coverage));
+        }
+    }
+
+    /// Checks a history that may contain a restart with `--force-new-cluster`.
+    ///
+    /// The events after the restart are checked as a separate history. They must also satisfy property P25 (forced
+    /// recovery): the new cluster keeps every entry that the restarted member had applied, and accepts no token from
+    /// before the restart.
+    fn check_with_recovery(&mut self, history: &History, searches: bool) {
+        let Some(recovery) = ForceNewClusterRecovery::find(history) else {
+            return self.check_with_v2(history, searches);
+        };
+        if let Some(before) = recovery.former_history() {
+            self.check_with_v2(&before, searches);
+        }
+        // The search for a linearization is left out, because it cannot explain why all tokens became invalid.
+        self.add(|coverage| match recovery.recovered_history() {
+            Ok(after) => check_v3(&after, false, coverage).0,
+            Err(finding) => finding,
+        });
+    }
+
+    /// Checks a history that may contain calls to etcd's v2 API, which are checked on their own.
+    fn check_with_v2(&mut self, history: &History, searches: bool) {
+        let split = v2::split(history);
+        if let Some(rest) = split.as_ref().map_or(Some(history), |it| it.rest.as_ref()) {
+            (self.finding, self.staleness) = check_v3(rest, searches, &mut self.coverage);
+        }
+        if let Some(split) = split {
+            self.add(|coverage| split.check_v2(coverage));
+        }
+    }
 }
 
-fn examine_v3_briefly(history: &History) -> Diagnosis {
-    let finding = match validation::ensure_checkable(history) {
-        Err(malformed) => malformed.into(),
-        Ok(()) if search::is_client_only(history) => search::check_client_only(history).into(),
-        Ok(()) => return gatehouse_log::check(history),
+fn check_v3(
+    history: &History,
+    searches: bool,
+    coverage: &mut RuleCoverage,
+) -> (RunFinding, RevokedAccessStats) {
+    let verdict = match validation::ensure_checkable(history) {
+        Err(malformed) => malformed,
+        Ok(()) if search::is_client_only(history) => search::check_client_only(history),
+        Ok(()) => {
+            let (mut finding, staleness) = gatehouse_log::check(history, coverage);
+            if searches {
+                finding.verdict = search::cross_check(history, finding.verdict);
+            }
+            return (finding, staleness);
+        }
     };
-    (finding, RevokedAccessStats::default())
+    (verdict.into(), RevokedAccessStats::default())
 }

@@ -93,13 +93,15 @@ pub use deprecated::root_aliases::*;
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use deprecated::{examine, examine_briefly, history, judge};
 pub use generic::{jepsen, linearizability, objects};
-pub use judgement::{Judgement, assess, assess_briefly, diagnose, diagnose_briefly, verdict_of};
+pub use judgement::{
+    Diagnosis, Judgement, assess, assess_briefly, diagnose, diagnose_briefly, verdict_of,
+};
 #[doc(hidden)]
 pub use model::{KeyRange, Refusal};
 pub use record::files::history_file;
 #[doc(hidden)]
 pub use record::{calls, files::input_file, operations, words};
-pub use report::summary;
+pub use report::{coverage, summary};
 pub use rules::access::staleness::RevokedAccessStats;
 pub use rules::live;
 #[doc(hidden)]

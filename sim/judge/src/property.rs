@@ -124,7 +124,7 @@ properties! {
         "a lease that is renewed on time does not expire in a cluster without faults";
     P22 = "P22", "progress when slow",
         "a healthy cluster made no progress",
-        "a healthy cluster forms, keeps its leader and answers every call, however slow it is";
+        "a healthy cluster forms and keeps its leader, and a call that no fault affects is answered in time";
     P23 = "P23", "maintenance without elections",
         "maintenance caused an election",
         "no compaction, defragmentation or large deletion causes a leader election";

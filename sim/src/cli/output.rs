@@ -4,6 +4,7 @@ use crate::cli::member_states::{self, MemberSummary};
 use crate::cli::run_name::is_generated;
 pub(crate) use gatehouse_check::output::{json_line, print_explanation, print_wrapped};
 use gatehouse_clients::findings::{Triage, triage_all};
+use gatehouse_judge::coverage::RuleCoverage;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::live::ToleratedServerBehaviour;
 use gatehouse_judge::marks::CoverageCounts;
@@ -32,6 +33,7 @@ struct RunJsonLine<'r> {
     bug: Option<&'r str>,
     marks: &'r CoverageCounts,
     exercised: &'r [&'static str],
+    rules: &'r RuleCoverage,
     staleness_ms: u64,
     staleness_entries: u64,
     sentence: &'r str,
@@ -97,6 +99,7 @@ fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r>
         bug: run.bug,
         marks: &run.marks,
         exercised: &run.notes.exercised,
+        rules: &run.notes.rules,
         staleness_ms: run.staleness.max_ms,
         staleness_entries: run.staleness.max_entries,
         sentence: &run.verdict.sentence,

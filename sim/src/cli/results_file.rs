@@ -3,11 +3,12 @@
 
 use super::output::{RunSummary, stored_line};
 use gatehouse_check::file_error::with_path;
+use gatehouse_judge::coverage::RuleCoverage;
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{Event, History, HistoryEventKind, SimulatedEtcd};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_sim::run::{FinishedRun, PROPERTY_SITUATIONS};
-use serde::{Deserialize, Deserializer};
+use gatehouse_sim::run::FinishedRun;
+use serde::Deserialize;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
@@ -40,9 +41,8 @@ pub(crate) struct StoredRunResult {
     #[serde(default)]
     pub(crate) cpu_ms: u64,
     pub(crate) marks: CoverageCounts,
-    /// One bit for each row of [`PROPERTY_SITUATIONS`], because a campaign holds all its runs in memory.
-    #[serde(default, deserialize_with = "property_bits")]
-    pub(crate) exercised: u64,
+    #[serde(default)]
+    pub(crate) rules: RuleCoverage,
     /// The suffix of the run's name.
     #[serde(default)]
     pub(crate) variation: String,
@@ -54,16 +54,6 @@ pub(crate) struct StoredRunResult {
     /// Signatures of all failures of a run on etcd.
     #[serde(default)]
     pub(crate) findings: Vec<String>,
-}
-
-fn property_bits<'de, D: Deserializer<'de>>(ids: D) -> Result<u64, D::Error> {
-    let ids = Vec::<String>::deserialize(ids)?;
-    let rows = ids.iter().filter_map(|id| {
-        PROPERTY_SITUATIONS
-            .iter()
-            .position(|(known, _)| known == id)
-    });
-    Ok(rows.fold(0, |bits, row| bits | 1 << row))
 }
 
 impl StoredRunResult {
@@ -91,7 +81,7 @@ impl StoredRunResult {
             wall_ms: 0,
             cpu_ms: 0,
             marks: marks::count(history),
-            exercised: 0,
+            rules: RuleCoverage::default(),
             variation: header.variation.clone(),
             commit: header.commit.clone(),
             etcd: header.etcd.clone(),

@@ -161,6 +161,10 @@ impl ClientEnvironment for RunContext {
             .connect(member, uses_tls.then(|| tls::for_client(certificate)))
     }
 
+    fn is_simulated(&self) -> bool {
+        true
+    }
+
     fn is_simulated_etcd(&self) -> bool {
         self.cluster.etcd().is_some()
     }

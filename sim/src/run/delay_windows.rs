@@ -15,11 +15,11 @@ use tokio::time::{Instant, sleep_until};
 
 /// Threshold above which an injected delay is recorded as a fault in the history, in milliseconds.
 ///
-/// Shorter delays need no record. The checker allows a fault-free cluster two extra seconds in its time limits (see
-/// `sim/judge/src/facts/disturbances/`), which is enough to absorb them.
+/// A shorter delay only extends the checker's deadlines by its length. A longer one can leave a backlog, from which the
+/// member must recover.
 const UNRECORDED_DELAY_MS_MAX: u64 = 1_000;
 
-/// Period within which the stalls of members add up. It equals the checker's margin.
+/// Period within which the stalls of members add up.
 const STALL_PERIOD: Duration = Duration::from_secs(2);
 
 /// Shorter stalls of an event loop do not add up: a request meets only a few of them, and they leave no backlog.

@@ -1,5 +1,5 @@
-//! Determines which properties a run has exercised. An `ok` verdict says nothing about a property whose situation did
-//! not occur.
+//! Estimates which properties a run has exercised, for the programs that read the field `exercised` of its result. The
+//! simulator's own reports show the checker's [counts](gatehouse_judge::coverage) instead.
 
 use gatehouse_clients::plan::{ExtraCheck, Plan, may_delete_many_keys};
 use gatehouse_judge::marks::{CoverageCounts, CoveragePoint};

@@ -30,6 +30,7 @@ pub(super) fn header(
     if etcd.is_none() && plan.is_healthy() {
         header.healthy_clients = plan.clients.iter().flat_map(|it| it.names()).collect();
     }
+    header.limits = etcd.is_none().then(|| plan.time_limits());
     header.compares_at_start = plan.cluster.compare_at_start;
     header.plan_hash = Some(plan_hash(plan));
     header.variation = notes.variation.to_string();

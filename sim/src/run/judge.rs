@@ -7,7 +7,7 @@ use gatehouse_clients::findings::PlanFailure;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::History;
-use gatehouse_judge::{RevokedAccessStats, diagnose, diagnose_briefly, live};
+use gatehouse_judge::{Diagnosis, RevokedAccessStats};
 use std::thread;
 
 /// Stack size of the checker thread. The checker's linearizability search recurses deeply.
@@ -20,21 +20,19 @@ pub(super) fn judge(
     notes: &mut RunDiagnostics,
 ) -> (RunFinding, RevokedAccessStats) {
     let checked = run_checker(|| {
-        let Some(rules) = history.header.rules else {
-            return if options.brief {
-                diagnose_briefly(history)
-            } else {
-                diagnose(history)
-            };
+        let found = match options.brief {
+            true => Diagnosis::briefly(history),
+            false => Diagnosis::of(history),
         };
-        let report = live::check(history, rules);
-        let finding = report.with_subjects(&report.verdict, history);
-        notes.tolerated.clone_from(&report.tolerated);
-        if !finding.is_ok() {
+        notes
+            .tolerated
+            .extend(found.report.iter().flat_map(|it| &it.tolerated));
+        if let Some(report) = found.report.filter(|_| !found.finding.is_ok()) {
             let report = notes.report.insert(report);
             (notes.failures, notes.other_failure) = PlanFailure::of_simulated_etcd(history, report);
         }
-        (finding, RevokedAccessStats::default())
+        notes.rules = found.coverage;
+        (found.finding, found.staleness)
     });
     checked.unwrap_or_else(|failed| {
         notes.other_failure = options.etcd.as_ref().map(|_| failed.verdict.clone());

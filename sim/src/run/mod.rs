@@ -86,6 +86,9 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         }
     }
     history.finish(record.finding);
+    if let Some(over) = history.events.last_mut() {
+        over.at_us = record.elapsed.as_micros().try_into().unwrap_or(u64::MAX);
+    }
     let (finding, staleness) = judge::judge(&history, options, &mut notes);
     notes.settings = header::settings(plan, &finding);
     notes.subjects = finding.subjects;

@@ -4,6 +4,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
+mod deadlines;
 mod own_scenarios;
 mod pages;
 mod races;

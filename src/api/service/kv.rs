@@ -10,6 +10,7 @@ use super::validate;
 use crate::audit::AuditedRequestResources;
 use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
+use crate::planted::{Bug, planted};
 use crate::platform::{blocking, charge_reads, wait_for_reads};
 use crate::state::{ApplyResponse as Applied, Caller, Op, Range, RangeResult};
 use crate::tuning;
@@ -33,6 +34,12 @@ impl Api {
         view.state.check_not_corrupt()?;
         self.report_served(call, &view);
         let found = self.read_range(call, &view, &caller, &range).await?;
+        if planted(Bug::UnansweredReadA) && found.kvs.is_empty() {
+            std::future::pending::<()>().await;
+        }
+        if planted(Bug::UnansweredReadB) && found.kvs.is_empty() {
+            return Err(crate::node::NodeError::NoLeader.into());
+        }
         charge_reads(self.node.member_id(), 1 + found.kvs.len());
         wait_for_reads(self.node.member_id()).await;
         Ok(response::range_response(self.view_header(&view), found))

@@ -7,6 +7,7 @@ use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use crate::audit::AuditedRequestResources;
 use crate::pb::etcdserverpb as pb;
+use crate::planted::{Bug, planted};
 use crate::state::{ApplyResponse as Applied, LeaseGrant, Op};
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ impl Api {
         }
         // The minimum TTL depends on this member's flags, so it is applied here and the entry carries the final TTL.
         let ttl = message.ttl.max(shortest_ttl(self.node.config().election));
+        let ttl = ttl.saturating_add(planted(Bug::LeaseTimingA).into());
         let op = Op::LeaseGrant(LeaseGrant { id, ttl });
         let (header, applied) = self.write(call, op).await?;
         let Applied::LeaseGranted(LeaseGrant { id, ttl }) = applied else {
@@ -72,6 +74,7 @@ impl Api {
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let lease = view.state.lease(&caller, message.id, message.keys)?;
         let (ttl, granted_ttl, keys) = match lease {
+            Some((lease, keys)) if planted(Bug::LeaseTimingB) => (lease.ttl, lease.ttl, keys),
             Some((lease, keys)) => (self.seconds_left(message.id).await, lease.ttl, keys),
             None => (-1, 0, Vec::new()),
         };

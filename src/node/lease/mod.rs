@@ -283,6 +283,7 @@ impl LeaseExpirer {
 
     /// Returns proposals to expire the leases whose deadline is at or before `cutoff`.
     fn expire(&mut self, cutoff: Duration) -> Vec<Proposal> {
+        let cutoff = cutoff.saturating_sub(Duration::from_secs(planted(Bug::LeaseTimingC).into()));
         let deadlines = self.clock.deadlines();
         self.expiries
             .retain(|_, (_, pending)| matches!(pending.status(), InternalProposalStatus::Pending));

@@ -51,7 +51,7 @@ const JUDGE: &ModuleLayerTable = &[
     (
         "judgement",
         &[
-            "finding", "property", "record", "rules", "search", "verdict",
+            "finding", "property", "record", "report", "rules", "search", "verdict",
         ],
     ),
     ("marks", &["facts", "model", "record", "text"]),

@@ -42,7 +42,7 @@ impl CallContext<'_> {
                     .await?;
                 Ok(reply::time_to_live(
                     &response,
-                    self.environment.is_simulated_etcd(),
+                    self.environment.is_simulated(),
                 ))
             }
             Op::Leases {} => {

@@ -7,6 +7,7 @@ use super::{CallParams, CallTransport, CompletedCall, RecordingClient, reply};
 use futures_util::future::join_all;
 use futures_util::stream;
 use gatehouse::pb::etcdserverpb as pb;
+use gatehouse_judge::calls::notes;
 use gatehouse_judge::record::{Op, Reply};
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status, Streaming};
@@ -101,9 +102,7 @@ impl RecordingClient {
             let error = result.as_ref().err().cloned();
             if error.is_some() {
                 // The member may still have applied the later renewals, so their outcome is unknown.
-                responses = Err(Status::unknown(
-                    "the keep-alive stream ended before this lease renewal got a response",
-                ));
+                responses = Err(Status::unknown(notes::EARLIER_RENEWAL_FAILED));
             }
             if let Some(status) = error
                 .as_ref()

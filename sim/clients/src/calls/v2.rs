@@ -4,6 +4,7 @@ use super::CallContext;
 use super::request::unsupported_op;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use gatehouse_judge::calls::notes;
 use gatehouse_judge::record::{
     Grant, GrantKind, Op, Reply, ReturnedKeyValue, V2Ask, V2ExtendedAsk,
 };
@@ -45,9 +46,7 @@ impl CallContext<'_> {
         check_status(status, &body)?;
         match is_read && path.starts_with("keys") {
             // The event of a deleted directory is not a listing.
-            true if body["action"] == "delete" => {
-                Err(Status::unavailable("the watch reports a deletion"))
-            }
+            true if body["action"] == "delete" => Err(Status::unavailable(notes::V2_DELETION)),
             true => keys_reply(&body["node"]),
             false => Ok(auth_reply(&body)),
         }
@@ -200,7 +199,7 @@ fn keys_reply(node: &Value) -> Result<Reply, Status> {
             nodes.extend(items(&node["nodes"]));
         } else {
             // A watch that ends without a change returns no value, so its outcome is unknown.
-            return Err(Status::unavailable("the response contains no value"));
+            return Err(Status::unavailable(notes::V2_NO_VALUE));
         }
     }
     Ok(reply)

@@ -55,7 +55,7 @@ impl CallContext<'_> {
         let opened = async {
             let mut responses = ResponseReader {
                 stream: watches.watch(request).await?.into_inner(),
-                recorded: is_etcd.then(Vec::new),
+                recorded: self.environment.is_simulated().then(Vec::new),
             };
             if options.twin {
                 next_create_response(&mut responses).await?;

@@ -51,6 +51,7 @@ pub(super) enum GeneratedPlanPart {
     CertificateNames = 75,
     Stalls = 76,
     Crashes = 77,
+    CalmPeriod = 78,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {

@@ -12,6 +12,7 @@
 mod base;
 mod broad;
 mod calls;
+mod calm_period;
 mod choices;
 mod clients;
 mod config;
@@ -81,6 +82,7 @@ pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
     faults::schedule::mix_in_crashes(&mut plan.faults, &mut rng(GeneratedPlanPart::Crashes));
     faults::nemesis::respect_old_compactions(&mut plan);
     tuning::add(&mut plan, &mut rng(GeneratedPlanPart::Tuning));
+    calm_period::add(&mut plan, &mut rng(GeneratedPlanPart::CalmPeriod));
     plan
 }
 

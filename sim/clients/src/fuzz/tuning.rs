@@ -7,8 +7,6 @@ use gatehouse::tuning::{ALL, Tunable};
 /// Probabilities that a plan changes one particular value. With few changes, one tiny value is seldom hidden by another.
 const SHARES: [f64; 3] = [0.05, 0.2, 0.6];
 
-const SLOW_LINK_MS: u64 = 20;
-
 /// Sets a random selection of tuning values in `plan`.
 pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
     // The time limits of a healthy cluster (P22, P23) are calculated for the default values.
@@ -30,11 +28,6 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
         if rng.chance(share) && value != default {
             plan.tuning.insert(name.to_owned(), value);
         }
-    }
-    // `scenarios/README.md`: "On slow links, a low `inflight_appends` can delay replication so much that the run fails
-    // the timing checks".
-    if plan.network.latency_ms.low >= SLOW_LINK_MS {
-        plan.tuning.remove("inflight_appends");
     }
 }
 

@@ -40,7 +40,7 @@ pub struct NetworkAndDiskLoadEstimate {
 impl NetworkAndDiskLoadEstimate {
     fn of(op: &Op) -> NetworkAndDiskLoadEstimate {
         let (bytes, rows) = match op {
-            Op::Put { key, value, .. } => (key.len() + value.len(), 1),
+            _ if let Some(put) = op.as_put() => (put.key.len() + put.value.len(), 1),
             Op::Txn {
                 success, failure, ..
             } => {
@@ -115,7 +115,7 @@ impl Plan {
         });
         let steps = self.setup.iter().map(|step| (step, 1)).chain(clients);
         let work = steps.map(|(step, copies)| {
-            NetworkAndDiskLoadEstimate::of(&step.op).times(step.times() * copies)
+            NetworkAndDiskLoadEstimate::of(&step.op).times(step.calls() * copies)
         });
         work.fold(
             NetworkAndDiskLoadEstimate::default(),
@@ -186,12 +186,11 @@ impl Plan {
 
     /// Returns an estimate of the peak work, in bytes and database rows, that all clients together can have in flight
     /// at one time.
-    fn peak_work(&self) -> NetworkAndDiskLoadEstimate {
+    pub(super) fn peak_work(&self) -> NetworkAndDiskLoadEstimate {
         let clients = self.clients.iter().map(|client| {
-            let steps = client
-                .steps
-                .iter()
-                .map(|step| NetworkAndDiskLoadEstimate::of(&step.op));
+            let steps = client.steps.iter().map(|step| {
+                NetworkAndDiskLoadEstimate::of(&step.op).times(step.when.in_flight.unwrap_or(1))
+            });
             let largest = steps.fold(
                 NetworkAndDiskLoadEstimate::default(),
                 NetworkAndDiskLoadEstimate::max,

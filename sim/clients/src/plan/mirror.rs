@@ -124,3 +124,8 @@ impl MirrorSide {
         }
     }
 }
+
+impl MovingClient {
+    /// Number of keys that a client keeps changing.
+    pub const KEYS: u64 = 3;
+}

@@ -23,6 +23,7 @@ mod seeds;
 mod split;
 mod step;
 mod suggestions;
+mod time_limits;
 mod variation;
 mod write;
 

@@ -5,6 +5,7 @@
 //! the clients' calls if there is no log.
 
 pub(crate) mod clocks;
+pub(crate) mod deadlines;
 pub(crate) mod disturbances;
 pub(crate) mod evidence;
 pub(crate) mod live;

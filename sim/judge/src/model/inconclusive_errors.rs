@@ -4,7 +4,7 @@ use crate::model::{Refusal, may_have_defect, sets_too_long_password};
 use crate::record::Op;
 
 /// gRPC codes of transient failures: the cluster could not serve the request at that moment.
-const TRANSIENT_CODES: [&str; 5] = [
+pub(crate) const TRANSIENT_CODES: [&str; 5] = [
     "Unavailable",
     "ResourceExhausted",
     "DeadlineExceeded",

@@ -15,6 +15,15 @@ pub(crate) fn replies_match(op: &Op, actual: &Reply, expected: &Reply) -> bool {
         Op::WatchWith { .. } | Op::Status {} => actual.revision == expected.revision,
         // The checks of tokens and of the audit log cover the error that ended the stream.
         Op::Watch { .. } if !actual.names.is_empty() => actual.revision == expected.revision,
+        // The rules for leases cover the remaining time.
+        Op::LeaseTimeToLive { .. } if actual.count != 0 && expected.ttl > Some(0) => replies_match(
+            op,
+            &Reply {
+                count: 0,
+                ..actual.clone()
+            },
+            expected,
+        ),
         // The observer check covers the leaders in the response.
         Op::Observe { .. } => true,
         // Skip the member names if either side lacks them. Histories from earlier releases list no members, and the
@@ -32,7 +41,7 @@ pub(crate) fn replies_match(op: &Op, actual: &Reply, expected: &Reply) -> bool {
 }
 
 /// Whether the granted lease TTL `actual` is consistent with `expected`. A member may grant more than was requested,
-/// because its configuration sets a minimum TTL.
+/// because its configuration sets a minimum TTL. The rules for leases check the exact value.
 fn is_same_ttl(actual: Option<i64>, expected: Option<i64>) -> bool {
     match (actual, expected) {
         (Some(actual), Some(expected)) if expected > 0 => actual >= expected,

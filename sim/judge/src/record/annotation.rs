@@ -1,4 +1,4 @@
-//! The simulator's annotations of a history. They explain a failure. Only the deadlines of etcd depend on them.
+//! The simulator's annotations of a history. They explain a failure. Of the rules, only deadlines depend on them.
 
 use serde::{Deserialize, Serialize};
 

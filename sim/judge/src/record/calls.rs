@@ -87,3 +87,12 @@ impl fmt::Display for Call<'_> {
         write!(f, "call {} ({})", self.number, self.request())
     }
 }
+
+/// Messages with which a client records an answer that a history cannot express.
+pub mod notes {
+    pub const V2_DELETION: &str = "the watch reports a deletion";
+    pub const V2_NO_VALUE: &str = "the response contains no value";
+    /// An error ends a stream, and so answers all renewals that wait on it. It is recorded with the first of them.
+    pub const EARLIER_RENEWAL_FAILED: &str =
+        "the keep-alive stream ended before this lease renewal got a response";
+}

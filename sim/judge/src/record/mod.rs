@@ -25,6 +25,7 @@ mod response;
 mod rule_set;
 mod simulated_etcd;
 mod stall;
+mod time_limits;
 mod v2;
 mod v2_extended;
 pub(crate) mod validation;
@@ -51,6 +52,7 @@ pub use response::{
 pub use rule_set::RuleSet;
 pub use simulated_etcd::{ClusterTiming, CommittedEntry, SimulatedEtcd};
 pub use stall::StallFault;
+pub use time_limits::TimeLimits;
 pub use v2::V2Ask;
 pub use v2_extended::{V2ExtendedAsk, V2ExtendedCall};
 pub use watch_stream::{WatchEventMetadata, WatchResponse};
@@ -146,6 +148,9 @@ pub struct Header {
     /// The timing of that etcd. A history has it exactly if it also has the [`HistoryEventKind::Committed`] events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timing: Option<ClusterTiming>,
+    /// The time limits of a simulated Gatehouse. Releases up to 0.6 did not record them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<TimeLimits>,
     /// The parts of the plan that the run lacks, such as a fault that never happened.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omitted: Vec<String>,
@@ -500,7 +505,7 @@ pub enum HistoryEventKind {
         /// Number that identifies the call. It is the number in the call's `Invoke` event.
         call: u64,
     },
-    /// The responses that a watch call to a simulated etcd has received.
+    /// The responses that a watch call in the simulator has received.
     WatchStream {
         /// The number in the call's `Invoke` event.
         call: u64,

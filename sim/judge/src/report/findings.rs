@@ -1,6 +1,7 @@
 //! Collects the problems that the checks find. The verdict reports the one that occurs first in the history, so that it
 //! names the cause and not a consequence.
 
+use super::coverage::RuleCoverage;
 use crate::finding::{RunFinding, Subjects};
 use crate::property::Property;
 use crate::record::Event;
@@ -21,6 +22,7 @@ pub(crate) struct PropertyViolation {
 /// verdict if there is no violation.
 #[derive(Debug, Default)]
 pub(crate) struct CheckFindings {
+    pub(crate) coverage: RuleCoverage,
     first_violation: Option<(usize, RunFinding)>,
     first_undecided: Option<(usize, RunFinding)>,
 }

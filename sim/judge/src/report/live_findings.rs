@@ -1,6 +1,7 @@
 //! Collects the results of the checks, and decides by the rule set which deviations are tolerated.
 
 use super::causes::{self, DetailedCause, ViolationCause, covers};
+use super::coverage::RuleCoverage;
 use super::live_report::{Finding, Report, ViolationImpact};
 use super::tolerances::ToleratedServerBehaviour;
 use crate::finding::RunFinding;
@@ -13,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// behaviour that the selected rules (etcd's or Gatehouse's) tolerate.
 pub(crate) struct FindingCollector {
     pub(crate) rules: RuleSet,
+    pub(crate) coverage: RuleCoverage,
     by_signature: BTreeMap<String, Finding>,
     tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
     /// The verdict of the first check that could not decide.
@@ -26,6 +28,7 @@ impl FindingCollector {
             by_signature: BTreeMap::new(),
             tolerated: BTreeMap::new(),
             undecided: None,
+            coverage: RuleCoverage::default(),
         }
     }
 
@@ -176,6 +179,7 @@ impl FindingCollector {
             findings,
             tolerated: self.tolerated,
             undecided: self.undecided,
+            coverage: self.coverage,
         }
     }
 }

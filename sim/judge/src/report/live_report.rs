@@ -1,5 +1,6 @@
 //! The result of checking the history of a real cluster: findings, and counts of tolerated behaviour.
 
+use super::coverage::RuleCoverage;
 use super::tolerances::ToleratedServerBehaviour;
 use crate::finding::RunFinding;
 use crate::record::History;
@@ -21,6 +22,8 @@ pub struct Report {
     pub tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
     /// Verdict of the first check that could not decide, even if another check has a finding.
     pub undecided: Option<Verdict>,
+    /// The cases that the rules about deadlines have judged and excused.
+    pub coverage: RuleCoverage,
 }
 
 impl Report {
@@ -31,6 +34,7 @@ impl Report {
             findings: Vec::new(),
             tolerated: BTreeMap::new(),
             undecided: None,
+            coverage: RuleCoverage::default(),
         }
     }
 }

@@ -5,6 +5,7 @@
 //! [`causes`], applies the [`tolerances`], and builds the [`live_report`]. [`summary`] formats any verdict.
 
 pub(crate) mod causes;
+pub mod coverage;
 pub(crate) mod findings;
 pub(crate) mod live_findings;
 pub(crate) mod live_report;

@@ -11,12 +11,12 @@
 //!
 //! Two folders serve all topics on Gatehouse. [`replay`] compares every log entry with the [model](crate::model), which
 //! defines what each request does. [`attribution`] names the property that a wrong decision violates.
-//! [`crate::judgement`] runs [`v2`], [`workloads`] and [`members::recovery`] itself.
+//! [`crate::judgement`] runs [`v2`], [`workloads`], [`errors::answers`] and [`members::recovery`] itself.
 
 pub(crate) mod access;
 mod attribution;
 mod audit;
-mod errors;
+pub(crate) mod errors;
 pub(crate) mod gatehouse_log;
 mod keys;
 mod leases;

@@ -319,7 +319,16 @@ impl ObservedCall<'_> {
     /// serializable get, is answered from one member's own state and may be stale. The search leaves out all local
     /// reads except those for which `is_read_in_search` is set.
     pub(super) fn is_local(&self) -> bool {
-        self.op.is_local() && !self.is_read_in_search
+        self.may_be_stale() && !self.is_read_in_search
+    }
+
+    /// Whether a lagging member may give this response. It must not reject a valid token (P7).
+    pub(super) fn may_be_stale(&self) -> bool {
+        self.op.is_local()
+            && !matches!(
+                self.result,
+                CallOutcomeForLinearization::Refused(Refusal::InvalidToken)
+            )
     }
 
     /// Returns whether the call has a response that the model can check. This is true for a success, and for an error

@@ -85,7 +85,7 @@ fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> 
     }
     let positions: BTreeMap<usize, usize> = order.iter().copied().zip(1..).collect();
     for (id, call) in calls.iter().enumerate() {
-        if !call.op.is_local() || !call.is_answered() {
+        if !call.may_be_stale() || !call.is_answered() {
             continue;
         }
         let earlier = by_member.entry(call.member).or_default();

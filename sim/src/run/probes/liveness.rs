@@ -27,13 +27,6 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-/// Time within which a member must serve requests again after all faults are healed, in milliseconds. It is scaled up
-/// in proportion if the election timeout exceeds one second.
-///
-/// The slowest measured recovery took 3.0 s until the first write. That measurement used 20 seeds for each kind of
-/// fault, with keepalive pings from both ends of each connection.
-const RECOVERY_MS: u64 = 5_000;
-
 /// Additional time for etcd to recover. It promises no bound, and repeats some steps only after a timeout of 5 to 10 s.
 const ETCD_RECOVERY: Duration = Duration::from_secs(30);
 
@@ -52,14 +45,6 @@ const CALL_MS: u64 = 2_000;
 /// Number of network round trips that a client needs to connect to a follower, log in and write a key. The time limits
 /// of the liveness check allow for one disk sync in each of these round trips.
 const CALL_ROUND_TRIPS: u64 = 8;
-
-/// Number of network round trips that a cluster may need to recover from faults and serve a client. The number covers
-/// these steps:
-///
-/// 1. the members reconnect and elect a leader;
-/// 2. the leader finds the end of a follower's log;
-/// 3. the client logs in and writes.
-const RECOVERY_ROUND_TRIPS: u64 = 12 + CALL_ROUND_TRIPS;
 
 /// Time limits of the liveness check, in virtual time.
 #[derive(Clone, Copy)]
@@ -82,16 +67,9 @@ impl LivenessCheckTimeouts {
             } else {
                 0
             };
-        // In the worst case a member must fetch all data as a snapshot, at one round trip per part, then apply and
-        // compact it.
-        let work = plan.total_work();
-        let parts = work.bytes / plan.cluster.snapshot_part_bytes as u64;
-        let parts = if is_high_latency { parts } else { 0 };
-        let catch_up = 2 * plan.transfer_ms(work) + 3 * plan.apply_ms(work) + parts * round_trip;
-        let recovery = RECOVERY_MS.max(RECOVERY_MS * plan.cluster.election_ms / 1_000);
-        let service = recovery + RECOVERY_ROUND_TRIPS * round_trip + catch_up;
         // A client may first have to detect that its own connection is dead.
-        let service = Duration::from_millis(service) + 2 * client_keepalive(plan);
+        let service =
+            Duration::from_millis(plan.time_limits().recovery_ms) + 2 * client_keepalive(plan);
         LivenessCheckTimeouts {
             service,
             same_index: Duration::from_millis(SAME_INDEX_MS).max(2 * service),

@@ -4,6 +4,7 @@
 
 mod auth_difference;
 mod backups;
+pub(super) mod calm_period;
 mod invalid_requests;
 pub(super) mod liveness;
 mod metrics;

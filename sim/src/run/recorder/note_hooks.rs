@@ -130,6 +130,15 @@ impl HistoryRecorder {
         *targets.entry(fault).or_insert(candidate)
     }
 
+    /// Makes the history last until now, even if nothing more happens.
+    pub(crate) fn extend_to_now(&self) {
+        self.record().elapsed = madsim::time::TimeHandle::current().elapsed();
+    }
+
+    pub(crate) fn for_each_event(&self, visit: impl FnMut(&gatehouse_judge::record::Event)) {
+        self.record().events.iter().for_each(visit);
+    }
+
     pub(crate) fn note_stall(&self, stall: InjectedStall) {
         self.record().collector.notes.stalls.push(stall);
     }

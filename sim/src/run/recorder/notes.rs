@@ -62,6 +62,8 @@ pub struct RunDiagnostics {
     pub stalls: Vec<InjectedStall>,
     /// Ids of the properties whose [situation](crate::run::PROPERTY_SITUATIONS) occurred. Empty for a run on etcd.
     pub exercised: Vec<&'static str>,
+    /// The cases that each rule of the checker has judged and excused.
+    pub rules: gatehouse_judge::coverage::RuleCoverage,
 }
 
 /// A delay that the simulator injected.

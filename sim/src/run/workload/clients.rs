@@ -4,7 +4,7 @@ use super::{Workload, WorkloadEnvironment};
 use crate::run::cluster::{MemberKind, SimulatedCluster, costs};
 use crate::run::context::RunContext;
 use crate::run::delay_windows::InjectedDelayTracker;
-use crate::run::probes::{self, liveness, no_progress, resources, server_log};
+use crate::run::probes::{self, calm_period, liveness, no_progress, resources, server_log};
 use crate::run::{delay_points, faults};
 use crate::support::captured_log::CapturedLog;
 use gatehouse_clients::client::{self, SetupFailure};
@@ -75,6 +75,7 @@ impl Workload for ClientWorkload {
         let is_gatehouse = cluster.etcd().is_none();
         if self.is_serving && is_gatehouse {
             recorder.report(liveness::check_removed_members(context).await.err());
+            calm_period::wait_for_leases(context).await;
         }
         let voters = cluster.voters();
         if self.is_serving {

@@ -242,7 +242,11 @@ fn event(
             mod_revision: at.main,
             version: record.version,
             value: record.value,
-            lease: record.lease,
+            lease: if planted(Bug::WatchEventLacksLease) {
+                0
+            } else {
+                record.lease
+            },
         }),
         prev_kv,
     })

@@ -1,31 +1,9 @@
 //! Decides what each event of a history means for the stability of the cluster.
 
-use crate::record::{FaultEvent, HistoryEventKind, Op, Outcome, StallFault};
+use super::{Disturbance, Disturbances, Reach, Roles};
+use crate::record::calls;
+use crate::record::{FaultEvent, History, HistoryEventKind, Op, Outcome, StallFault};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The effect of an event, apart from the faults that it starts or ends.
-pub(super) enum EventEffect {
-    None,
-    /// The cluster is unstable at the event, and for `ms` after it.
-    Disturbance {
-        ms: u64,
-    },
-    /// A large deletion ran for `ms` before the event.
-    Deletion {
-        ms: u64,
-    },
-}
-
-/// A period in which the cluster runs without a member, because it has left, has lost its data or cannot join.
-///
-/// Time limits still apply to the other members. If those have no quorum, their leader steps down, which makes the
-/// cluster unstable.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Absence {
-    pub(super) member: u64,
-    pub(super) from_us: u64,
-    pub(super) to_us: Option<u64>,
-}
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ActiveFault<'h> {
@@ -37,6 +15,10 @@ enum ActiveFault<'h> {
     Garble,
     Mirror(&'h str),
     Unknown,
+    NoLeader,
+    Absent(u64),
+    /// The member has not started yet, or a call may have removed it.
+    Outside(u64),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,67 +36,221 @@ enum MemberFault {
 #[derive(Default)]
 pub(super) struct ClusterStabilityTracker<'h> {
     now_us: u64,
-    leaders: BTreeSet<u64>,
+    roles: Roles,
     /// Number of overlapping faults of each kind. For `DiskFails`, an upper bound on the operations that will fail.
     faults: BTreeMap<ActiveFault<'h>, u64>,
-    /// The member that each MemberRemove call names, by call number.
-    removals: BTreeMap<u64, u64>,
+    /// The disturbances that have not ended yet.
+    open: BTreeMap<ActiveFault<'h>, Disturbance>,
+    /// The calls that may change the members or the leader, with their start, by call number.
+    changes: BTreeMap<u64, (&'h Op, u64)>,
     removed: BTreeSet<u64>,
     wiped: BTreeSet<u64>,
-    pub(super) absences: Vec<Absence>,
+    absent: BTreeSet<u64>,
+    outside: BTreeSet<u64>,
+    /// Whether each boot is known to end with a `Started` event.
+    waits_for_starts: bool,
+    /// The time at which each member last applied an entry.
+    applied_us: BTreeMap<u64, u64>,
+    /// The longest latency that a fault has set, in milliseconds.
+    latency_ms: u64,
+    found: Disturbances,
 }
 
 impl<'h> ClusterStabilityTracker<'h> {
-    pub(super) fn is_stable(&self) -> bool {
-        let is_harmless =
-            |fault: &_| matches!(fault, ActiveFault::Member(member, _) if self.is_absent(*member));
-        !self.leaders.is_empty() && self.faults.keys().all(is_harmless)
+    pub(super) fn new(history: &'h History) -> Self {
+        let mut tracker = ClusterStabilityTracker::default();
+        for event in &history.events {
+            if let HistoryEventKind::Started { member, .. } = event.what {
+                tracker.roles.voters.insert(member);
+            }
+        }
+        tracker.waits_for_starts = history.header.limits.is_some();
+        if tracker.waits_for_starts {
+            tracker.outside.clone_from(&tracker.roles.voters);
+        }
+        for call in calls::in_order(history).filter(|call| !call.is_refused()) {
+            match *call.op {
+                Op::MemberAdd { new, .. } => {
+                    tracker.roles.voters.remove(&new);
+                    tracker
+                        .outside
+                        .extend(tracker.waits_for_starts.then_some(new));
+                }
+                Op::MemberRemove { .. } | Op::MemberPromote { .. } | Op::MoveLeader { .. } => {}
+                _ => continue,
+            }
+            tracker.changes.insert(call.number, (call.op, call.sent_us));
+        }
+        tracker.update();
+        tracker
     }
 
-    pub(super) fn observe(&mut self, at_us: u64, what: &'h HistoryEventKind) -> EventEffect {
+    pub(super) fn finish(mut self) -> Disturbances {
+        self.found.all.extend(self.open.into_values());
+        self.found
+    }
+
+    pub(super) fn observe(&mut self, at_us: u64, what: &'h HistoryEventKind) {
         self.now_us = at_us;
         match what {
             HistoryEventKind::Role { member, leader, .. } => {
-                if *leader {
-                    self.leaders.insert(*member);
-                } else {
-                    self.leaders.remove(member);
-                }
+                match leader {
+                    true => self.roles.leaders.insert(*member),
+                    false => self.roles.leaders.remove(member),
+                };
+                self.disturb(
+                    (at_us, at_us),
+                    Some(*member).filter(|_| !leader),
+                    Reach::Replication,
+                );
             }
             HistoryEventKind::Started { member, .. } => {
-                self.leaders.remove(member);
+                self.roles.leaders.remove(member);
                 // The peers reject a member that has lost its data.
                 if !self.wiped.contains(member) {
-                    for absence in self.absences.iter_mut().filter(|it| it.member == *member) {
-                        absence.to_us.get_or_insert(at_us);
-                    }
+                    self.absent.remove(member);
                 }
-            }
-            HistoryEventKind::Invoke { call, op, .. } => {
-                if let Op::MemberRemove { old } = **op {
-                    self.removals.insert(*call, old);
+                if !self.removed.contains(member) {
+                    self.outside.remove(member);
                 }
-                return EventEffect::None;
+                self.disturb((at_us, at_us), Some(*member), Reach::Everything);
             }
+            HistoryEventKind::Applied(entry) => {
+                self.applied_us.insert(entry.member, at_us);
+                return;
+            }
+            HistoryEventKind::Installed(snapshot) => {
+                let since_us = self.applied_us.insert(snapshot.member, at_us).unwrap_or(0);
+                self.disturb((since_us, at_us), Some(snapshot.member), Reach::Replication);
+                // It can end the member's watches.
+                self.disturb((at_us, at_us), Some(snapshot.member), Reach::Everything);
+            }
+            HistoryEventKind::Invoke { call, .. } => return self.observe_change(*call, None),
             HistoryEventKind::Return { call, outcome } => {
-                let (Some(&member), Outcome::Ok(_)) = (self.removals.get(call), outcome) else {
-                    return EventEffect::None;
-                };
-                self.removed.insert(member);
-                // A running member reports itself that it has left.
-                if !self.has(member, MemberFault::Down) || self.is_absent(member) {
-                    return EventEffect::None;
-                }
-                self.leave(member);
+                return self.observe_change(*call, Some(outcome));
             }
-            HistoryEventKind::Fault { what } => return self.observe_fault(FaultEvent::parse(what)),
+            HistoryEventKind::Fault { what } => self.observe_fault(FaultEvent::parse(what)),
             HistoryEventKind::Healed => self.faults.clear(),
-            _ => return EventEffect::None,
+            _ => return,
         }
-        EventEffect::Disturbance { ms: 0 }
+        self.update();
     }
 
-    fn observe_fault(&mut self, fault: FaultEvent<'h>) -> EventEffect {
+    /// Handles the start or the `outcome` of a call, if it may change the members or the leader.
+    fn observe_change(&mut self, call: u64, outcome: Option<&Outcome>) {
+        let Some(&(op, sent_us)) = self.changes.get(&call) else {
+            return;
+        };
+        let is_done = matches!(outcome, Some(Outcome::Ok(_)));
+        match *op {
+            Op::MemberAdd {
+                new,
+                learner: false,
+            }
+            | Op::MemberPromote { new }
+                if is_done =>
+            {
+                self.roles.uncertain.remove(&new);
+                self.roles.voters.insert(new);
+            }
+            Op::MemberAdd {
+                new,
+                learner: false,
+            }
+            | Op::MemberPromote { new } => drop(self.roles.uncertain.insert(new)),
+            Op::MemberRemove { old } if is_done => {
+                self.roles.uncertain.remove(&old);
+                self.roles.voters.remove(&old);
+                self.removed.insert(old);
+                // A running member reports itself that it has left.
+                if self.has(old, MemberFault::Down) {
+                    self.leave(old);
+                }
+            }
+            Op::MemberRemove { old } => {
+                self.roles.uncertain.insert(old);
+                self.outside.insert(old);
+            }
+            // A leader accepts no proposals while it hands over its role.
+            Op::MoveLeader { .. } => self.disturb((sent_us, self.now_us), None, Reach::Replication),
+            _ => {}
+        }
+        self.update();
+    }
+
+    /// Records the disturbances that have begun or ended.
+    fn update(&mut self) {
+        let is_harmful =
+            |it: &_| !matches!(it, ActiveFault::Member(member, _) if self.absent.contains(member));
+        let mut active = BTreeSet::from_iter(self.faults.keys().copied().filter(is_harmful));
+        active.extend(self.absent.iter().copied().map(ActiveFault::Absent));
+        active.extend(self.outside.iter().copied().map(ActiveFault::Outside));
+        active.extend(
+            self.roles
+                .leaders
+                .is_empty()
+                .then_some(ActiveFault::NoLeader),
+        );
+        for (_, mut ended) in self.open.extract_if(.., |it, _| !active.contains(it)) {
+            ended.period.1 = self.now_us;
+            self.found.all.push(ended);
+        }
+        for fault in active {
+            let disturbance = self.disturbance_of(fault);
+            self.open.entry(fault).or_insert(disturbance);
+        }
+        // Messages that are on their way keep their latency.
+        if self.latency_ms > 0 && !self.faults.contains_key(&ActiveFault::Latency) {
+            let period = self.next_ms(self.latency_ms);
+            self.disturb(period, None, Reach::Everything);
+            self.latency_ms = 0;
+        }
+        self.found.roles.insert(self.now_us, self.roles.clone());
+    }
+
+    fn disturbance_of(&self, fault: ActiveFault<'_>) -> Disturbance {
+        use ActiveFault as F;
+        let (member, reach) = match fault {
+            F::Member(member, _) => (Some(member), Reach::Everything),
+            F::Absent(member) | F::Outside(member) => (Some(member), Reach::Absence),
+            // If one side is a single follower, the others still reach each other.
+            F::Cut(links) | F::Slow(links) => {
+                let mut singles = links
+                    .split(' ')
+                    .filter_map(|side| side.strip_prefix('n')?.parse().ok());
+                (
+                    singles.find(|it| !self.roles.leaders.contains(it)),
+                    Reach::Replication,
+                )
+            }
+            F::Garble | F::NoLeader => (None, Reach::Replication),
+            F::Latency | F::Loss | F::Mirror(_) | F::Unknown => (None, Reach::Everything),
+        };
+        Disturbance {
+            period: (self.now_us, u64::MAX),
+            member,
+            reach,
+            is_injected: !matches!(fault, F::NoLeader | F::Absent(_) | F::Outside(_)),
+        }
+    }
+
+    fn disturb(&mut self, period: (u64, u64), member: Option<u64>, reach: Reach) {
+        self.found.all.push(Disturbance {
+            period,
+            member,
+            reach,
+            is_injected: false,
+        });
+    }
+
+    fn next_ms(&self, ms: u64) -> (u64, u64) {
+        (
+            self.now_us,
+            self.now_us.saturating_add(ms.saturating_mul(1_000)),
+        )
+    }
+
+    fn observe_fault(&mut self, fault: FaultEvent<'h>) {
         use ActiveFault::{Cut, Garble, Latency, Loss, Member, Mirror, Slow, Unknown};
         use FaultEvent as E;
         use MemberFault::{DiskFails, DiskFull, DiskSlow, DiskStall, Down, Isolated, Paused};
@@ -124,10 +260,7 @@ impl<'h> ClusterStabilityTracker<'h> {
             | E::StoppedByItself { member, .. }
             | E::EtcdExited { member, .. } => self.stop(member),
             E::StoppedForDisk { member, .. } => self.stop_for_disk(member),
-            E::Restart { member } | E::RestartWithoutData { member } => {
-                self.clear(member, Down);
-                self.clear(member, Paused);
-            }
+            E::Restart { member } | E::RestartWithoutData { member } => self.restart(member),
             E::Left { member } | E::DidNotStart { member, .. } | E::StoreRotted { member, .. } => {
                 self.leave(member)
             }
@@ -146,7 +279,7 @@ impl<'h> ClusterStabilityTracker<'h> {
             E::Join { links } | E::LiveHeal { links } => self.end(Cut(links)),
             E::Slow { links, .. } => self.begin(Slow(links)),
             E::SlowEnded { links } => self.end(Slow(links)),
-            E::Latency { .. } => self.begin(Latency),
+            E::Latency { high_ms, .. } => self.set_latency(high_ms),
             E::LatencyEnded => self.end(Latency),
             E::Loss { .. } => self.begin(Loss),
             E::LossEnded => self.end(Loss),
@@ -169,10 +302,13 @@ impl<'h> ClusterStabilityTracker<'h> {
                 .retain(|it, _| matches!(it, Slow(_) | Member(_, Down))),
             E::LiveHealAll => self.faults.clear(),
             E::Unknown(_) => self.begin(Unknown),
-            E::Hold { ms, .. } | E::Stall(StallFault { ms, .. }) => {
-                return EventEffect::Disturbance { ms };
+            E::Hold { member, ms, .. } | E::Stall(StallFault { member, ms, .. }) => {
+                self.hold(member, ms)
             }
-            E::Deleted { ms, .. } => return EventEffect::Deletion { ms },
+            E::Deleted { ms, .. } => {
+                let start_us = self.now_us.saturating_sub(ms.saturating_mul(1_000));
+                self.found.deletions.push((start_us, self.now_us));
+            }
             // Every time limit allows for clock drift, and TTLs are not measured on the wall clock.
             E::ClockDrift { .. } | E::ClockOffset { .. } => {}
             // If these have a lasting effect, another event reports it.
@@ -182,13 +318,30 @@ impl<'h> ClusterStabilityTracker<'h> {
             | E::MirrorReport { .. }
             | E::MirrorCompaction { .. }
             | E::HeavyUser { .. }
-            | E::GreedyClient { .. } => return EventEffect::None,
+            | E::GreedyClient { .. } => {}
         }
-        EventEffect::Disturbance { ms: 0 }
+    }
+
+    fn hold(&mut self, member: u64, ms: u64) {
+        let paused = self.disturbance_of(ActiveFault::Member(member, MemberFault::Paused));
+        let period = self.next_ms(ms);
+        self.found.all.push(Disturbance { period, ..paused });
+    }
+
+    fn set_latency(&mut self, high_ms: u64) {
+        self.latency_ms = self.latency_ms.max(high_ms);
+        self.begin(ActiveFault::Latency);
+    }
+
+    fn restart(&mut self, member: u64) {
+        self.clear(member, MemberFault::Down);
+        self.clear(member, MemberFault::Paused);
+        self.disturb(self.next_ms(0), Some(member), Reach::Everything);
+        self.outside.extend(self.waits_for_starts.then_some(member));
     }
 
     fn stop(&mut self, member: u64) {
-        self.leaders.remove(&member);
+        self.roles.leaders.remove(&member);
         self.begin(ActiveFault::Member(member, MemberFault::Down));
         if self.removed.contains(&member) {
             self.leave(member);
@@ -204,7 +357,10 @@ impl<'h> ClusterStabilityTracker<'h> {
     }
 
     fn force_new_cluster(&mut self, survivor: u64) {
-        self.leaders.clear();
+        let former = std::mem::take(&mut self.roles).voters;
+        self.roles.voters.insert(survivor);
+        self.removed.extend(&former);
+        self.outside.extend(former);
         self.removed.remove(&survivor);
         for fault in self.faults.clone().into_keys() {
             if let ActiveFault::Member(member, MemberFault::Down) = fault
@@ -216,16 +372,8 @@ impl<'h> ClusterStabilityTracker<'h> {
     }
 
     fn leave(&mut self, member: u64) {
-        self.leaders.remove(&member);
-        self.absences.push(Absence {
-            member,
-            from_us: self.now_us,
-            to_us: None,
-        });
-    }
-
-    fn is_absent(&self, member: u64) -> bool {
-        (self.absences.iter()).any(|it| it.member == member && it.to_us.is_none())
+        self.roles.leaders.remove(&member);
+        self.absent.insert(member);
     }
 
     fn has(&self, member: u64, kind: MemberFault) -> bool {

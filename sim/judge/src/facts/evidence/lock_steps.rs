@@ -4,9 +4,10 @@
 //! own, by the pseudo-client `CLIENT by nMEMBER`, at the time when the member proposes it.
 
 use super::{AgreedLogEntry, ClientCall, HistoryEventNumberAndTime, IndexedHistory};
+use crate::record::calls::Call;
 use crate::record::{Compare, CompareTargetValue, Op};
 
-impl<'h> ClientCall<'h> {
+impl<'h> Call<'h> {
     /// Returns the name of the real client if this call is an internal request that a member made to execute that
     /// client's Lock or Election call. Returns `None` for a call that a client sent itself.
     ///

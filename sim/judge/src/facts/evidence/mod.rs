@@ -8,6 +8,7 @@ mod applied_indices;
 mod bounds;
 pub(crate) mod describe;
 mod jwt_keys;
+pub(crate) mod leases;
 mod lock_steps;
 mod log;
 pub(crate) mod pass;
@@ -21,14 +22,15 @@ pub(crate) use log::{AgreedLog, AgreedLogEntry, INTERNAL_KINDS};
 pub(crate) use run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
 
 use crate::facts::clocks::MemberClocks;
-use crate::facts::disturbances::ClusterInstabilityPeriods;
-use crate::record::{History, Op, SimpleTokenSettings};
+use crate::facts::deadlines::Deadlines;
+use crate::record::{History, HistoryEventKind, Op, SimpleTokenSettings};
 use crate::report::findings::CheckFindings;
+use std::collections::BTreeMap;
 
 /// A history together with the read-only lookup structures that all checks share.
 ///
 /// These structures are the table of calls, the raft log merged from all members, the range of log indices that each
-/// call may have seen, the members' clocks, and the periods in which the cluster was unstable.
+/// call may have seen, the members' clocks, and the deadlines.
 #[derive(Debug)]
 pub(crate) struct IndexedHistory<'h> {
     pub(crate) history: &'h History,
@@ -37,7 +39,9 @@ pub(crate) struct IndexedHistory<'h> {
     pub(crate) bounds: LogIndexBoundsByCall,
     pub(crate) applied_indices: AppliedIndices,
     pub(crate) clocks: MemberClocks,
-    pub(crate) disturbances: ClusterInstabilityPeriods,
+    pub(crate) deadlines: Deadlines,
+    /// The election of each term's leader, by term.
+    pub(crate) elections: BTreeMap<u64, (u64, HistoryEventNumberAndTime)>,
     pub(crate) jwt_keys: JwtKeyTimeline,
 }
 
@@ -51,6 +55,27 @@ impl<'h> IndexedHistory<'h> {
     ) -> IndexedHistory<'h> {
         let log = AgreedLog::merge(history, run, findings);
         let bounds = LogIndexBoundsByCall::sweep(history, run, &log, findings);
+        let elections = history
+            .events
+            .iter()
+            .enumerate()
+            .filter_map(|(event, it)| match it.what {
+                HistoryEventKind::Role {
+                    member,
+                    term,
+                    leader: true,
+                } => Some((
+                    term,
+                    (
+                        member,
+                        HistoryEventNumberAndTime {
+                            event,
+                            at_us: it.at_us,
+                        },
+                    ),
+                )),
+                _ => None,
+            });
         IndexedHistory {
             history,
             run,
@@ -58,8 +83,35 @@ impl<'h> IndexedHistory<'h> {
             bounds,
             applied_indices: AppliedIndices::of(history),
             clocks: MemberClocks::of(&history.events),
-            disturbances: ClusterInstabilityPeriods::of(history),
+            deadlines: Deadlines::of(history),
+            elections: elections.collect(),
             jwt_keys: JwtKeyTimeline::of(history),
+        }
+    }
+
+    /// Returns the time by which the client of the running `call` must have heard of something that its member knew at
+    /// `known_us`. That is `u64::MAX` if a fault may have broken the connection.
+    pub(crate) fn delivery_due(&self, call: &ClientCall<'_>, known_us: u64) -> u64 {
+        let delivery = self.deadlines.delivery(call.member);
+        let due_us = delivery.due(known_us);
+        // A watch that its client has left had a connection, unless its member lost power unnoticed.
+        let has_survived = || {
+            let mut events = self.history.events.iter().take(call.ended).skip(call.sent);
+            call.reply().and_then(|it| it.watched.as_ref()).is_some_and(|it| it.left)
+                && !events.any(|it| matches!(it.what, HistoryEventKind::Started { member, .. } if member == call.member))
+        };
+        match delivery.is_calm(call.sent_us, due_us) || has_survived() {
+            true => due_us,
+            false => u64::MAX,
+        }
+    }
+
+    /// Returns when the member of the stream `call` had both opened it and applied `index`, or `u64::MAX`.
+    pub(crate) fn known_us(&self, call: &ClientCall<'_>, index: u64) -> u64 {
+        let applied = &self.applied_indices;
+        match applied.first_reaching(call.member, index, call.sent) {
+            _ if applied.of_member(call.member, call.sent) >= index => call.last_served_us,
+            reached => reached.map_or(u64::MAX, |it| it.at_us.max(call.last_served_us)),
         }
     }
 

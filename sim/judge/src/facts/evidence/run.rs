@@ -42,6 +42,8 @@ pub(crate) struct ClientCall<'h> {
     pub(crate) served: Option<ServingMemberAndLogIndex>,
     /// Log index of the last evaluation, or 0. For an Observe call, it is the index at which its watch was opened.
     pub(crate) last_served_index: u64,
+    /// Time of the last evaluation, or of the request.
+    pub(crate) last_served_us: u64,
     /// Number of times that a member evaluated this call against its own state. The number is above 1 if the member
     /// retried the call, for example.
     pub(crate) evaluations: u64,
@@ -216,7 +218,7 @@ impl<'h> ClientCallTable<'h> {
                 member,
                 call,
                 index,
-            } => self.serve(position.event, *member, *call, *index),
+            } => self.serve(position, *member, *call, *index),
             HistoryEventKind::Started { member, index } => {
                 self.start_indexes.insert(*member, *index);
             }
@@ -240,19 +242,21 @@ impl<'h> ClientCallTable<'h> {
             has_jwt: token.is_some_and(|login| self.signed.contains_key(&login)),
             served: None,
             last_served_index: 0,
+            last_served_us: call.sent_us,
             evaluations: 0,
             proposed: false,
         };
         self.calls.insert(call.number, call);
     }
 
-    fn serve(&mut self, event: usize, member: u64, call: u64, index: u64) {
+    fn serve(&mut self, at: HistoryEventNumberAndTime, member: u64, call: u64, index: u64) {
         let start_index = self.start_indexes.get(&member).copied().unwrap_or(0);
         // Ignore views after the call has returned: a client that gave up never saw their result.
         if let Some(call) = self.calls.get_mut(&call)
-            && event < call.ended
+            && at.event < call.ended
         {
             call.evaluations += 1;
+            call.last_served_us = at.at_us;
             // The twin, a second identical watch on the same stream, has its own view. It does not apply to this watch.
             if let Some(watch) = call.op.as_watch()
                 && watch.options.twin_behind

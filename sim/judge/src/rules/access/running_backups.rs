@@ -2,13 +2,13 @@
 //! soon as its member applies the revocation, a new password for the user, or the user's deletion. It does not fail
 //! when its token expires." This applies to callers who are not administrators.
 
-use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
 use crate::finding::Subjects;
 use crate::model::{Refusal, WatcherIdentity};
 use crate::property::Property;
 use crate::record::{HistoryEventKind, Op, Outcome};
+use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -91,6 +91,11 @@ impl RunningBackupChecker {
         for backup in self.0.iter().filter(|backup| backup.caller.is_some()) {
             let call = pass.evidence.run.call(backup.call);
             let is_replayed = pass.evidence.applied_indices.max_during(call) < pass.stop_index;
+            if backup.denied_since.is_some() {
+                findings
+                    .coverage
+                    .count(Rule::Backup, is_replayed && call.known_outcome().is_some());
+            }
             if let Some((end, outcome)) = call.known_outcome().filter(|_| is_replayed)
                 && let Some(problem) = backup.problem(pass.evidence, call, outcome, end.at_us)
             {
@@ -101,6 +106,9 @@ impl RunningBackupChecker {
         }
     }
 }
+
+/// The next chunk must end a backup. The simulator records a longer delay of one chunk as a fault.
+const CHUNK_DELAY_US_MAX: u64 = 1_000_000;
 
 impl RunningBackup {
     /// Describes what is wrong with the `outcome` that `call` got at `end_us`, if anything.
@@ -121,9 +129,15 @@ impl RunningBackup {
             (Outcome::Ok(_), Some(index)) => {
                 let applied = &evidence.applied_indices;
                 let from_us = applied.first_reaching(call.member, index, call.sent)?.at_us;
-                let stability = &evidence.disturbances;
-                let is_late =
-                    end_us > from_us + SLACK_US && stability.is_stable_between(from_us, end_us);
+                let due_us = evidence
+                    .deadlines
+                    .commit
+                    .due_after(from_us, CHUNK_DELAY_US_MAX);
+                let is_late = due_us < end_us
+                    && evidence
+                        .deadlines
+                        .delivery(call.member)
+                        .is_calm(from_us, end_us);
                 is_late.then(|| {
                     let ms = (end_us - from_us) / 1_000;
                     format!(

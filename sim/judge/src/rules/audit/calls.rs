@@ -11,6 +11,7 @@ use crate::model::Refusal;
 use crate::model::inconclusive_errors::is_inconclusive;
 use crate::property::Property;
 use crate::record::{Op, Outcome};
+use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use crate::rules::audit::records::{AuditLevel, CallRecords, ExpectedRecord, Reception, escaped};
 use serde_json::{Value, json};
@@ -40,6 +41,11 @@ pub(crate) fn check(
                 expected.extend(opening_record(evidence, call));
             }
             expected.extend(second_record(evidence, call));
+        }
+        for _ in &expected {
+            findings
+                .coverage
+                .count(Rule::AuditRecord, records.read.is_some());
         }
         if let Some((missing, (event, _))) = records.first_missing(&expected).zip(records.read) {
             let sentence = format!(

@@ -1,5 +1,6 @@
 //! Checks the errors that no state of the keys, leases or users explains, and the gRPC codes of denials.
 
+use super::codes;
 use crate::facts::live::indexed_history::IndexedHistory;
 use crate::facts::live::log::{ClusterState, ReplayedLog};
 use crate::facts::live::requirements::CallAuthorisationCategory as Category;
@@ -82,11 +83,15 @@ fn check_code(call: &Call<'_>, findings: &mut FindingCollector) {
     else {
         return;
     };
-    let expected = match call.error() {
-        Some(Refusal::InvalidToken) => "Unauthenticated",
-        Some(Refusal::PermissionDenied) => "PermissionDenied",
-        Some(Refusal::UserEmpty | Refusal::OldRevision | Refusal::AuthFailed) => "InvalidArgument",
-        None if call.is_refused() && !is_inconclusive(call.op, code, message) => "",
+    let objection = match call.error() {
+        // The codes of the other errors differ between releases.
+        Some(Refusal::TooManyTokens) => return,
+        Some(error) if is_denial(error) || error == Refusal::AuthFailed => {
+            codes::objection(codes::code_of(error), code)
+        }
+        None if call.is_refused() && !is_inconclusive(call.op, code, message) => {
+            Some("nothing about the request or the state explains that error".to_owned())
+        }
         _ => return,
     };
     // The other services send their errors with the code `Unknown`, and have errors that the model does not know.
@@ -94,11 +99,7 @@ fn check_code(call: &Call<'_>, findings: &mut FindingCollector) {
         Category::of(call.op),
         Category::KeyValue | Category::Watch | Category::Lease | Category::Auth
     ) || matches!(call.op, Op::Login { .. });
-    if is_checked && code != expected && code != "Unimplemented" {
-        let objection = match expected {
-            "" => "nothing about the request or the state explains that error".to_owned(),
-            _ => format!("that error must have the code {expected}, and had {code}"),
-        };
+    if let Some(objection) = objection.filter(|_| is_checked && code != "Unimplemented") {
         findings.add_call(causes::WRONG_ERROR.of_call(call), call, &objection, &[]);
     }
 }

@@ -8,6 +8,7 @@ use crate::model::inconclusive_errors::is_inconclusive;
 use crate::record::calls::Call;
 use crate::record::{Op, Outcome, place_key};
 use crate::report::causes;
+use crate::report::coverage::Rule;
 use crate::report::live_findings::FindingCollector;
 
 pub(crate) fn check(
@@ -18,12 +19,19 @@ pub(crate) fn check(
     let stability = &log.stability;
     // The members need a moment after a change of the cluster. The first call is sent when they are ready.
     let start_us = (indexed.calls.values().next()).map_or(0, |call| call.sent_us);
-    for call in indexed.calls.values().filter(|call| call.error().is_none()) {
-        let Some(Outcome::Unknown { code, message }) = call.outcome else {
-            continue;
-        };
+    for call in indexed.calls.values() {
         let since_us = call.sent_us.saturating_sub(stability.response_us / 2);
         let since_us = since_us.max(start_us);
+        let rule = match stability.faults.overlaps(call.sent_us, call.ended_us) {
+            true => Rule::AnswerDuringFault,
+            false => Rule::Answer,
+        };
+        let had_to_serve = findings
+            .coverage
+            .count(rule, stability.had_to_serve(since_us, call));
+        let (Some(Outcome::Unknown { code, message }), None) = (call.outcome, call.error()) else {
+            continue;
+        };
         let waited_us = call.ended_us - call.sent_us;
         let is_deadline = code == "DeadlineExceeded" || code == "Cancelled";
         // The errors of locks and elections, and of malformed requests, are answers.
@@ -31,7 +39,7 @@ pub(crate) fn check(
             && (is_inconclusive(call.op, code, message) || follows_failed_renewal(indexed, call));
         if !is_answer
             && (!is_deadline || waited_us >= stability.response_us)
-            && stability.had_to_serve(since_us, call)
+            && had_to_serve
             && !may_stay_unanswered(indexed, log, call)
         {
             let (message, ms) = (message.escape_debug(), waited_us / 1_000);

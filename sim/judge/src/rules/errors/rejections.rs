@@ -11,6 +11,7 @@ use crate::model::inconclusive_errors::is_inconclusive;
 use crate::model::{Refusal, may_have_defect, why_unexplained};
 use crate::property::Property;
 use crate::record::{Op, Outcome};
+use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use crate::rules::tokens::ignored_tokens::may_ignore_token;
 use crate::rules::tokens::{jwt_expiry, key_rotation};
@@ -50,7 +51,9 @@ impl RejectedCallChecker {
                 continue;
             };
             if evidence.log.deciding_entry(call.number).is_some()
-                || is_inconclusive(call.op, code, message)
+                || !findings
+                    .coverage
+                    .count(Rule::Rejection, !is_inconclusive(call.op, code, message))
             {
                 continue;
             }

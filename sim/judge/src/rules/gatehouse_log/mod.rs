@@ -25,6 +25,7 @@ use crate::facts::disturbances::check_faults_are_known;
 use crate::facts::evidence::{ClientCallTable, IndexedHistory};
 use crate::finding::RunFinding;
 use crate::record::History;
+use crate::report::coverage::RuleCoverage;
 use crate::report::findings::CheckFindings;
 use crate::rules::access::running_backups::RunningBackupChecker;
 use crate::rules::access::staleness::RevokedAccessStats;
@@ -35,25 +36,28 @@ use crate::rules::locks::observers::ElectionObserveRpcChecker;
 use crate::rules::locks::queues::LockQueueChecker;
 use crate::rules::members::{decision_records, probes, snapshots, stalls};
 use crate::rules::watches::delivery::WatchChecker;
-use crate::rules::{access, audit, errors, keys, leases, members, replay, tokens};
+use crate::rules::{access, audit, errors, keys, leases, locks, members, replay, tokens};
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 
 /// Checks the clients' calls against the events that the members recorded, such as applied log entries. Returns the
 /// verdict, and measurements of how long a revoked permission or token remained usable. `history` must be well formed.
-pub(crate) fn check(history: &History) -> (RunFinding, RevokedAccessStats) {
+pub(crate) fn check(
+    history: &History,
+    coverage: &mut RuleCoverage,
+) -> (RunFinding, RevokedAccessStats) {
     let run = &ClientCallTable::read(history);
     let mut findings = CheckFindings::default();
     let evidence = IndexedHistory::gather(history, run, &mut findings);
     let log = &evidence.log;
-    decision_records::check(run, log, &mut findings);
+    decision_records::check(&evidence, &mut findings);
     probes::check(history, log, &mut findings);
     snapshots::check(history, log, &mut findings);
     stalls::check(history, run, log, &evidence.applied_indices, &mut findings);
     let mut rejections = RejectedCallChecker::of(&evidence, &mut findings);
     let mut view_reads = ReadResponseChecker::of(&evidence, &mut findings);
     let mut watches = WatchChecker::of(&evidence);
-    let mut queues = LockQueueChecker::of(&evidence);
+    let mut queues = LockQueueChecker::of(&evidence, &mut findings);
     let mut observers = ElectionObserveRpcChecker::of(&evidence);
     let mut backups = RunningBackupChecker::of(&evidence);
     let mut missing = MissingPermissions::of(&evidence);
@@ -71,21 +75,14 @@ pub(crate) fn check(history: &History) -> (RunFinding, RevokedAccessStats) {
     observers.finish(&pass, &mut findings);
     backups.finish(&pass, &mut findings);
     members::member_status::check(&evidence, &mut findings);
-    members::response_headers::check(&evidence, &mut findings);
-    tokens::lifetimes::check(
-        &pass,
-        pass.uses.iter().chain(&view_reads.uses),
-        &mut findings,
-    );
-    tokens::jwt_expiry::check(
-        &pass,
-        pass.uses.iter().chain(&view_reads.uses),
-        &mut findings,
-    );
     let uses = pass.uses.iter().chain(&view_reads.uses);
+    tokens::lifetimes::check(&pass, uses.clone(), &mut findings);
+    tokens::jwt_expiry::check(&pass, uses.clone(), &mut findings);
     tokens::key_rotation::check(&evidence, uses, &mut findings);
     tokens::provider_expiry::check(&evidence, &mut findings);
-    leases::expiry::check(&pass, &mut findings);
+    leases::check(&pass, &mut findings);
+    locks::turns::check(&pass, &mut findings);
+    errors::codes::check(&evidence, &mut findings);
     errors::login_timeouts::check(&pass, &mut findings);
     keys::retention::check(&pass, &mut findings);
     audit::log::check(&evidence, &mut findings);
@@ -97,6 +94,8 @@ pub(crate) fn check(history: &History) -> (RunFinding, RevokedAccessStats) {
     );
     let staleness = access::staleness::measure(&evidence, &view_reads.stale, &mut findings);
     keys::serializable_reads::recheck(&evidence, view_reads.mismatches, &mut findings);
+    members::response_headers::check(&evidence, &mut findings);
+    coverage.merge(&findings.coverage);
     let mut finding = findings.into_finding(&history.events);
     if let (VerdictKind::Violation, Some(subjects)) = (finding.verdict.kind, &mut finding.subjects)
     {

@@ -11,6 +11,7 @@ use crate::record::{Op, Reply, words};
 use crate::report::causes;
 use crate::report::live_findings::FindingCollector;
 use crate::report::tolerances::ToleratedServerBehaviour;
+use crate::rules::members::response_headers::has_inner_revisions;
 use std::ops::RangeInclusive;
 
 /// Checks logins, the headers of all responses, and that the log has the entries of the calls and no others.
@@ -162,16 +163,6 @@ fn has_fault(state: &ClusterState, op: &Op, error: Refusal) -> bool {
 
 pub(crate) fn expected(state: &ClusterState, call: &Call<'_>) -> Result<Reply, Refusal> {
     state.result_of(call.op.place().as_ref().unwrap_or(call.op))
-}
-
-/// Whether the responses within a transaction have its revision, the one before it, or none.
-fn has_inner_revisions(reply: &Reply) -> bool {
-    let revisions = [reply.revision, reply.revision.saturating_sub(1), 0];
-    let mut inner: Vec<&Reply> = reply.responses.iter().collect();
-    while let Some(response) = inner.pop_if(|it| revisions.contains(&it.revision)) {
-        inner.extend(&response.responses);
-    }
-    inner.is_empty()
 }
 
 pub(crate) fn is_denial(error: Refusal) -> bool {

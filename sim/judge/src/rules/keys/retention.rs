@@ -4,12 +4,12 @@
 //! time. The limits allow for clock drift, so they hold on any member's clock.
 
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
-use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::facts::evidence::{AgreedLogEntry, HistoryEventNumberAndTime, describe};
 use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{Op, RecordedCompactionRetention, SimpleTokenSettings};
+use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 
 /// Longest interval between two automatic compactions, in microseconds, if the retention is configured as a duration.
@@ -35,7 +35,7 @@ pub(crate) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings)
     };
     let revisions = RevisionTimeline::of(pass);
     let early = revisions.check_not_early(retention);
-    let late = revisions.check_not_late(retention);
+    let late = revisions.check_not_late(retention, findings);
     for violation in early.into_iter().chain(late) {
         findings.record(violation);
     }
@@ -93,7 +93,9 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
             written: Vec::new(),
             compacted: Vec::new(),
             auto_compactions: Vec::new(),
-            replayed_until_us: unknown.map_or(u64::MAX, |entry| entry.first_applied.at_us),
+            replayed_until_us: unknown.map_or(pass.evidence.deadlines.end_us, |entry| {
+                entry.first_applied.at_us
+            }),
         };
         let mut newest = 1;
         for entry in accepted_entries(pass) {
@@ -152,7 +154,11 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
     }
 
     /// Returns a violation for the first revision that was not compacted in time.
-    fn check_not_late(&self, retention: RecordedCompactionRetention) -> Option<PropertyViolation> {
+    fn check_not_late(
+        &self,
+        retention: RecordedCompactionRetention,
+        findings: &mut CheckFindings,
+    ) -> Option<PropertyViolation> {
         let (own_us, count) = match retention {
             RecordedCompactionRetention::TimeMs(ms) => {
                 let kept_us = ms.saturating_mul(1000);
@@ -170,14 +176,14 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
             }
         };
         let (_, most_us) = drift_bounds(own_us, self.rules());
-        // Allow slack twice: once to notice the revision and once to commit the compaction.
-        let length_us = most_us.saturating_add(2 * SLACK_US);
+        let commit = &self.pass.evidence.deadlines.commit;
+        // The margin applies twice: once to notice the revision and once to commit the compaction.
+        let length_us = most_us.saturating_add(commit.margin_us);
         let history = self.pass.evidence.history;
-        let disturbances = &self.pass.evidence.disturbances;
         self.written.iter().find_map(|(revision, entry)| {
             let due = revision.checked_sub(count).filter(|due| *due > 0)?;
-            let due_us = disturbances.first_stable_for(entry.first_applied.at_us, length_us)?;
-            if due_us >= self.replayed_until_us {
+            let due_us = commit.due_after(entry.first_applied.at_us, length_us);
+            if !findings.coverage.count(Rule::Retention, due_us < self.replayed_until_us) {
                 return None;
             }
             let done = self.compacted.partition_point(|(at, _)| at.at_us <= due_us);

@@ -5,12 +5,12 @@
 //! replay are collected for later checks.
 
 use super::range_streams::EndedRangeStream;
-use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::pass::{RaftLogReplayState, TokenUse};
 use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
 use crate::model::Refusal;
 use crate::property::Property;
 use crate::record::Outcome;
+use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use crate::rules::attribution::{self, ExpectedAndActualDecision, disclosure, responses};
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,7 +94,6 @@ impl ReadResponseChecker {
         evidence: &IndexedHistory<'_>,
         findings: &mut CheckFindings,
     ) {
-        let disturbances = &evidence.disturbances;
         for call in evidence
             .run
             .calls
@@ -109,10 +108,10 @@ impl ReadResponseChecker {
             let left = evidence
                 .applied_indices
                 .first_published_beyond(member, index);
-            // A restart can take the member back. The faults are healed at the time of the last response.
+            // A restart can take the member back.
+            let delivery = evidence.deadlines.delivery(member);
             let left = left.filter(|left| {
-                left.at_us.saturating_add(SLACK_US) < call.sent_us
-                    && disturbances.is_stable_between(left.at_us, end.at_us.saturating_sub(1))
+                delivery.due(left.at_us) < call.sent_us && delivery.is_calm(left.at_us, end.at_us)
             });
             let reason = match left {
                 _ if index < floor => format!(
@@ -235,6 +234,7 @@ impl ReadResponseChecker {
             },
             Outcome::Unknown { .. } => return,
         };
+        findings.coverage.count(Rule::Read, true);
         let decision = ExpectedAndActualDecision {
             index,
             from_view: true,

@@ -4,7 +4,7 @@
 //! LeaseTimeToLive from its own state. An expiry is a revocation that belongs to no call.
 
 use crate::facts::clocks::drift_bounds;
-use crate::facts::disturbances::SLACK_US;
+use crate::facts::evidence::leases::shortest_ttl;
 use crate::facts::live::indexed_history::IndexedHistory;
 use crate::facts::live::log::{ClusterState, ReplayedEntry, ReplayedLog};
 use crate::facts::live::requirements::CallAuthorisationCategory;
@@ -12,6 +12,7 @@ use crate::model::call_outcomes::HistoryEventInterval;
 use crate::record::calls::Call;
 use crate::record::{Op, Reply, words};
 use crate::report::causes::{self, DetailedCause};
+use crate::report::coverage::Rule;
 use crate::report::live_findings::FindingCollector;
 use crate::text::Text;
 use std::ops::RangeInclusive;
@@ -20,6 +21,9 @@ const SECOND_US: u64 = 1_000_000;
 
 /// etcd expires at most a thousand leases in a second.
 const EXPIRY_INTERVAL_US: u64 = 1_000;
+
+/// etcd looks for expired leases twice a second, and revokes them in the background.
+const EXPIRY_MARGIN_US_MIN: u64 = 2_000_000;
 
 pub(crate) fn check(
     indexed: &IndexedHistory<'_>,
@@ -151,14 +155,9 @@ fn check_report(
     }
 }
 
-/// Returns the TTLs that a request for `requested` seconds may get. The minimum is one and a half election timeouts.
+/// Returns the TTLs that a request for `requested` seconds may get.
 fn granted_ttls(log: &ReplayedLog<'_>, requested: i64) -> RangeInclusive<i64> {
-    let minimum = log
-        .stability
-        .election_us
-        .saturating_mul(3)
-        .div_ceil(2 * SECOND_US);
-    requested.max(1)..=requested.max(i64::try_from(minimum).unwrap_or(i64::MAX))
+    requested.max(1)..=requested.max(shortest_ttl(log.stability.election_us / 1_000))
 }
 
 /// One lease, from its grant to its end. Its ID can be granted again afterwards.
@@ -277,7 +276,7 @@ impl<'l, 'h> Lease<'l, 'h> {
             return None;
         }
         // A new leader starts every TTL again, and adds an election timeout.
-        let elected_us = stability.network.last_disturbed_at(call.sent_us);
+        let elected_us = stability.network.periods.last_until(call.sent_us);
         let renewals = self
             .possible_renewals()
             .filter(|(from, _)| *from <= call.ended_us);
@@ -331,13 +330,16 @@ impl<'l, 'h> Lease<'l, 'h> {
     fn check_not_overdue(&self, others: u64, findings: &mut FindingCollector) {
         let stability = &self.log.stability;
         let end_us = self.end.map_or(self.indexed.end_us(), |end| end.at_us);
-        let margin_us = stability
-            .election_us
-            .saturating_add(SLACK_US.max(stability.response_us) + others * EXPIRY_INTERVAL_US);
+        let margin_us = stability.election_us.saturating_add(
+            EXPIRY_MARGIN_US_MIN.max(stability.response_us) + others * EXPIRY_INTERVAL_US,
+        );
         let length_us = self.lifetime_us().1.saturating_add(margin_us);
         let mut since_us = self.grant.at_us;
         for (from_us, to_us) in self.possible_renewals().chain([(end_us, end_us)]) {
             let due_us = stability.network.first_stable_for(since_us, length_us);
+            if from_us == end_us && self.end.is_some_and(|end| end.call.is_none()) {
+                findings.coverage.count(Rule::LeaseExpiry, due_us.is_some());
+            }
             if let Some(due_us) = due_us.filter(|due_us| *due_us < from_us.min(end_us))
                 && let Some(grant) = self.grant.call
             {

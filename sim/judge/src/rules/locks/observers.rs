@@ -6,6 +6,7 @@ use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
 use crate::model::WatcherIdentity;
 use crate::property::Property;
 use crate::record::{Op, Outcome, ReturnedKeyValue, words};
+use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -24,6 +25,8 @@ struct OpenElectionObserveCall {
     /// The responses that this Observe call should receive, in order. Each response is the key-value pair of the
     /// election's leader. There is one element for each change of the leader or its value since the call began.
     leaders: Vec<ReturnedKeyValue>,
+    /// The log index at which each of them began to lead.
+    indices: Vec<u64>,
     /// Number of elements at the start of `leaders` that the Observe call is allowed to receive. The remaining elements
     /// were written after the caller lost read permission.
     permitted_len: usize,
@@ -62,6 +65,7 @@ impl ElectionObserveRpcChecker {
                 call: *number,
                 watcher: pass.model.watcher(pass.evidence.run.call(*number).caller()),
                 leaders: Vec::new(),
+                indices: Vec::new(),
                 permitted_len: 0,
                 is_revoked: false,
             });
@@ -77,6 +81,7 @@ impl ElectionObserveRpcChecker {
             let leader = pass.model.keys().holder(name);
             if leader != observer.leaders.last() {
                 observer.leaders.extend(leader.cloned());
+                observer.indices.extend(leader.map(|_| index));
             }
             // Until its watch is open, the call is like a read followed by a watch from that revision.
             observer.is_revoked &= index > call.last_served_index;
@@ -98,7 +103,11 @@ impl ElectionObserveRpcChecker {
             if pass.stop_index <= pass.evidence.bounds.of_call(call.number).high {
                 continue; // The replay stopped early and has reported why.
             }
-            if let Some((property, sentence)) = observer.find_violation(call, &reply.kvs) {
+            findings.coverage.count(Rule::Observer, true);
+            let missed = || observer.find_missed(pass.evidence, call, reply.kvs.len());
+            if let Some((property, sentence)) =
+                observer.find_violation(call, &reply.kvs).or_else(missed)
+            {
                 findings.violation(end.event, property, &sentence, vec![call.number]);
             }
         }
@@ -106,6 +115,22 @@ impl ElectionObserveRpcChecker {
 }
 
 impl OpenElectionObserveCall {
+    fn find_missed(
+        &self,
+        evidence: &IndexedHistory<'_>,
+        call: &ClientCall<'_>,
+        received: usize,
+    ) -> Option<(Property, String)> {
+        let next = words::pair(self.leaders[..self.permitted_len].get(received)?);
+        let due_us = evidence.delivery_due(call, evidence.known_us(call, self.indices[received]));
+        (due_us < call.ended_us).then(|| {
+            (
+                Property::P19,
+                format!("{} never received {next}", describe::call(call)),
+            )
+        })
+    }
+
     fn find_violation(
         &self,
         call: &ClientCall<'_>,

@@ -4,9 +4,8 @@
 //! oldest key holds the lock or wins the election, so there is one holder at a time. A call that acquires a lock or
 //! wins an election must have been first in the queue at some time during the call. Only an elected client that has not
 //! resigned may proclaim a value. A client that gives up or is rejected must not leave its key behind, because that key
-//! would block all other waiters. In a stable cluster, a call whose key is first in the queue must get its response.
+//! would block all other waiters.
 
-use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::describe::ViolationKind;
 use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::facts::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
@@ -14,13 +13,10 @@ use crate::model::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::{Keyspace, Refusal};
 use crate::property::Property;
 use crate::record::{HistoryEventKind, Op, Outcome, ReturnedKeyValue, place_key};
+use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-
-/// Time that a member may need to notice that a client has given up on a call, in microseconds. A response may still be
-/// in flight during this time. The value is larger than the latency of a network without faults.
-const IN_FLIGHT_US: u64 = 250_000;
 
 /// Checks the calls to etcd's Lock and Election services. The check runs while the raft log is replayed.
 #[derive(Default)]
@@ -45,26 +41,26 @@ pub(crate) struct LockQueueChecker {
     /// must remove its etcd key from the queue of waiters. The calls are grouped by the log index by which their etcd
     /// key must be gone.
     abandoned: BTreeMap<u64, Vec<u64>>,
-    /// The Lock and Campaign calls that got no response in a stable cluster, by the last log index before their end.
-    /// Each has the revision of [`SLACK_US`] before its end.
-    unanswered: BTreeMap<u64, Vec<(u64, i64)>>,
 }
 
 impl LockQueueChecker {
     /// Creates the checker, and collects the history's calls to etcd's Lock and Election services.
-    pub(crate) fn of(evidence: &IndexedHistory<'_>) -> LockQueueChecker {
+    pub(crate) fn of(
+        evidence: &IndexedHistory<'_>,
+        findings: &mut CheckFindings,
+    ) -> LockQueueChecker {
         let mut checker = LockQueueChecker::default();
         let calls = evidence.run.calls.values();
         let calls: Vec<&ClientCall<'_>> = calls.filter(|call| call.op.place().is_some()).collect();
         if calls.is_empty() {
             return checker;
         }
-        let disturbances = &evidence.disturbances;
         for call in calls {
             let Some((end, outcome)) = call.returned() else {
                 continue;
             };
             if matches!(outcome, Outcome::Ok(_)) || is_rejected_proclaim(call.op, outcome) {
+                findings.coverage.count(Rule::LockHolder, true);
                 let window = evidence.bounds.of_call(call.number);
                 let opening = checker.by_first_index.entry(window.low).or_default();
                 opening.push(call.number);
@@ -74,10 +70,12 @@ impl LockQueueChecker {
                 let last = evidence.bounds.of_call(call.number).high;
                 checker.expired.entry(last).or_default().push(call.number);
             } else if acquire_target(call.op).is_some() && !is_unknown_to_member(evidence, call) {
-                checker.add_if_unanswered(evidence, call);
                 // Check only in a stable cluster: a disturbed member may clean up late, and a crashed one never does.
-                let deadline_us = end.at_us.saturating_add(SLACK_US);
-                if disturbances.is_stable_at(call.member, call.sent_us, deadline_us) {
+                let response = evidence.deadlines.response(call.member);
+                let deadline_us = response.due(end.at_us);
+                let is_due = deadline_us <= evidence.deadlines.end_us
+                    && response.is_calm(call.sent_us, deadline_us);
+                if findings.coverage.count(Rule::LockCleanup, is_due) {
                     let entries = evidence.log.entries();
                     let before =
                         entries.take_while(|entry| entry.first_applied.at_us <= deadline_us);
@@ -87,27 +85,6 @@ impl LockQueueChecker {
             }
         }
         checker
-    }
-
-    fn add_if_unanswered(&mut self, evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) {
-        let Some((end, Outcome::Unknown { .. })) = call.returned() else {
-            return;
-        };
-        let last_applied = |at_us: u64| {
-            let entries = evidence.log.entries();
-            entries
-                .take_while(|entry| entry.first_applied.at_us <= at_us)
-                .last()
-        };
-        let disturbances = &evidence.disturbances;
-        let since_us = end.at_us.saturating_sub(SLACK_US);
-        if since_us >= call.sent_us
-            && disturbances.is_stable_at(call.member, since_us.saturating_sub(SLACK_US), end.at_us)
-            && let Some((earlier, last)) = last_applied(since_us).zip(last_applied(end.at_us))
-        {
-            let calls = self.unanswered.entry(last.applied.index).or_default();
-            calls.push((call.number, earlier.applied.kv_revision));
-        }
     }
 
     /// Checks lock and election calls against one state of the reference model. `indices` is the range of log indices
@@ -178,37 +155,7 @@ impl LockQueueChecker {
                 findings.violation(end.event, Property::P19, &sentence, vec![*number]);
             }
         }
-        self.check_unanswered(pass, indices.clone(), findings);
         self.check_abandoned(pass, indices, findings);
-    }
-
-    /// Reports each call that ended in `indices` without a response, although its key had long been first in the queue.
-    fn check_unanswered(
-        &self,
-        pass: &RaftLogReplayState<'_>,
-        indices: RangeInclusive<u64>,
-        findings: &mut CheckFindings,
-    ) {
-        let keys = pass.model.keys();
-        for (number, revision) in self.unanswered.range(indices).flat_map(|(_, calls)| calls) {
-            let call = pass.evidence.run.call(*number);
-            if let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned())
-                && let Some((earlier, last)) =
-                    keys.holder_at(name, *revision).zip(keys.holder(name))
-                && earlier.create_revision == last.create_revision
-                && [earlier, last]
-                    .iter()
-                    .all(|holder| holder.key == place_key(name, lease))
-            {
-                let sentence = format!(
-                    "{} had no response at {}, although its key had been first in the queue for {}",
-                    describe::call(call),
-                    describe::time(end),
-                    crate::record::words::seconds(SLACK_US)
-                );
-                findings.violation(end.event, Property::P19, &sentence, vec![*number]);
-            }
-        }
     }
 
     /// Reports each unsuccessful Lock or Campaign call that left its key in the queue of waiters for too long.
@@ -226,10 +173,12 @@ impl LockQueueChecker {
             let call = run.call(*number);
             if let Some((end, _)) = call.returned().filter(|_| is_key_leaked(pass, call)) {
                 let sentence = format!(
-                    "{} ended without success at {}, but its key was still in the queue {} later",
+                    "{} ended without success at {}, but its key was still in the queue at {}",
                     describe::call(call),
                     describe::time(end),
-                    crate::record::words::seconds(SLACK_US)
+                    crate::record::words::seconds(
+                        pass.evidence.deadlines.response(call.member).due(end.at_us)
+                    )
                 );
                 findings.violation(end.event, Property::P19, &sentence, vec![*number]);
             }
@@ -239,7 +188,7 @@ impl LockQueueChecker {
 
 /// Returns the lock name or election name of a Lock or Campaign call, together with the call's lease id. Returns `None`
 /// for any other call.
-fn acquire_target(op: &Op) -> Option<(&str, i64)> {
+pub(super) fn acquire_target(op: &Op) -> Option<(&str, i64)> {
     match op {
         Op::Lock { name, lease } | Op::Campaign { name, lease, .. } => Some((name, *lease)),
         _ => None,
@@ -251,7 +200,7 @@ fn acquire_target(op: &Op) -> Option<(&str, i64)> {
 ///
 /// The client may give up before it gets that response. The history then shows that the member skipped the call's log
 /// entry by installing a snapshot.
-fn is_unknown_to_member(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+pub(super) fn is_unknown_to_member(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
     let Some((_, Outcome::Unknown { message, .. })) = call.returned() else {
         return false;
     };
@@ -280,9 +229,10 @@ fn may_be_granted(
     let Some((end, Outcome::Unknown { .. })) = call.returned() else {
         return false;
     };
+    // The member needs this long to notice that the client has given up.
+    let noticed_us = pass.evidence.deadlines.delivery(call.member).due(end.at_us);
     let entries = pass.evidence.log.entries();
-    let before = entries
-        .take_while(|entry| entry.first_applied.at_us <= end.at_us.saturating_add(IN_FLIGHT_US));
+    let before = entries.take_while(|entry| entry.first_applied.at_us <= noticed_us);
     let revision = before.last().map_or(0, |entry| entry.applied.kv_revision);
     let holder = pass.model.keys().holder_at(name, revision);
     holder.is_some_and(|holder| holder.key == own.key)
@@ -362,13 +312,16 @@ fn is_explained(keys: &Keyspace, call: &ClientCall<'_>) -> bool {
             let first = keys
                 .holder(name)
                 .filter(|first| first.key == place_key(name, lease));
-            // A Campaign response contains the creation revision of the winner's key.
+            // A Campaign response contains the winner's key and its creation revision.
             let returned = match outcome {
                 Outcome::Ok(reply) => reply.kvs.first(),
                 _ => None,
             };
             first.is_some_and(|first| {
-                returned.is_none_or(|returned| returned.create_revision == first.create_revision)
+                matches!(op, Op::Lock { .. })
+                    || returned.is_some_and(|it| {
+                        (&it.key, it.create_revision) == (&first.key, first.create_revision)
+                    })
             })
         }),
     }

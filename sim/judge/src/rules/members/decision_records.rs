@@ -1,7 +1,7 @@
 //! Checks that every successful call has either a log entry or a record of the state from which it was served, and that
 //! no member retries a call endlessly.
 
-use crate::facts::evidence::{AgreedLog, ClientCall, ClientCallTable, describe};
+use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
 use crate::property::Property;
 use crate::record::Op;
 use crate::record::operations::is_read;
@@ -17,8 +17,8 @@ const EVALUATIONS_MAX: u64 = 8;
 /// must have recorded the state from which it served the call.
 ///
 /// The function also checks that no member evaluated a call more than `EVALUATIONS_MAX` times.
-pub(crate) fn check(run: &ClientCallTable<'_>, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
-    for call in run.calls.values() {
+pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+    for call in evidence.run.calls.values() {
         if call.evaluations > EVALUATIONS_MAX {
             let sentence = format!(
                 "{} was evaluated {} times on n{}; the member appears to be in an endless retry loop",
@@ -34,17 +34,17 @@ pub(crate) fn check(run: &ClientCallTable<'_>, log: &AgreedLog<'_>, findings: &m
                 vec![call.number],
             );
         } else if call.is_ok() {
-            check_call(call, log, findings);
+            check_call(call, evidence, findings);
         }
     }
 }
 
-fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
+fn check_call(call: &ClientCall<'_>, evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
     let Some((end, _)) = call.returned() else {
         return;
     };
     let calls = vec![call.number];
-    match log.deciding_entry(call.number) {
+    match evidence.log.deciding_entry(call.number) {
         Some(entry) if entry.first_applied > end => {
             let sentence = format!(
                 "{} was answered at {}, before any member had applied it",
@@ -60,7 +60,8 @@ fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut CheckFi
         // A member executes a Lock or Election call as several raft proposals. The history records each of them as a
         // separate call.
         None if call.op.place().is_some() => {}
-        None if call.proposed => {
+        // A history with limits records every proposal.
+        None if call.proposed || !is_read(call.op) && evidence.history.header.limits.is_some() => {
             let sentence = format!(
                 "{} was acknowledged at {}, but no member ever applied it",
                 describe::call(call),

@@ -1,10 +1,10 @@
-//! Checks that every response has a header (P1). The other checks compare its revision only if there is one, because
-//! histories from other sources may leave it out.
+//! Checks that every response has a header with a possible revision (P1). The other checks compare the revision only if
+//! there is one, because histories from other sources may leave it out.
 
 use crate::facts::evidence::IndexedHistory;
 use crate::facts::evidence::describe::{ViolationKind, headline_with_call};
 use crate::property::Property;
-use crate::record::{Op, Outcome};
+use crate::record::{Op, Reply};
 use crate::report::findings::CheckFindings;
 
 pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
@@ -18,13 +18,35 @@ pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
             call.op,
             Op::MoveLeader { .. } | Op::Defragment {} | Op::Health { .. } | Op::Observe { .. }
         );
-        if let Some((end, Outcome::Ok(reply))) = call.returned()
-            && is_recorded
-            && reply.revision == 0
-        {
-            let subject = headline_with_call(evidence.run, call, ViolationKind::WrongResponse);
-            let sentence = format!("{subject} got a response without a header");
-            findings.violation(end.event, Property::P1, &sentence, vec![call.number]);
-        }
+        let Some(reply) = call.reply().filter(|_| is_recorded) else {
+            continue;
+        };
+        let window = evidence.bounds.of_call(call.number);
+        let revision_at = |index| evidence.log.entry(index).map(|it| it.applied.kv_revision);
+        let possible =
+            revision_at(window.floor).unwrap_or(1)..=revision_at(window.high).unwrap_or(i64::MAX);
+        let problem = match reply.revision {
+            0 => "without a header".to_owned(),
+            revision if !possible.contains(&revision) => {
+                format!("with the revision {revision}, which its member did not have then")
+            }
+            _ if call.op.is_data() && !has_inner_revisions(reply) => {
+                "whose parts have a wrong revision".to_owned()
+            }
+            _ => continue,
+        };
+        let subject = headline_with_call(evidence.run, call, ViolationKind::WrongResponse);
+        let sentence = format!("{subject} got a response {problem}");
+        findings.violation(call.ended, Property::P1, &sentence, vec![call.number]);
     }
+}
+
+/// Whether the responses within a transaction have its revision, the one before it, or none.
+pub(crate) fn has_inner_revisions(reply: &Reply) -> bool {
+    let revisions = [reply.revision, reply.revision.saturating_sub(1), 0];
+    let mut inner: Vec<&Reply> = reply.responses.iter().collect();
+    while let Some(response) = inner.pop_if(|it| revisions.contains(&it.revision)) {
+        inner.extend(&response.responses);
+    }
+    inner.is_empty()
 }

@@ -16,6 +16,7 @@ use crate::finding::Subjects;
 use crate::model::{Caller, Refusal};
 use crate::property::Property;
 use crate::record::{IssuedJwt, Op, Reply};
+use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use crate::rules::tokens::ignored_tokens::may_ignore_token;
 use std::ops::RangeInclusive;
@@ -57,6 +58,7 @@ impl<'e> LogReplayer<'_, 'e> {
             let Some(entry) = log.entry(index) else {
                 return index;
             };
+            self.findings.coverage.count(Rule::LogEntry, true);
             if self.step(entry).is_err() {
                 return index;
             }

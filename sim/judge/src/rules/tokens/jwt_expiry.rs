@@ -8,6 +8,7 @@ use crate::facts::evidence::pass::{RaftLogReplayState, TokenUse};
 use crate::facts::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use crate::property::Property;
 use crate::record::{IssuedJwt, Op};
+use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 
 /// Tolerance for comparisons with a member's clock, in microseconds. A tolerance is needed for two reasons. A member
@@ -54,10 +55,13 @@ pub(crate) fn check<'u>(
     if run.signed.is_empty() {
         return;
     }
-    let expired_uses = uses.filter_map(|used| check_use(pass, *used));
+    let uses = uses.filter(|used| {
+        run.call(used.call).has_jwt && findings.coverage.count(Rule::JwtExpiry, true)
+    });
+    let expired_uses = Vec::from_iter(uses.filter_map(|used| check_use(pass, *used)));
     let signed = run.signed.values();
     let wrong_ttls = signed.filter_map(|signed| check_issued_ttl(pass.evidence, signed));
-    for violation in expired_uses.chain(wrong_ttls) {
+    for violation in expired_uses.into_iter().chain(wrong_ttls) {
         findings.record(violation);
     }
 }

@@ -7,11 +7,11 @@
 //! If the key files change in the documented order, these rules give two guarantees. No member rejects a valid token.
 //! Once all members have reloaded their files, no member accepts a JWT that was signed with a removed key.
 
-use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::pass::TokenUse;
 use crate::facts::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use crate::property::Property;
-use crate::record::{HistoryEventKind, Op, Outcome};
+use crate::record::{Op, Outcome};
+use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 
 /// Whether the member that handled `call` may have been unable to verify the call's JWT. This is the case if, at some
@@ -39,13 +39,14 @@ pub(crate) fn check<'u>(
     if evidence.run.signed.is_empty() {
         return;
     }
-    let accepted = uses.filter_map(|used| check_use(evidence, *used));
+    let uses = uses.filter(|_| findings.coverage.count(Rule::JwtKey, true));
+    let accepted = Vec::from_iter(uses.filter_map(|used| check_use(evidence, *used)));
     let calls = evidence.run.calls.values();
     let others = calls
         .filter_map(|call| check_login(evidence, call).or_else(|| check_late_data(evidence, call)));
     let calls = evidence.run.calls.values();
     let open_watches = calls.filter_map(|call| check_watch_ends(evidence, call));
-    for violation in accepted.chain(others).chain(open_watches) {
+    for violation in accepted.into_iter().chain(others).chain(open_watches) {
         findings.record(violation);
     }
 }
@@ -168,15 +169,7 @@ fn check_watch_ends(
     let loads = evidence.jwt_keys.during(call.member, call.sent..=end.event);
     let last_trusting = loads.iter().rposition(|load| load.trusted.contains(&key))?;
     let removed_us = loads.get(last_trusting + 1)?.at_us;
-    // A member that lost its power cannot end the streams that it had.
-    let mut events = evidence.history.events[call.sent..end.event].iter();
-    if events.any(|event| matches!(event.what, HistoryEventKind::Started { member, .. } if member == call.member)) {
-        return None;
-    }
-    let since_us = removed_us.saturating_sub(SLACK_US);
-    let disturbances = &evidence.disturbances;
-    let due_us = disturbances.first_stable_for(since_us, 2 * SLACK_US)?;
-    (due_us <= end.at_us && disturbances.is_present(call.member, removed_us, due_us)).then(|| PropertyViolation {
+    (evidence.delivery_due(call, removed_us.max(call.last_served_us)) <= end.at_us).then(|| PropertyViolation {
         event: end.event,
         property: Property::P13,
         sentence: format!(

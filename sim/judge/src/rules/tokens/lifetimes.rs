@@ -6,7 +6,6 @@
 
 use super::traffic;
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
-use crate::facts::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use crate::facts::evidence::pass::{RaftLogReplayState, TokenUse};
 use crate::facts::evidence::{
     AgreedLogEntry, ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe,
@@ -14,6 +13,7 @@ use crate::facts::evidence::{
 use crate::model::{IssuedToken, TokenInvalidationCause};
 use crate::property::Property;
 use crate::record::{HistoryEventKind, RefreshedOrExpiredToken, SimpleTokenSettings};
+use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use std::collections::BTreeMap;
 
@@ -58,15 +58,11 @@ pub(crate) fn expired_early(
 }
 
 /// Returns a violation if the token from the call `login` expired too soon after the election of the leader that
-/// appended the expiry. `elections` has the time of each term's election, in microseconds.
-fn expired_early_in_term(
-    pass: &RaftLogReplayState<'_>,
-    elections: &BTreeMap<u64, u64>,
-    login: u64,
-) -> Option<PropertyViolation> {
+/// appended the expiry.
+fn expired_early_in_term(pass: &RaftLogReplayState<'_>, login: u64) -> Option<PropertyViolation> {
     let entry = expiry_entry(pass, login)?;
     let term = entry.applied.term;
-    let elected_us = *elections.get(&term)?;
+    let elected_us = pass.evidence.elections.get(&term)?.1.at_us;
     let start = || format!("the leader of term {term} was elected");
     expired_too_soon_after(pass, entry, login, elected_us, start)
 }
@@ -110,24 +106,22 @@ pub(crate) fn check<'u>(
     findings: &mut CheckFindings,
 ) {
     let timeline = TokenTimeline {
-        disturbances: &pass.evidence.disturbances,
         limits: TokenTimeLimits::of(pass.evidence.token_rules()),
         refreshes: refresh_times(pass),
         presented: presentation_times(pass.evidence),
         starts: start_times(pass.evidence),
     };
-    let elections = election_times(pass.evidence);
     for login in timeline.refreshes.keys() {
-        if let Some(violation) = expired_early_in_term(pass, &elections, *login) {
+        if let Some(violation) = expired_early_in_term(pass, *login) {
             findings.record(violation);
         }
     }
-    traffic::check(pass, timeline.disturbances, &timeline.refreshes, findings);
+    traffic::check(pass, &timeline.refreshes, findings);
     for TokenUse { call, index } in uses {
         let call = pass.evidence.run.call(*call);
-        let missing_refresh = timeline.check_refreshed(pass, call);
+        let missing_refresh = timeline.check_refreshed(pass, call, findings);
         let missing_refresh = missing_refresh.or_else(|| timeline.check_survives(pass, call));
-        let overdue = timeline.check_not_overdue(pass, call, *index);
+        let overdue = timeline.check_not_overdue(pass, call, *index, findings);
         for violation in missing_refresh.into_iter().chain(overdue) {
             findings.record(violation);
         }
@@ -135,8 +129,7 @@ pub(crate) fn check<'u>(
 }
 
 /// Records when each simple token was refreshed, and when calls presented it.
-struct TokenTimeline<'e> {
-    disturbances: &'e ClusterInstabilityPeriods,
+struct TokenTimeline {
     limits: TokenTimeLimits,
     /// Times at which each simple token was issued and refreshed, in microseconds and in ascending order. The map's key
     /// is the call number of the login that issued the token. Each time is the moment at which the first member applied
@@ -151,33 +144,34 @@ struct TokenTimeline<'e> {
     starts: Vec<(u64, u64)>,
 }
 
-impl TokenTimeline<'_> {
+impl TokenTimeline {
     /// Returns a violation if the call used a simple token and no log entry refreshed that token in time.
     fn check_refreshed(
         &self,
         pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
+        findings: &mut CheckFindings,
     ) -> Option<PropertyViolation> {
-        let login = call.token?;
-        let (end, _) = call.known_outcome()?;
-        let within_us = self.limits.max_refresh_delay_us.saturating_add(SLACK_US);
-        // A refresh shortly before the call also counts as the refresh for this use of the token.
-        let since_us = call.sent_us.checked_sub(within_us)?;
-        let mut due_us = end.at_us.checked_add(within_us)?;
-        if !self.disturbances.is_stable_between(since_us, due_us) {
-            // The report may have been lost. The member must repeat it once it has reconnected to the leader, unless it
-            // has restarted and so no longer knows of the use.
-            let repeat_us = within_us.saturating_add(SLACK_US);
-            due_us = self.disturbances.first_stable_for(end.at_us, repeat_us)?;
-            let mut starts = self.starts.iter();
-            if starts.any(|(member, at)| *member == call.member && (since_us..=due_us).contains(at))
-                || !self.disturbances.is_present(call.member, end.at_us, due_us)
-            {
-                return None;
-            }
+        let (login, (end, _)) = call.token.zip(call.known_outcome())?;
+        let (refreshes, deadlines) = (self.refreshes.get(&login)?, &pass.evidence.deadlines);
+        let (response, quarter_us) = (
+            deadlines.response(call.member),
+            self.limits.max_refresh_delay_us,
+        );
+        // A member must repeat a report that a fault has lost, unless it has restarted and no longer knows of the use.
+        let due_us = response.due_after(end.at_us, quarter_us);
+        let has_restarted = (self.starts.iter())
+            .any(|(member, at)| *member == call.member && (call.sent_us..=due_us).contains(at));
+        if !findings.coverage.count(
+            Rule::TokenRefresh,
+            due_us <= deadlines.end_us && !has_restarted,
+        ) {
+            return None;
         }
-        let refreshes = self.refreshes.get(&login)?;
-        let is_refreshed = refreshes.iter().any(|at| (since_us..=due_us).contains(at));
+        // A refresh that the member has applied shortly before the call also counts for this use.
+        let last = refreshes.iter().rfind(|at| **at <= due_us);
+        let is_refreshed =
+            last.is_some_and(|at| response.due(*at).saturating_add(quarter_us) >= call.sent_us);
         // A token needs no refresh if it was invalidated before the refresh was due.
         let token = pass.model.token(login)?;
         let ended = token
@@ -213,10 +207,13 @@ impl TokenTimeline<'_> {
         let covered_us = self.limits.max_refresh_delay_us;
         let least_us = self.limits.min_idle_us.saturating_sub(covered_us);
         let idle_us = expired.at_us.checked_sub(call.sent_us)?;
-        let since_us = call.sent_us.saturating_sub(covered_us + SLACK_US);
+        let response = pass.evidence.deadlines.response(call.member);
+        let since_us = call
+            .sent_us
+            .saturating_sub(covered_us.saturating_add(response.margin_us));
         if idle_us.saturating_add(ROUNDING_US) >= least_us
-            || expired.at_us <= end.at_us.saturating_add(SLACK_US)
-            || !self.disturbances.is_stable_between(since_us, expired.at_us)
+            || expired.at_us <= response.due(end.at_us)
+            || !response.is_calm(since_us, expired.at_us)
         {
             return None;
         }
@@ -237,6 +234,7 @@ impl TokenTimeline<'_> {
         pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
         index: u64,
+        findings: &mut CheckFindings,
     ) -> Option<PropertyViolation> {
         let login = call.token?;
         let sent_us = pass.evidence.token_presented_at(call).at_us;
@@ -246,16 +244,15 @@ impl TokenTimeline<'_> {
         let earlier = earlier.take_while(|(sent, _)| *sent < sent_us);
         let presented = earlier.map(|(_, answered)| *answered).max().unwrap_or(0);
         let last_us = presented.max(*reported);
-        let since_us = last_us.max(self.disturbances.last_disturbed_at(sent_us));
+        let commit = &pass.evidence.deadlines.commit;
+        let since_us = last_us.max(commit.unstable.last_until(sent_us));
+        findings.coverage.count(
+            Rule::TokenExpiry,
+            since_us == last_us || sent_us.saturating_sub(last_us) <= self.limits.max_idle_us,
+        );
         let unused_us = sent_us.checked_sub(since_us)?;
-        let limit_us = self.limits.max_idle_us.saturating_add(SLACK_US);
-        // `docs/design.md`: "plus the time to commit the entries". They wait for a large deletion.
-        if unused_us <= limit_us
-            || sent_us
-                <= self
-                    .disturbances
-                    .extend_for_deletions(since_us + limit_us)?
-        {
+        // `docs/design.md`: "plus the time to commit the entries".
+        if sent_us <= commit.due_after(last_us, self.limits.max_idle_us) {
             return None;
         }
         // A serializable read may be served from a stale state in which the token has not ended yet.
@@ -351,20 +348,6 @@ fn expiry_entry<'e>(pass: &RaftLogReplayState<'e>, login: u64) -> Option<&'e Agr
     let invalidation = pass.model.token(login)?.invalidation?;
     let entry = pass.evidence.log.entry(invalidation.index)?;
     (invalidation.cause == TokenInvalidationCause::Expired).then_some(entry)
-}
-
-/// Returns the time at which the leader of each term was elected, in microseconds. The map's key is the term.
-fn election_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, u64> {
-    let mut elections = BTreeMap::new();
-    for event in &evidence.history.events {
-        if let HistoryEventKind::Role {
-            term, leader: true, ..
-        } = event.what
-        {
-            elections.entry(term).or_insert(event.at_us);
-        }
-    }
-    elections
 }
 
 /// Returns every start of a member, as `(member, time in microseconds)`.

@@ -2,11 +2,11 @@
 //! their member's clock, and not before (property P29).
 
 use super::jwt_expiry::{ROUNDING_US, may_be_expired};
-use crate::facts::disturbances::SLACK_US;
 use crate::facts::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use crate::finding::Subjects;
 use crate::property::Property;
-use crate::record::{HistoryEventKind, IssuedJwt, Op};
+use crate::record::{IssuedJwt, Op};
+use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 
 /// Error that ends a stream whose token has expired.
@@ -31,7 +31,7 @@ pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
             )
         } else {
             let running = token.and_then(|token| RunningCall::of(evidence, call, token, end.at_us));
-            running.and_then(|running| running.late_data().or_else(|| running.late_end()))
+            running.and_then(|running| running.late_data().or_else(|| running.late_end(findings)))
         };
         if let Some(problem) = problem {
             let sentence = format!("{} {problem}", describe::call(call));
@@ -40,6 +40,9 @@ pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
         }
     }
 }
+
+/// Longest time between two checks of a running call's token against the wall clock, which can jump.
+const CLOCK_CHECK_US: u64 = 1_000_000;
 
 /// A stream or a lock call that its member accepted with a provider's token.
 struct RunningCall<'e> {
@@ -112,25 +115,22 @@ impl<'e> RunningCall<'e> {
     }
 
     /// Describes a call that was still running long after the expiry, although the cluster was stable.
-    fn late_end(&self) -> Option<String> {
-        let call = self.call;
-        let since_us = self.end_us.checked_sub(SLACK_US)?;
-        let expired_ms = self.expired_ms(since_us)?;
-        // A member that lost its power cannot end the calls that it had.
-        let mut events = self.evidence.history.events[call.sent..call.returned()?.0.event].iter();
-        let has_restarted = events.any(|event| matches!(event.what, HistoryEventKind::Started { member, .. } if member == call.member));
+    fn late_end(&self, findings: &mut CheckFindings) -> Option<String> {
+        let (call, expired_ms) = (self.call, self.expired_ms(self.end_us)?);
+        // A waiter's key is deleted before its call ends.
+        let deadline = self.evidence.deadlines.response(call.member);
         let began_us = call.sent_us.max(self.accepted.first_applied.at_us);
-        let is_stable = || {
-            self.evidence.disturbances.is_stable_at(
-                call.member,
-                since_us.saturating_sub(SLACK_US),
-                self.end_us,
-            )
-        };
-        (self.is_identified && began_us <= since_us && !has_restarted && is_stable()).then(|| {
+        let since_us = self
+            .end_us
+            .saturating_sub(CLOCK_CHECK_US.saturating_add(deadline.margin_us));
+        let due_us = deadline
+            .due_after(since_us, CLOCK_CHECK_US)
+            .max(self.evidence.delivery_due(call, since_us));
+        let is_judged = self.is_identified && due_us <= self.end_us;
+        let is_late = began_us <= since_us && self.expired_ms(since_us).is_some();
+        (findings.coverage.count(Rule::ProviderExpiry, is_judged) && is_late).then(|| {
             format!(
-                "was still running {} ms after its token (from call {}) had expired on n{}'s clock",
-                expired_ms.saturating_add_unsigned(SLACK_US / 1_000),
+                "was still running {expired_ms} ms after its token (from call {}) had expired on n{}'s clock",
                 self.token.call,
                 call.member
             )

@@ -1,7 +1,6 @@
 //! Checks that simple tokens cause no needless work (P17). Members write no empty `token-refresh` or `token-expire`
 //! entries, do not refresh a token more often than the manual says, and do not wait for a login that never happened.
 
-use crate::facts::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::facts::evidence::{ClientCall, describe};
 use crate::finding::Subjects;
@@ -15,14 +14,13 @@ use std::ops::RangeInclusive;
 /// in ascending order. Its key is the call number of the login.
 pub(crate) fn check(
     pass: &RaftLogReplayState<'_>,
-    disturbances: &ClusterInstabilityPeriods,
     refreshes: &BTreeMap<u64, Vec<u64>>,
     findings: &mut CheckFindings,
 ) {
     check_no_empty_entry(pass, findings);
-    check_refresh_rate(pass, disturbances, refreshes, findings);
+    check_refresh_rate(pass, refreshes, findings);
     for call in pass.evidence.run.calls.values() {
-        check_forgery_is_answered(pass, disturbances, call, findings);
+        check_forgery_is_answered(pass, call, findings);
     }
 }
 
@@ -49,15 +47,11 @@ fn check_no_empty_entry(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindi
 /// cluster commits an entry within the other eighth, so that no report is repeated.
 fn check_refresh_rate(
     pass: &RaftLogReplayState<'_>,
-    disturbances: &ClusterInstabilityPeriods,
     refreshes: &BTreeMap<u64, Vec<u64>>,
     findings: &mut CheckFindings,
 ) {
     let rules = pass.evidence.token_rules();
     let eighth_us = rules.ttl_ms.saturating_mul(1000) / 8;
-    if eighth_us < SLACK_US {
-        return;
-    }
     // A fast clock shortens the quarter.
     let drift_us = (eighth_us / 1000).saturating_mul(2 * rules.drift_ppm.min(1_000_000)) / 1000;
     let least_us = eighth_us.saturating_sub(drift_us);
@@ -78,10 +72,15 @@ fn check_refresh_rate(
         let times = refreshes.get(&login).and_then(|times| times.get(1..));
         for window in times.unwrap_or_default().windows(members.len() + 1) {
             let (first_us, last_us) = (window[0], window[members.len()]);
-            let since_us = first_us.saturating_sub(eighth_us.saturating_add(SLACK_US));
+            let since_us = first_us.saturating_sub(2 * eighth_us);
+            let is_prompt = |member: &u64| {
+                let response = pass.evidence.deadlines.response(*member);
+                response.is_calm(since_us, last_us)
+                    && response.due(first_us) <= first_us.saturating_add(eighth_us)
+            };
             if last_us.saturating_sub(first_us) >= least_us
                 || last_us >= until_us
-                || !disturbances.is_stable_between(since_us, last_us)
+                || !members.iter().all(is_prompt)
                 || was_slow_to_commit(pass, since_us..=last_us, least_us / 2)
             {
                 continue;
@@ -122,7 +121,6 @@ fn was_slow_to_commit(
 /// history attributes a forged token to a rejected login.
 fn check_forgery_is_answered(
     pass: &RaftLogReplayState<'_>,
-    disturbances: &ClusterInstabilityPeriods,
     call: &ClientCall<'_>,
     findings: &mut CheckFindings,
 ) {
@@ -131,12 +129,12 @@ fn check_forgery_is_answered(
     };
     let source = pass.evidence.run.call(login);
     let is_forged = matches!(source.op, Op::Login { .. }) && source.is_refused();
-    let due_us = call.sent_us.saturating_add(SLACK_US);
-    let since_us = call.sent_us.saturating_sub(SLACK_US);
+    let response = pass.evidence.deadlines.response(call.member);
+    let due_us = response.due(call.sent_us);
     if is_forged
         && call.op.is_data()
         && end.at_us > due_us
-        && disturbances.is_stable_at(call.member, since_us, due_us)
+        && response.is_calm(call.sent_us, due_us)
     {
         let sentence = format!(
             "{} presented a token that no login had issued, and got no response for {} ms; a member must reject such a \

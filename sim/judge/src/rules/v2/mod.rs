@@ -27,6 +27,7 @@ use crate::generic::linearizability::{
 };
 use crate::record::words::describe_v2_request;
 use crate::record::{Event, GrantKind, History, HistoryEventKind, Op, Outcome, Reply};
+use crate::report::coverage::{Rule, RuleCoverage};
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use call::{AuthChangesCompletedBeforeCall, V2Call, V2DetailedResponse, V2Response};
@@ -283,7 +284,10 @@ fn details(outcome: &Outcome) -> Vec<String> {
 impl HistorySplitByApiVersion {
     /// Checks that the v2 calls are linearizable. If they are not, the verdict also names any known causes of the
     /// violation, for example that a member used an outdated password. Also checks the calls' audit records.
-    pub(crate) fn check_v2(&self) -> RunFinding {
+    pub(crate) fn check_v2(&self, coverage: &mut RuleCoverage) -> RunFinding {
+        for _ in &self.members {
+            coverage.count(Rule::V2, true);
+        }
         if let Some(violation) = &self.audit_violation {
             return violation.clone().into();
         }

@@ -93,7 +93,10 @@ fn verdict(calls: Vec<(&str, &Value, &Outcome)>, lines: Vec<String>) -> Verdict 
         header: Header::new("v2", 1),
         events: events.collect(),
     };
-    split(&history).unwrap().check_v2().verdict
+    split(&history)
+        .unwrap()
+        .check_v2(&mut Default::default())
+        .verdict
 }
 
 /// Asserts that the correct responses of `rows` pass, and that each wrong one is a violation. Before the rows, `bob`

@@ -122,7 +122,7 @@ fn assert_verdict(more: Vec<TestCall>, kind: VerdictKind) {
     calls.extend(more);
     let parts = split(&history(calls)).unwrap();
     assert!(parts.rest.is_none());
-    let verdict = parts.check_v2().verdict;
+    let verdict = parts.check_v2(&mut Default::default()).verdict;
     assert_eq!(verdict.kind, kind, "{verdict}");
 }
 
@@ -196,7 +196,10 @@ fn assert_anomaly(more: Vec<(u64, TestCall)>, before: u64, name: &str) {
     } else {
         (first, first + before)
     };
-    let verdict = split(&history_of(calls, late)).unwrap().check_v2().verdict;
+    let verdict = split(&history_of(calls, late))
+        .unwrap()
+        .check_v2(&mut Default::default())
+        .verdict;
     assert_eq!(verdict.kind, VerdictKind::Violation, "{name}: {verdict}");
     let expected = format!(" gave a wrong answer: over the v2 API, {name}: ");
     assert!(verdict.sentence.contains(&expected), "{name}: {verdict}");
@@ -325,7 +328,10 @@ fn verdict_names_the_auth_anomaly_behind_a_wrong_response() {
 fn verdict_names_no_cause_if_no_known_anomaly_explains_the_violation() {
     let mut calls = auth_setup();
     calls.extend([("root:p1", revoke(), ""), ("bob:p1", get(), "one")]);
-    let verdict = split(&history(calls)).unwrap().check_v2().verdict;
+    let verdict = split(&history(calls))
+        .unwrap()
+        .check_v2(&mut Default::default())
+        .verdict;
     assert_eq!(verdict.kind, VerdictKind::Violation);
     assert!(
         verdict

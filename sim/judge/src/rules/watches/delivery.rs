@@ -4,18 +4,19 @@
 //! rechecked at each auth change. It receives nothing after the change that revokes its access, and it is not cancelled
 //! for any other auth change (P13). The creation of a watch is checked like a serializable read.
 //!
-//! A client that kept its watch open for the planned duration must also have received each change (P11) and the
-//! cancellation (P13) in time. A client whose stream broke may have missed anything.
+//! A watch must receive each change (P11) and its cancellation (P13) in time, unless a fault may have broken its stream.
 
-use super::{events, old_compactions, options};
-use crate::facts::disturbances::SLACK_US;
+use super::{events, old_compactions, options, streams};
 use crate::facts::evidence::describe::ViolationKind;
 use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
+use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
 use crate::finding::Subjects;
-use crate::model::{Refusal, WatcherIdentity};
+use crate::model::{Keyspace, Refusal, WatcherIdentity};
 use crate::property::Property;
-use crate::record::{History, HistoryEventKind, ReceivedWatchEvent, WatchCallResult, words};
+use crate::record::{
+    History, HistoryEventKind, ReceivedWatchEvent, WatchCallResult, WatchResponse, words,
+};
+use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use crate::rules::tokens::{jwt_expiry, key_rotation};
 use crate::text::Text;
@@ -66,6 +67,8 @@ pub(crate) struct WatchChecker {
     /// One element for each compaction. It holds the compaction's log index and the oldest revision that the compaction
     /// kept.
     compactions: Vec<(u64, i64)>,
+    /// The keys at each revision and compaction, if the history has watches.
+    states: Vec<Keyspace>,
 }
 
 impl WatchChecker {
@@ -87,6 +90,7 @@ impl WatchChecker {
             open: Vec::new(),
             skips,
             compactions: Vec::new(),
+            states: Vec::new(),
         }
     }
 
@@ -105,6 +109,13 @@ impl WatchChecker {
         let compacted = pass.model.keys().compacted();
         if compacted > self.compactions.last().map_or(-1, |(_, last)| *last) {
             self.compactions.push((index, compacted));
+        }
+        let (keys, version) = (pass.model.keys(), |it: &Keyspace| {
+            (it.revision(), it.compacted())
+        });
+        if !self.by_start_index.is_empty() && self.states.last().map(version) != Some(version(keys))
+        {
+            self.states.push(keys.clone());
         }
         for watch in &mut self.open {
             if watch.lost.is_none_or(|lost| index <= lost.noticed) && watch.generation != generation
@@ -145,14 +156,19 @@ impl WatchChecker {
     /// after the raft log has been replayed.
     pub(crate) fn finish(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
         let is_complete = pass.stop_index > pass.evidence.log.end;
+        let (streams, states) = (
+            streams::by_call(pass.evidence.history),
+            Vec::from_iter(&self.states),
+        );
         for watch in &self.open {
+            findings.coverage.count(Rule::WatchEvents, true);
             let call = pass.evidence.run.call(watch.call);
             let found = watched(call).and_then(|watched| {
                 let is_too_late = self.is_behind_compaction(pass, call, watched);
                 let end = watch.check_end(pass, call, watched, is_too_late);
                 let changes = || check_changes(pass, call, watched, is_complete);
                 let missed = || {
-                    self.check_missed(pass, watch, watched)
+                    self.check_missed(pass, watch, watched, findings)
                         .filter(|_| is_complete)
                 };
                 let options = || {
@@ -162,7 +178,19 @@ impl WatchChecker {
                     let revision = options::wrong_revision(keys, call.reply()?, &written);
                     Some((Property::P11, sentence, None, revision))
                 };
-                end.or_else(changes).or_else(missed).or_else(options)
+                let stream = || {
+                    let responses = streams.get(&call.number).filter(|_| is_complete)?;
+                    Some((
+                        Property::P11,
+                        check_stream(pass, call, &states, responses)?,
+                        None,
+                        None,
+                    ))
+                };
+                end.or_else(changes)
+                    .or_else(missed)
+                    .or_else(options)
+                    .or_else(stream)
             });
             if let (Some((property, sentence, calls, revision)), Some((end, _))) =
                 (found, call.returned())
@@ -225,53 +253,114 @@ impl WatchChecker {
         pass: &RaftLogReplayState<'_>,
         watch: &OpenWatch,
         watched: &WatchCallResult,
+        findings: &mut CheckFindings,
     ) -> Option<WatchViolation> {
-        let call = pass.evidence.run.call(watch.call);
-        let (end, _) = call.returned().filter(|_| watched.left)?;
-        let disturbances = &pass.evidence.disturbances;
-        // Returns when the member applied `index`, if the cluster was then stable long enough to notify the client
-        // before it left.
-        let known = |index| {
-            let known =
-                pass.evidence
-                    .applied_indices
-                    .first_reaching(call.member, index, call.sent)?;
-            let since_us = known.at_us.saturating_sub(SLACK_US);
-            let due_us = disturbances
-                .first_stable_for(since_us, 2 * SLACK_US)
-                .unwrap_or(u64::MAX);
-            let is_long = known.at_us.saturating_add(SLACK_US) <= end.at_us;
-            (due_us <= end.at_us && disturbances.is_present(call.member, known.at_us, due_us)
-                || is_long && disturbances.is_stable_between(since_us, end.at_us))
-            .then_some(known)
+        let (evidence, call) = (pass.evidence, pass.evidence.run.call(watch.call));
+        let due_us = |index| evidence.delivery_due(call, evidence.known_us(call, index));
+        let overdue = |index| {
+            let [known, end] = [evidence.known_us(call, index), call.ended_us].map(words::seconds);
+            (due_us(index) <= call.ended_us).then(|| format!("n{} had applied that change by {known}, and the client kept the watch open until {end}", call.member))
         };
-        let describe_timing = |known: HistoryEventNumberAndTime| {
-            let (member, since) = (call.member, describe::time(known));
-            let left = describe::time(end);
-            format!(
-                "n{member} had applied that change by {since}, and the client kept the watch open until {left}"
-            )
+        let index_of = |change: &ReceivedWatchEvent| {
+            let mut entries = evidence.log.entries().map(|entry| entry.applied);
+            entries
+                .find(|it| it.kv_revision >= change.revision)
+                .map_or(u64::MAX, |it| it.index)
         };
+        if let Some(last) = watched.changes.last() {
+            // A progress notification must not overtake the event.
+            let is_confirmed = call
+                .reply()?
+                .responses
+                .iter()
+                .any(|it| it.revision >= last.revision);
+            findings.coverage.count(
+                Rule::WatchDelivery,
+                is_confirmed || overdue(index_of(last)).is_some(),
+            );
+        }
+        if let Some(lost) = watch
+            .lost
+            .filter(|it| evidence.known_us(call, it.index) <= call.ended_us)
+        {
+            let planned_end_us = call
+                .last_served_us
+                .saturating_add(call.op.as_watch()?.for_ms.saturating_mul(1_000));
+            findings
+                .coverage
+                .count(Rule::WatchRevocation, due_us(lost.index) <= planned_end_us);
+        }
         let last = watch.lost.map_or(i64::MAX, |lost| lost.revision);
-        let received = watched.changes.len();
-        let missed = expected_changes(pass, call)?.into_iter().nth(received);
+        let missed = expected_changes(pass, call)?
+            .into_iter()
+            .nth(watched.changes.len());
         if let Some(missed) = missed.filter(|missed| missed.revision <= last) {
-            let entries = &mut pass.evidence.log.entries();
-            let entry = entries.find(|entry| entry.applied.kv_revision >= missed.revision)?;
-            let known = known(entry.applied.index)?;
-            let change = words::change(&missed);
-            let sentence = format!("never received {change}: {}", describe_timing(known));
+            let sentence = format!(
+                "never received {}: {}",
+                words::change(&missed),
+                overdue(index_of(&missed))?
+            );
             return Some((Property::P11, sentence, None, Some(missed.revision)));
         }
+        if let Some((index, _)) = self
+            .compactions
+            .iter()
+            .find(|(_, oldest)| first_revision(call) < Some(*oldest))
+            && *index <= call.served?.index
+        {
+            return Some((
+                Property::P11,
+                format!(
+                    "was not cancelled, but its first revision was compacted: {}",
+                    overdue(*index)?
+                ),
+                None,
+                None,
+            ));
+        }
         let lost = watch.lost?;
-        let known = known(lost.index)?;
         let (reason, by) = describe_loss(pass, lost);
-        let sentence = format!(
-            "was not cancelled, but {reason}: {}",
-            describe_timing(known)
-        );
+        let sentence = format!("was not cancelled, but {reason}: {}", overdue(lost.index)?);
         Some((Property::P13, sentence, by, None))
     }
+}
+
+/// Checks the single responses on the stream of `call`, and returns the problem.
+fn check_stream(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    states: &[&Keyspace],
+    responses: &[WatchResponse],
+) -> Option<String> {
+    let (keys, watch) = (pass.model.keys(), call.op.as_watch()?);
+    // By the middle of its time, the client has cancelled the twins and has requested progress.
+    let middle_us = call
+        .sent_us
+        .saturating_add(watch.for_ms.saturating_mul(500))
+        .max(call.last_served_us);
+    let response = pass.evidence.deadlines.response(call.member);
+    let is_due =
+        response.due(middle_us) < call.ended_us && response.is_calm(call.sent_us, call.ended_us);
+    if let Some((_, problem)) = streams::check(states, responses, is_due) {
+        return Some(problem);
+    }
+    // A watch that waits for a future revision gets no response.
+    if is_due
+        && watch.options.progress
+        && watch.start_revision <= call.reply()?.revision
+        && !streams::answers_progress_request(responses)
+    {
+        return Some("had no response to its progress requests".to_owned());
+    }
+    streams::twins(responses, &events::expected(keys, &watch, 1)).find_map(|(created, received)| {
+        let first = events::first_revision(&watch, created.revision);
+        let wrong = events::first_wrong(
+            received.iter().collect(),
+            &events::expected(keys, &watch, first),
+        )?;
+        (!old_compactions::precedes(pass.evidence, first, call))
+            .then(|| format!("had a twin with the ID {} that {wrong}", created.watch_id))
+    })
 }
 
 /// The violated property, the problem, the call that revoked the access, and the revision of the wrong event.

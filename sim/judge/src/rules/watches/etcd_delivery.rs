@@ -1,7 +1,7 @@
 //! Checks watches against the log, by the rules that also apply to Gatehouse. An open watch of etcd does not depend on
 //! its user's permissions, so only a compaction may end it.
 
-use super::etcd_streams;
+use super::streams;
 use crate::facts::live::indexed_history::IndexedHistory;
 use crate::facts::live::log::ReplayedLog;
 use crate::model::call_outcomes::HistoryEventInterval;
@@ -11,6 +11,7 @@ use crate::record::{
     NormalisedWatch, ReceivedWatchEvent, Reply, WatchCallResult, WatchResponse, words,
 };
 use crate::report::causes::{self, DetailedCause};
+use crate::report::coverage::Rule;
 use crate::report::live_findings::FindingCollector;
 use crate::rules::watches::events::{self, WrongEvent};
 use crate::rules::watches::options::{self, WrongOption};
@@ -26,11 +27,17 @@ pub(crate) fn check(
     log: &ReplayedLog<'_>,
     findings: &mut FindingCollector,
 ) {
-    let streams = etcd_streams::by_call(indexed.history);
+    let streams = streams::by_call(indexed.history);
     for call in indexed.calls.values() {
         let Some(watch) = Watch::of(log, call, streams.get(&call.number).copied()) else {
             continue;
         };
+        if let Some(last) = watch.watched.changes.last() {
+            let is_due = watch
+                .applied_us(last)
+                .is_some_and(|at_us| watch.is_due(at_us));
+            findings.coverage.count(Rule::WatchDelivery, is_due);
+        }
         let wrong = (watch.check_events(&watch.watched.changes, watch.first_revision))
             .or_else(|| watch.check_options())
             .or_else(|| watch.check_end())
@@ -117,7 +124,7 @@ impl<'l, 'h> Watch<'l, 'h> {
 
     fn check_twins(&self) -> Option<WrongWatch> {
         let all = events::expected(self.keys, &self.request, 1);
-        etcd_streams::twins(self.stream?, &all).find_map(|(created, received)| {
+        streams::twins(self.stream?, &all).find_map(|(created, received)| {
             let first = events::first_revision(&self.request, created.revision);
             let (cause, objection, revision) = self.check_events(&received, first)?;
             let objection = format!(
@@ -199,8 +206,15 @@ impl<'l, 'h> Watch<'l, 'h> {
 
     fn check_stream(&self) -> Option<WrongWatch> {
         let are_twins_cancelled = self.is_due(self.middle_us());
-        let (detail, objection) = etcd_streams::check(self.log, self.stream?, are_twins_cancelled)?;
+        let states = Vec::from_iter(self.log.states.iter().map(|it| it.model.keys()));
+        let (detail, objection) = streams::check(&states, self.stream?, are_twins_cancelled)?;
         Some((causes::WATCH_RESPONSE.with(detail), objection, None))
+    }
+
+    fn applied_us(&self, event: &ReceivedWatchEvent) -> Option<u64> {
+        let index = self.log.index_of_revision(event.revision);
+        let times = self.log.members.times_reaching(self.call.member, index);
+        times.filter(|at_us| *at_us <= self.call.ended_us).last()
     }
 
     fn middle_us(&self) -> u64 {
@@ -213,7 +227,7 @@ impl<'l, 'h> Watch<'l, 'h> {
         // The client does not notice that its connection is dead while the member is unreachable.
         let mut starts = log.members.starts(call.member).iter();
         let has_restarted = starts.any(|(event, _)| (call.sent..call.ended).contains(event));
-        let pauses_us = BATCH_PAUSE_US * self.stream.map_or(0, etcd_streams::batches);
+        let pauses_us = BATCH_PAUSE_US * self.stream.map_or(0, streams::batches);
         let since_us = since_us.max(call.sent_us).saturating_add(pauses_us);
         let due_us = log.stability.delivered_by(since_us);
         let network = &log.stability.network;
@@ -227,9 +241,7 @@ impl<'l, 'h> Watch<'l, 'h> {
         let (log, call) = (self.log, self.call);
         let left = words::seconds(call.ended_us);
         if let Some(next) = self.expected.get(self.watched.changes.len()) {
-            let index = log.index_of_revision(next.revision);
-            let times = log.members.times_reaching(call.member, index);
-            let applied_us = times.filter(|at_us| *at_us <= call.ended_us).last()?;
+            let applied_us = self.applied_us(next)?;
             let (change, applied) = (words::change(next), words::seconds(applied_us));
             let objection = format!(
                 "had not received {change} by {left}, which its member had applied at {applied}"
@@ -262,7 +274,7 @@ impl<'l, 'h> Watch<'l, 'h> {
         let is_unanswered = self.request.options.progress
             && !self.stream.map_or(
                 !self.reply.responses.is_empty(),
-                etcd_streams::answers_progress_request,
+                streams::answers_progress_request,
             )
             && reached.any(|at_us| at_us <= middle_us)
             && self.is_due(middle_us);

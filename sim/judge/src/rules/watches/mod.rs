@@ -1,16 +1,15 @@
-//! Rules for watches. [`events`] and [`options`] say what a watch must deliver, given the log of either server.
+//! Rules for watches. [`events`], [`options`] and [`streams`] say what a watch must deliver, given the log of either server.
 //!
 //! - **Simulated Gatehouse:** [`delivery`] applies them, with the exception in [`old_compactions`]. A watch must end when
 //!   its user loses access. [`tokens`](super::tokens) checks that it ends with its signing key or its provider's token.
-//! - **Simulated etcd:** [`etcd_delivery`] applies them, but a watch outlives its permission. [`etcd_streams`] checks the
-//!   single responses of a stream.
+//! - **Simulated etcd:** [`etcd_delivery`] applies them, but a watch outlives its permission.
 //! - **Real clusters** record no log, so [`live_events`] compares the events with the clients' writes, and sets no
 //!   deadline. Its check of permissions also applies to simulated etcd.
 
 pub(crate) mod delivery;
 pub(crate) mod etcd_delivery;
-mod etcd_streams;
 mod events;
 pub(crate) mod live_events;
 mod old_compactions;
 mod options;
+mod streams;

@@ -7,6 +7,7 @@ use crate::property::Property;
 use crate::record::workload::{
     ClientCall, ClientRequest, KeyEvent, KeyState, ZeroLagReport, describe,
 };
+use crate::report::coverage::{Rule, RuleCoverage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -19,8 +20,12 @@ const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(3);
 /// Number of calls that the explanation of a violation lists.
 const CALLS_SHOWN: usize = 6;
 
-/// Returns the first violation.
-pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
+/// Returns the first violation. `gap` is the longest time between two signals to switch.
+pub(super) fn check(
+    evidence: &MirrorEvidence,
+    gap: Duration,
+    coverage: &mut RuleCoverage,
+) -> Result<(), RunFinding> {
     let events = &evidence.destination.events;
     let positions = events.iter().filter(|event| event.key == POSITION_KEY);
     let all = evidence.source.events.iter().chain(events);
@@ -43,6 +48,7 @@ pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
         keys: keys.filter(|key| key.starts_with(PREFIX)).collect(),
     };
     for key in &checker.keys {
+        coverage.count(Rule::MirroredKey, true);
         checker.check_writes(key)?;
     }
     for report in &evidence.zeros {
@@ -61,18 +67,18 @@ pub(super) fn check(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
         let violation = |sentence| checker.violation(Property::P36, key, None, sentence);
         checker.check_no_gap(key).map_err(violation)?;
     }
-    check_progress(evidence)
+    check_progress(evidence, gap)
 }
 
 /// Checks that the mirror keeps giving its signal to switch while clients work and no fault is active.
-fn check_progress(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
+fn check_progress(evidence: &MirrorEvidence, gap: Duration) -> Result<(), RunFinding> {
     let (mut last, end) = (evidence.calm.start, evidence.calm.end);
     let zeros = evidence.zeros.iter();
     let shown =
         zeros.filter(|zero| zero.reported < zero.measured.saturating_add(MEASUREMENT_AGE_MAX));
     let reports = shown.map(|zero| zero.reported.min(end));
     for time in reports.chain([end]) {
-        if time > last.saturating_add(GAP_MAX) {
+        if time > last.saturating_add(gap) {
             let sentence = format!(
                 "no fault was active, but the mirror did not report `0 revisions behind` from {:.3} s to {:.3} s",
                 last.as_secs_f64(),

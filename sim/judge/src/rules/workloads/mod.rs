@@ -10,7 +10,9 @@ pub use mirror::GAP_MAX;
 use crate::finding::RunFinding;
 use crate::record::workload::WorkloadRecord;
 use crate::record::{History, HistoryEventKind};
+use crate::report::coverage::{Rule, RuleCoverage};
 use mirror_evidence::MirrorEvidence;
+use std::time::Duration;
 
 fn records(history: &History) -> impl Iterator<Item = &WorkloadRecord> {
     history.events.iter().flat_map(|event| match &event.what {
@@ -32,14 +34,19 @@ pub(crate) fn has_all_calls(history: &History) -> bool {
     count_calls(history) > 0 && crate::record::calls::read(history).is_empty()
 }
 
-pub(crate) fn check(history: &History) -> RunFinding {
+pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> RunFinding {
     let (mut found, mut evidence) = (health::check(history), MirrorEvidence::default());
     for record in records(history) {
         match record {
-            WorkloadRecord::TimedCall(call) => found = found.or_else(|| greedy::check(call)),
+            WorkloadRecord::TimedCall(call) => {
+                coverage.count(Rule::OrdinaryCall, true);
+                found = found.or_else(|| greedy::check(call));
+            }
             _ => evidence.add(record.clone()),
         }
     }
-    let found = found.or_else(|| mirror::check(&evidence).err());
+    // A signal can wait for the copy in progress, and for the next one.
+    let copy = Duration::from_millis(history.header.limits.map_or(0, |it| it.copy_ms));
+    let found = found.or_else(|| mirror::check(&evidence, GAP_MAX.max(2 * copy), coverage).err());
     found.unwrap_or_default()
 }

@@ -229,15 +229,14 @@ impl Campaign {
             .into_iter()
             .map(|(name, [runs, failed])| [name, runs.to_string(), failed.to_string()]);
         body += &table("Plans", ["plan", "runs", "not passed"], plans);
-        let exercised = self.exercised().into_iter();
-        let exercised = exercised.map(|(id, situation, runs)| {
-            [id.to_owned(), situation.to_owned(), run_count(runs as u64)]
+        let rules = self.rules().map(|(rule, cases)| {
+            [
+                rule.description().to_owned(),
+                run_count(cases.judged),
+                cases.excused.to_string(),
+            ]
         });
-        body += &table(
-            "Exercised properties",
-            ["property", "counted if", "runs"],
-            exercised,
-        );
+        body += &table("Cases of each rule", ["rule", "judged", "excused"], rules);
         let mut coverage = Vec::from_iter(self.coverage());
         coverage.sort_by_key(|(_, runs)| *runs);
         let coverage = coverage

@@ -4,13 +4,13 @@ use super::session::SessionRecord;
 use crate::cli::commands::CommandError;
 use crate::cli::commands::batch_status::BatchStatus;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult, deduplicate};
+use gatehouse_judge::coverage::{CaseCounts, Rule, RuleCoverage};
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{assess, diagnose, live};
-use gatehouse_sim::run::PROPERTY_SITUATIONS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -95,19 +95,14 @@ impl Campaign {
         status
     }
 
-    /// Returns each property with its situation and the number of runs that exercised it, or nothing if no run says so.
-    pub(super) fn exercised(&self) -> Vec<(&'static str, &'static str, usize)> {
-        let runs = |row: usize| {
-            self.clean_runs()
-                .filter(|run| run.exercised & 1 << row != 0)
-                .count()
-        };
-        let rows = PROPERTY_SITUATIONS.into_iter().enumerate();
-        let rows = Vec::from_iter(rows.map(|(row, (id, situation))| (id, situation, runs(row))));
-        match rows.iter().any(|(.., runs)| *runs > 0) {
-            true => rows,
-            false => Vec::new(),
-        }
+    /// Returns the cases of each rule, or nothing if no run has counted them.
+    pub(super) fn rules(&self) -> impl Iterator<Item = (Rule, CaseCounts)> {
+        let mut sum = RuleCoverage::default();
+        self.clean_runs().for_each(|run| sum.merge(&run.rules));
+        // Only some of etcd's rules count their cases.
+        let lists_unused = !sum.is_empty() && self.clean_runs().any(|run| run.etcd.is_none());
+        let rules = Rule::ALL.iter().map(move |rule| (*rule, sum.of(*rule)));
+        rules.filter(move |(_, cases)| lists_unused || *cases != CaseCounts::default())
     }
 
     /// Returns a sentence for each reason why the results without a planted bug are incomplete.

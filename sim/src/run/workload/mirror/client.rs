@@ -18,9 +18,6 @@ use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tonic::codegen::tokio_stream;
 
-/// Number of a client's keys without a lease, and of those with one.
-const KEYS: u64 = 3;
-
 pub(super) struct Client {
     context: Arc<MirrorContext>,
     number: u64,
@@ -192,7 +189,7 @@ impl Client {
         let key = format!(
             "{prefix}{}/{kind}{}",
             self.number,
-            self.rng.between(1, KEYS)
+            self.rng.between(1, MovingClient::KEYS)
         );
         if self.rng.chance(0.3) {
             return (key, None);

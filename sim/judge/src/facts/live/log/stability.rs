@@ -1,13 +1,14 @@
-//! The periods in which deadlines apply to etcd. They are those of Gatehouse, less the time that etcd needs to recover.
+//! The periods in which deadlines apply to etcd. Unlike Gatehouse, it promises no time for its recovery, so every
+//! disturbance suspends them at all members.
 
-use crate::facts::disturbances::ClusterInstabilityPeriods;
+use crate::facts::disturbances::{Disturbance, Disturbances, Periods, Reach};
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
 use crate::record::{AnnotationKind, ClusterTiming, FaultEvent, History, HistoryEventKind, Op};
 use std::collections::BTreeMap;
 
-/// Longest pause before the simulated network repeats a blocked message, in microseconds. The pause doubles, so it is
-/// also no longer than the fault was.
+/// Longest pause before a member reconnects, or the network of an earlier simulator repeats a blocked message, in
+/// microseconds. The pause doubles, so it is also no longer than the fault was.
 const BACKOFF_US_MAX: u64 = 10_000_000;
 
 /// Time after a fault in which etcd may still fail calls, in microseconds. It repeats some steps, such as the
@@ -19,12 +20,11 @@ pub(crate) struct Stability {
     pub(crate) network: ClusterInstabilityPeriods,
     /// The periods in which a call may fail.
     pub(crate) service: ClusterInstabilityPeriods,
+    /// The periods in which any injected fault was active.
+    pub(crate) faults: Periods,
     pub(crate) election_us: u64,
     /// Time in which a stable cluster must answer a call or deliver an event.
     pub(crate) response_us: u64,
-    /// The time at which the faults were healed, unless one began or ended then. That is when the last call of a plan
-    /// ends, and it counts as a disturbance, which cannot have affected the call.
-    healed_us: Option<u64>,
 }
 
 impl Stability {
@@ -75,23 +75,36 @@ impl Stability {
                 first_fault_us = first_fault_us.min(event.at_us);
             }
         }
-        let periods = ClusterInstabilityPeriods::of(history).with(others);
-        let after_faults =
-            |to_us: u64, extra_us: u64| extra_us * u64::from(to_us >= first_fault_us);
+        let all = Disturbances::of(history).all.into_iter();
+        let (absences, all): (Vec<_>, Vec<_>) = all.partition(|it| it.reach == Reach::Absence);
+        let periods = Periods::from_iter(all.iter().map(|it| it.period).chain(others));
+        let prolonged = |extra_us: &dyn Fn(u64) -> u64| ClusterInstabilityPeriods {
+            periods: Periods::from_iter(periods.iter().map(|(from, to)| {
+                (
+                    from,
+                    to.saturating_add(extra_us(to - from) * u64::from(to >= first_fault_us)),
+                )
+            })),
+            absences: absences.clone(),
+            end_us: history.events.last().map_or(0, |event| event.at_us),
+        };
         Stability {
-            network: periods
-                .prolonged(|from, to| after_faults(to, (to - from).min(BACKOFF_US_MAX))),
-            service: periods.prolonged(|_, to| after_faults(to, RECOVERY_US)),
+            faults: all
+                .iter()
+                .filter(|it| it.is_injected)
+                .map(|it| it.period)
+                .collect(),
+            network: prolonged(&|length_us| length_us.min(BACKOFF_US_MAX)),
+            service: prolonged(&|_| RECOVERY_US),
             election_us,
             response_us,
-            healed_us: healed_us(history),
         }
     }
 
     /// Returns whether the cluster had to serve from `from_us` until `call` ended.
     pub(crate) fn had_to_serve(&self, from_us: u64, call: &Call<'_>) -> bool {
-        let to_us = call.ended_us - u64::from(self.healed_us == Some(call.ended_us));
-        self.service.is_stable_at(call.member, from_us, to_us)
+        self.service.is_stable_between(from_us, call.ended_us)
+            && self.service.is_present(call.member, from_us, call.ended_us)
     }
 
     /// Returns the time by which something that began at `from_us` must have reached its receiver. Returns `None` if the
@@ -110,10 +123,30 @@ impl Stability {
     }
 }
 
-fn healed_us(history: &History) -> Option<u64> {
-    let mut events = history.events.iter();
-    let healed = events.find(|event| event.what == HistoryEventKind::Healed)?;
-    let mut at_once = history.events.iter().filter(|it| it.at_us == healed.at_us);
-    let has_fault = at_once.any(|event| matches!(event.what, HistoryEventKind::Fault { .. }));
-    Some(healed.at_us).filter(|at_us| *at_us > 0 && !has_fault)
+pub(crate) struct ClusterInstabilityPeriods {
+    pub(crate) periods: Periods,
+    absences: Vec<Disturbance>,
+    /// Time of the history's last event.
+    end_us: u64,
+}
+
+impl ClusterInstabilityPeriods {
+    /// Returns `false` also if the history ends before `to_us`.
+    pub(crate) fn is_stable_between(&self, from_us: u64, to_us: u64) -> bool {
+        to_us <= self.end_us && !self.periods.overlaps(from_us, to_us)
+    }
+
+    /// A time limit for one member needs this too, because the cluster can be stable without that member.
+    pub(crate) fn is_present(&self, member: u64, from_us: u64, to_us: u64) -> bool {
+        let mut absences = self.absences.iter().filter(|it| it.member == Some(member));
+        absences.all(|it| to_us < it.period.0 || it.period.1 < from_us)
+    }
+
+    /// Returns the end of the first stable period of `length_us` from `from_us` on, if the history has one.
+    pub(crate) fn first_stable_for(&self, from_us: u64, length_us: u64) -> Option<u64> {
+        let end_us = self
+            .periods
+            .first_gap(from_us, |start_us| start_us.saturating_add(length_us));
+        (end_us <= self.end_us).then_some(end_us)
+    }
 }

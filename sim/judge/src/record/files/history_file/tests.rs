@@ -312,6 +312,7 @@ fn saved_history_loads_unchanged() {
             "go1.26.8",
             vec!["--etcd".into()],
         )),
+        limits: Some(crate::record::TimeLimits::default()),
         timing: Some(crate::record::ClusterTiming::new(500, 2_000)),
         omitted: vec!["fault 1".to_owned()],
     };

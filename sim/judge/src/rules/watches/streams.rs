@@ -1,7 +1,7 @@
 //! Checks the single responses on the stream of a watch call: the life cycle of each watch ID, the headers, and the
 //! revisions and leases in the events.
 
-use crate::facts::live::log::ReplayedLog;
+use crate::model::Keyspace;
 use crate::record::{
     History, HistoryEventKind, ReceivedWatchEvent, WatchEventMetadata, WatchResponse,
 };
@@ -69,9 +69,10 @@ pub(super) fn twins<'r>(
     })
 }
 
-/// Checks `responses`. If `are_twins_cancelled`, the member must have confirmed the cancellation of each twin.
-pub(crate) fn check(
-    log: &ReplayedLog<'_>,
+/// Checks `responses` against the `states` of the log.
+/// If `are_twins_cancelled`, the member must have confirmed the cancellation of each twin.
+pub(super) fn check(
+    states: &[&Keyspace],
     responses: &[WatchResponse],
     are_twins_cancelled: bool,
 ) -> Option<WrongResponse> {
@@ -88,7 +89,7 @@ pub(crate) fn check(
         if response.canceled && !response.created {
             open.remove(&id);
         }
-        if let Some(wrong) = check_revisions(log, response) {
+        if let Some(wrong) = check_revisions(states, response) {
             return Some(wrong);
         }
     }
@@ -97,8 +98,8 @@ pub(crate) fn check(
     Some(("not-cancelled", objection))
 }
 
-fn check_revisions(log: &ReplayedLog<'_>, response: &WatchResponse) -> Option<WrongResponse> {
-    let mut compactions = log.states.iter().map(|it| it.model.keys().compacted());
+fn check_revisions(states: &[&Keyspace], response: &WatchResponse) -> Option<WrongResponse> {
+    let mut compactions = states.iter().map(|keys| keys.compacted());
     if let Some(reported) = response.compact_revision
         && !compactions.any(|revision| revision == reported)
     {
@@ -106,23 +107,19 @@ fn check_revisions(log: &ReplayedLog<'_>, response: &WatchResponse) -> Option<Wr
         return Some(("compact-revision", objection));
     }
     let (header, last) = (response.revision, response.events.last()?.mod_revision);
-    if header < last || log.index_of_revision(header) == log.states.len() {
+    if header < last || header > states.last()?.revision() {
         let objection = format!("received revision {last} with revision {header} in the header");
         return Some(("header", objection));
     }
     // A transaction can write a key twice, and the state has only the last write.
     let events = response.events.iter();
     let events = BTreeMap::from_iter(events.map(|it| ((it.mod_revision, &it.key), it)));
-    events.values().find_map(|event| check_event(log, event))
+    events.values().find_map(|event| check_event(states, event))
 }
 
-fn check_event(log: &ReplayedLog<'_>, event: &WatchEventMetadata) -> Option<WrongResponse> {
+fn check_event(states: &[&Keyspace], event: &WatchEventMetadata) -> Option<WrongResponse> {
     let (key, revision) = (&event.key, event.mod_revision);
-    let keys = log
-        .states
-        .get(log.index_of_revision(revision))?
-        .model
-        .keys();
+    let keys = states.get(states.partition_point(|keys| keys.revision() < revision))?;
     let received = [event.create_revision, event.version, event.lease];
     // The filters of the watch can hide a put that followed this deletion in its transaction.
     let pair = keys.pair(key).filter(|_| received != [0; 3])?;

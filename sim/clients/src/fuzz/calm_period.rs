@@ -1,0 +1,69 @@
+//! Keeps watches and waiters open beyond a plan's faults and its other calls, so that what is overdue shows.
+
+use crate::plan::{ClientSpec, Plan};
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// Share of the waiters that outlast the faults. The others keep their timeouts, and test the cleanup of their keys.
+const PATIENT_SHARE: f64 = 0.5;
+
+/// Limit on the time for which a call is kept open, because every simulated second costs CPU time.
+const END_MS_MAX: u64 = 12_000;
+
+/// Least duration of a watch, in margins of a delivery. In a shorter one, most events may still be on their way.
+const DELIVERIES_PER_WATCH: u64 = 5;
+
+pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
+    let faults = plan
+        .faults
+        .iter()
+        .map(|it| it.when.at_ms.high + it.when.for_ms.map_or(0, |span| span.high));
+    let busy_ms = faults
+        .chain(plan.clients.iter().map(pauses_ms))
+        .max()
+        .unwrap_or(0);
+    let limits = plan.time_limits();
+    let end_ms = END_MS_MAX.min(busy_ms + 2 * limits.response_ms);
+    for client in &mut plan.clients {
+        // Other steps may wait for one with a label.
+        let steps = client
+            .steps
+            .iter_mut()
+            .rev()
+            .take_while(|step| step.when.label.is_none());
+        for (later_steps, step) in steps
+            .enumerate()
+            .filter(|(_, step)| step.when.repeat.is_none())
+        {
+            match &mut step.op {
+                Op::Watch { for_ms, .. }
+                | Op::WatchWith { for_ms, .. }
+                | Op::Observe { for_ms, .. } => {
+                    let least_ms = if later_steps == 0 {
+                        end_ms
+                    } else {
+                        DELIVERIES_PER_WATCH * limits.delivery_ms
+                    };
+                    *for_ms = least_ms.max(*for_ms);
+                }
+                Op::Lock { .. } | Op::Campaign { .. } => {
+                    let timeout_ms = rng.chance(PATIENT_SHARE).then_some(end_ms);
+                    step.when.timeout_ms = step.when.timeout_ms.max(timeout_ms);
+                    break;
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+/// Returns the expected sum of the pauses of `client`.
+fn pauses_ms(client: &ClientSpec) -> u64 {
+    let pauses = client
+        .steps
+        .iter()
+        .filter_map(|step| Some((step.when.after_ms?, step.times())));
+    pauses
+        .map(|(pause, times)| pause.low.midpoint(pause.high) * times)
+        .sum()
+}

@@ -1,0 +1,122 @@
+//! Derives the checker's time limits for Gatehouse from a plan's network, disks, load and tuning.
+
+use super::{MirrorSpec, MovingClient, Plan, PlanStep, TIMEOUT_MS};
+use gatehouse_judge::record::TimeLimits;
+
+/// Time within which a member must serve requests again after a fault. It is scaled up in proportion if the election
+/// timeout exceeds one second.
+///
+/// The slowest measured recovery took 3.0 s until the first write. That measurement used 20 seeds for each kind of
+/// fault, with keepalive pings from both ends of each connection.
+const RECOVERY_MS: u64 = 5_000;
+
+/// Round trips of a recovery on a slow network: the members reconnect and elect a leader, the leader finds the end of a
+/// follower's log, and a client connects, logs in and writes.
+const RECOVERY_ROUND_TRIPS: u64 = 20;
+
+/// Round trips in which a client connects, with TLS, and sends its call.
+const CONNECT_ROUND_TRIPS: u64 = 4;
+
+/// Round trips of an entry: to the leader, to a quorum, and back with the commit index.
+const COMMIT_ROUND_TRIPS: u64 = 3;
+
+/// `docs/moving.md`: each transaction of the mirror "takes two to seven round trips".
+const COPY_ROUND_TRIPS: u64 = 7;
+
+/// Syncs that one batch can need: those of the blob file, the journal, the audit log and the store.
+const SYNCS_PER_BATCH: u64 = 4;
+
+/// Longest sync of a disk whose speed the plan does not set.
+const DEFAULT_SYNC_MS: u64 = 5;
+
+/// Longest simulated time for hashing a password.
+const HASH_MS: u64 = 120;
+
+/// Probability below which a series of lost segments counts as impossible.
+const NEGLIGIBLE: f64 = 1e-8;
+
+impl Plan {
+    /// Returns the times that a correct Gatehouse may take in this plan.
+    pub fn time_limits(&self) -> TimeLimits {
+        let (trip_ms, peak) = (self.round_trip_ms().max(2), self.peak_work());
+        let syncs_ms = SYNCS_PER_BATCH * self.sync_ms().max(DEFAULT_SYNC_MS);
+        // A batch applies the calls in flight, and takes a step of maintenance of twice that size.
+        let batch_ms = syncs_ms + 3 * self.apply_ms(peak);
+        // Each lost segment costs a round trip.
+        let losses = (1..100).take_while(|count| self.network.loss.powi(*count) > NEGLIGIBLE);
+        let losses_ms = losses.count() as u64 * trip_ms;
+        let rounds = |limit| {
+            self.tuning
+                .get(limit)
+                .map_or(0, |at_once| self.peak_calls() / (*at_once).max(1) as u64)
+        };
+        let backlog_ms = rounds("inflight_appends") * (trip_ms + syncs_ms)
+            + (rounds("events_per_wake") + rounds("apply_batch_bytes")) * syncs_ms
+            + 2 * self.transfer_ms(peak);
+        let unread_ms = self
+            .client_steps()
+            .filter_map(|step| step.when.unread_ms)
+            .max();
+        let timeouts_ms = self
+            .setup
+            .iter()
+            .chain(self.client_steps())
+            .filter_map(|step| step.when.timeout_ms);
+
+        let mut limits = TimeLimits::default();
+        limits.delivery_ms =
+            (trip_ms + losses_ms + batch_ms).saturating_add(unread_ms.unwrap_or(0));
+        limits.commit_ms = 2 * self.cluster.heartbeat_ms
+            + COMMIT_ROUND_TRIPS * (trip_ms + batch_ms)
+            + losses_ms
+            + backlog_ms;
+        // A call can wait at a barrier before it proposes, and a slow follower can have the whole log to apply.
+        limits.response_ms = CONNECT_ROUND_TRIPS * trip_ms
+            + 2 * limits.commit_ms
+            + 2 * self.apply_ms(self.total_work());
+        limits.copy_ms = self.mirror.as_ref().map_or(0, |mirror| {
+            let transactions = mirrored_keys(mirror).div_ceil(mirror.max_txn_ops.max(2) as u64 - 1);
+            transactions * COPY_ROUND_TRIPS * (trip_ms + backlog_ms)
+        });
+        // A slow CPU is no excuse, because the leader waits for a member that applies a large deletion.
+        limits.renewal_ms = limits
+            .renewal_ms
+            .max((CONNECT_ROUND_TRIPS + COMMIT_ROUND_TRIPS) * trip_ms + losses_ms + backlog_ms);
+        limits.recovery_ms = self.recovery_ms();
+        (limits.election_ms, limits.hash_ms) = (self.cluster.election_ms, HASH_MS);
+        limits.timeout_ms = timeouts_ms.fold(TIMEOUT_MS, u64::min);
+        limits
+    }
+
+    fn recovery_ms(&self) -> u64 {
+        // The constant already covers the round trips of a local network.
+        let is_slow = u64::from(self.long_round_trip_ms().is_some());
+        let trip_ms = self.sync_ms() + is_slow * self.round_trip_ms();
+        // In the worst case a member must fetch all data as a snapshot, at one round trip per part, then apply and
+        // compact it.
+        let work = self.total_work();
+        let parts = is_slow * work.bytes / self.cluster.snapshot_part_bytes.max(1) as u64;
+        let catch_up_ms = 2 * self.transfer_ms(work) + 3 * self.apply_ms(work) + parts * trip_ms;
+        RECOVERY_MS.max(RECOVERY_MS * self.cluster.election_ms / 1_000)
+            + RECOVERY_ROUND_TRIPS * trip_ms
+            + catch_up_ms
+    }
+
+    /// Returns the number of calls that the clients can have in flight together.
+    fn peak_calls(&self) -> u64 {
+        let calls = self.clients.iter().map(|client| {
+            let in_flight = client.steps.iter().filter_map(|step| step.when.in_flight);
+            in_flight.max().unwrap_or(1) * client.copies.unwrap_or(1)
+        });
+        calls.chain(self.mirror.as_ref().map(mirrored_keys)).sum()
+    }
+
+    fn client_steps(&self) -> impl Iterator<Item = &PlanStep> {
+        self.clients.iter().flat_map(|client| &client.steps)
+    }
+}
+
+fn mirrored_keys(mirror: &MirrorSpec) -> u64 {
+    let keys = |client: &MovingClient| MovingClient::KEYS + client.held_leases.unwrap_or(0);
+    mirror.clients.iter().map(keys).sum()
+}

@@ -1,0 +1,277 @@
+//! The deadlines of Gatehouse. Every rule about time asks here when something is due.
+//!
+//! A margin comes from the history's [`TimeLimits`]. It starts again after each disturbance that can affect the action,
+//! and pauses while the simulator delays a member.
+
+use super::clocks::drift_bounds;
+use super::disturbances::{Disturbance, Disturbances, Periods, Reach};
+use crate::record::{AnnotationKind, History, HistoryEventKind, TimeLimits};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The deadline of one kind of action.
+#[derive(Debug, Default)]
+pub(crate) struct Deadline {
+    pub(crate) unstable: Periods,
+    delays: Periods,
+    pub(crate) margin_us: u64,
+}
+
+impl Deadline {
+    /// Returns the time by which an action that began at `from_us` must have finished, or `u64::MAX` if the
+    /// disturbances never end. It can lie beyond the end of the history.
+    pub(crate) fn due(&self, from_us: u64) -> u64 {
+        self.due_after(from_us, 0)
+    }
+
+    /// Like [`Deadline::due`], for an action that waits for a timer of `wait_us`, which a disturbance can restart.
+    pub(crate) fn due_after(&self, from_us: u64, wait_us: u64) -> u64 {
+        let length_us = wait_us.saturating_add(self.margin_us);
+        (self.unstable).first_gap(from_us, |start_us| self.delays.skip(start_us, length_us))
+    }
+
+    /// Returns the end of the delay that lasts at `at_us`, if there is one.
+    pub(crate) fn resumed(&self, at_us: u64) -> u64 {
+        self.delays.skip(at_us, 0)
+    }
+
+    /// Whether nothing disturbed the action from `from_us` to `to_us`.
+    pub(crate) fn is_calm(&self, from_us: u64, to_us: u64) -> bool {
+        !self.unstable.overlaps(from_us, to_us)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Deadlines {
+    /// For an entry that the leader proposes by itself.
+    pub(crate) commit: Deadline,
+    /// The deadlines for responses and for deliveries, by member.
+    members: BTreeMap<u64, [Deadline; 2]>,
+    /// For a member that has never started.
+    never: Deadline,
+    /// The periods in which any injected fault was active.
+    pub(crate) faults: Periods,
+    /// Time of the history's last event.
+    pub(crate) end_us: u64,
+}
+
+impl Deadlines {
+    pub(crate) fn of(history: &History) -> Deadlines {
+        let (found, progress) = (Disturbances::of(history), Progress::of(history));
+        let limits = history.header.limits.unwrap_or_default();
+        let micros = |ms: u64| match history.header.limits {
+            Some(_) => drift_bounds(u128::from(ms) * 1_000, history.header.tokens).1,
+            None => ms * 1_000,
+        };
+        let recovered = |member: Option<u64>, (from_us, to_us): (u64, u64)| {
+            let latest_us = to_us.saturating_add(micros(limits.recovery_ms));
+            (from_us, progress.next_commit(member, to_us).min(latest_us))
+        };
+        let own = |member: u64| found.all.iter().filter(move |it| it.member == Some(member));
+        let impaired =
+            |member| Periods::from_iter(own(member).map(|it| recovered(Some(member), it.period)));
+        let shared = found.without_quorum(impaired);
+        let deadline = |unstable, member, margin_ms| Deadline {
+            unstable,
+            delays: delays(history, &found, limits, member),
+            margin_us: micros(margin_ms),
+        };
+        let members = progress.by_member.keys().map(|&member| {
+            let all = shared.iter().chain(own(member).map(|it| it.period));
+            let is_local = |it: &&Disturbance| {
+                it.reach != Reach::Replication && it.member.is_none_or(|hit| hit == member)
+            };
+            let local = found.all.iter().filter(is_local).map(|it| {
+                let (from_us, to_us) = it.period;
+                (from_us, to_us.saturating_add(micros(limits.delivery_ms)))
+            });
+            let response = all
+                .map(|period| recovered(Some(member), period))
+                .chain(local.clone());
+            let response = deadline(response.collect(), Some(member), limits.response_ms);
+            (
+                member,
+                [
+                    response,
+                    deadline(local.collect(), Some(member), limits.delivery_ms),
+                ],
+            )
+        });
+        let commit = shared.iter().map(|period| recovered(None, period));
+        let faults = found.all.iter().filter(|it| it.is_injected);
+        Deadlines {
+            commit: deadline(commit.collect(), None, limits.commit_ms),
+            members: members.collect(),
+            never: deadline(Periods::from_iter([(0, u64::MAX)]), None, 0),
+            faults: faults.map(|it| it.period).collect(),
+            end_us: history.events.last().map_or(0, |event| event.at_us),
+        }
+    }
+
+    /// Returns the deadline for an action of `member` that needs a quorum.
+    pub(crate) fn response(&self, member: u64) -> &Deadline {
+        self.members.get(&member).map_or(&self.never, |it| &it[0])
+    }
+
+    /// Returns the deadline for an action that needs only `member` and its link to the client.
+    pub(crate) fn delivery(&self, member: u64) -> &Deadline {
+        self.members.get(&member).map_or(&self.never, |it| &it[1])
+    }
+}
+
+/// Returns the periods in which any member was delayed, or a call at `member`.
+fn delays(
+    history: &History,
+    found: &Disturbances,
+    limits: TimeLimits,
+    member: Option<u64>,
+) -> Periods {
+    let annotations = history.events.iter().flat_map(|event| match &event.what {
+        HistoryEventKind::Annotations { annotations } if history.header.limits.is_some() => {
+            &annotations[..]
+        }
+        _ => &[],
+    });
+    let injected = annotations.filter(|it| match it.kind {
+        AnnotationKind::ScheduledDelay | AnnotationKind::RandomMemberDelay => true,
+        kind => kind == AnnotationKind::RandomDelay && Some(it.member) == member,
+    });
+    // `docs/running.md`: "a lease that becomes due during the deletion expires no earlier than one election timeout
+    // after it".
+    let grace_us = member.map_or(limits.election_ms.saturating_mul(1_000), |_| 0);
+    let deletions = found
+        .deletions
+        .iter()
+        .map(|(from_us, to_us)| (*from_us, to_us.saturating_add(grace_us)));
+    injected
+        .map(|it| (it.from_us, it.until_us))
+        .chain(deletions)
+        .collect()
+}
+
+/// The times at which log entries were committed and applied. A member has recovered from a disturbance once it has
+/// applied an entry that was committed afterwards.
+#[derive(Default)]
+struct Progress {
+    commits_us: BTreeSet<u64>,
+    /// The time at which a member first applied each entry, by the time of the entry's commit.
+    by_member: BTreeMap<u64, BTreeMap<u64, u64>>,
+}
+
+impl Progress {
+    fn of(history: &History) -> Progress {
+        let (mut progress, mut commits_us) = (Progress::default(), BTreeMap::new());
+        for event in &history.events {
+            if let HistoryEventKind::Started { member, .. } = event.what {
+                progress.by_member.entry(member).or_default();
+            } else if let HistoryEventKind::Applied(entry) = &event.what {
+                let committed_us = *commits_us
+                    .entry((entry.term, entry.index))
+                    .or_insert(event.at_us);
+                progress.commits_us.insert(committed_us);
+                let applied = progress.by_member.entry(entry.member).or_default();
+                // The simulator that recorded no limits blocked single links for longer than their faults.
+                if history.header.limits.is_some() {
+                    applied.entry(committed_us).or_insert(event.at_us);
+                }
+            }
+        }
+        progress
+    }
+
+    /// Returns when `member`, or any member, applied the first entry that was committed from `at_us` on.
+    fn next_commit(&self, member: Option<u64>, at_us: u64) -> u64 {
+        let applied_us = match member {
+            Some(member) => self
+                .by_member
+                .get(&member)
+                .and_then(|it| Some(it.range(at_us..).next()?.1)),
+            None => self.commits_us.range(at_us..).next(),
+        };
+        applied_us.copied().unwrap_or(u64::MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{Event, Header};
+
+    /// Returns the deadlines of three members, led by n1, with margins of 100 ms and a recovery of 500 ms. The `faults`
+    /// begin at 10 s and are healed at 11 s.
+    fn deadlines(faults: &str) -> Deadlines {
+        let mut events = Vec::new();
+        let mut push = |at_us, what| events.push(Event { at_us, what });
+        for member in 1..=3 {
+            push(0, HistoryEventKind::Started { member, index: 0 });
+        }
+        push(
+            0,
+            HistoryEventKind::Role {
+                member: 1,
+                term: 1,
+                leader: true,
+            },
+        );
+        for what in faults.split("; ").map(str::to_owned) {
+            push(10_000_000, HistoryEventKind::Fault { what });
+        }
+        push(11_000_000, HistoryEventKind::Healed);
+        let mut header = Header::new("example", 3);
+        let limits = header.limits.insert(TimeLimits::default());
+        (
+            limits.commit_ms,
+            limits.response_ms,
+            limits.delivery_ms,
+            limits.recovery_ms,
+        ) = (100, 100, 100, 500);
+        Deadlines::of(&History { header, events })
+    }
+
+    #[test]
+    fn fault_suspends_only_the_deadlines_that_it_can_affect() {
+        // Whether a commit, a response of n2 and a delivery by n2 are suspended.
+        for (faults, expected) in [
+            ("clock of n2 is 1 ms ahead", [false, false, false]),
+            ("kill n3", [false, false, false]),
+            ("cut n1 -> n3", [false, false, false]),
+            ("cut n2 <-> n1+n3", [false, true, false]),
+            ("pause n2", [false, true, true]),
+            ("pause n1", [true, true, false]),
+            ("cut n1 <-> n2+n3", [true, true, false]),
+            ("kill n3; cut n1 -> n2", [true, true, false]),
+            ("lose 0.5 of all messages", [true, true, true]),
+        ] {
+            let all = deadlines(faults);
+            let all = [&all.commit, all.response(2), all.delivery(2)];
+            assert_eq!(
+                all.map(|it| it.due(9_990_000) > 11_000_000),
+                expected,
+                "{faults}"
+            );
+            assert_eq!(
+                all.map(|it| !it.is_calm(10_900_000, 11_100_000)),
+                expected,
+                "{faults}"
+            );
+            assert_eq!(
+                all.map(|it| it.due(12_100_000) / 1_000),
+                [12_200; 3],
+                "{faults}"
+            );
+        }
+    }
+
+    #[test]
+    fn delay_extends_a_margin_and_disturbance_restarts_it() {
+        let deadline = Deadline {
+            unstable: Periods::from_iter([(100, 200)]),
+            delays: Periods::from_iter([(20, 25), (22, 30), (85, 95)]),
+            margin_us: 10,
+        };
+        let starts = [0, 15, 28, 79, 80, 150];
+        assert_eq!(
+            starts.map(|at| deadline.due(at)),
+            [10, 35, 40, 99, 210, 210]
+        );
+    }
+}

@@ -1,0 +1,173 @@
+//! Checks that a call that no fault can affect is answered in time, and does not fail without a cause (P22).
+
+use crate::facts::deadlines::Deadlines;
+use crate::finding::RunFinding;
+use crate::model::Refusal;
+use crate::model::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED, TRANSIENT_CODES};
+use crate::property::Property;
+use crate::record::calls::{self, Call, notes};
+use crate::record::operations::is_membership_change;
+use crate::record::{History, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
+use crate::report::coverage::{Rule, RuleCoverage};
+use std::collections::BTreeMap;
+
+/// Returns the first violation. A history without time limits has none.
+pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Option<RunFinding> {
+    let mut checker = AnswerChecker {
+        limits: history.header.limits?,
+        hashing: calls::in_order(history).filter(has_password).collect(),
+        deadlines: Deadlines::of(history),
+        has_old_versions: !history.header.versions.is_empty(),
+        last_sent_us: BTreeMap::new(),
+    };
+    for call in calls::in_order(history).filter(|call| !call.is_lock_step()) {
+        let end_us = call.ended_us.min(checker.deadlines.end_us);
+        let rule = match checker.deadlines.faults.overlaps(call.sent_us, end_us) {
+            true => Rule::AnswerDuringFault,
+            false => Rule::Answer,
+        };
+        match checker.check(&call, end_us) {
+            Ok(is_judged) => coverage.count(rule, is_judged),
+            Err(problem) => {
+                let ms = end_us.saturating_sub(call.sent_us) / 1_000;
+                let sentence = format!(
+                    "{call} {problem} after {ms} ms, although no fault could cause that [P22]"
+                );
+                return Some(
+                    RunFinding::violation(Property::P22, sentence).about(vec![call.number]),
+                );
+            }
+        };
+        (checker.last_sent_us).insert((call.client, call.member), call.sent_us);
+    }
+    None
+}
+
+struct AnswerChecker<'h> {
+    deadlines: Deadlines,
+    limits: TimeLimits,
+    hashing: Vec<Call<'h>>,
+    has_old_versions: bool,
+    /// The time of each client's previous call to each member.
+    last_sent_us: BTreeMap<(&'h str, u64), u64>,
+}
+
+impl<'h> AnswerChecker<'h> {
+    /// Returns whether the rule applies to `call`, or the problem.
+    fn check(&self, call: &Call<'h>, end_us: u64) -> Result<bool, String> {
+        let (response, delivery) = (
+            self.deadlines.response(call.member),
+            self.deadlines.delivery(call.member),
+        );
+        let mut due_us = response.due(call.sent_us);
+        if due_us < end_us && has_password(call) {
+            let others = self
+                .hashing
+                .iter()
+                .filter(|it| it.sent < call.ended && call.sent < it.ended);
+            due_us = response.due_after(
+                call.sent_us,
+                self.limits
+                    .hash_ms
+                    .saturating_mul(1_000 * others.count() as u64),
+            );
+        }
+        let is_calm = response.is_calm(call.sent_us, end_us.min(due_us));
+        let is_late = is_calm && due_us < end_us && !may_wait(call);
+        let Some((code, message)) = self.failure(call) else {
+            return match call.outcome {
+                Some(_) if is_late => Err("was answered only".to_owned()),
+                None if is_late => Err("had no answer".to_owned()),
+                _ if has_lost_stream(call) && delivery.is_calm(call.sent_us, end_us) => {
+                    Err("lost its stream".to_owned())
+                }
+                _ => Ok(is_calm),
+            };
+        };
+        let is_timeout = matches!(code, "DeadlineExceeded" | "Cancelled")
+            || message.contains("request timed out");
+        let is_wrong = if is_timeout
+            && end_us.saturating_sub(call.sent_us) / 1_000 >= self.limits.timeout_ms
+        {
+            is_late
+        } else if is_timeout || code != "Internal" && message.starts_with("etcdserver: ") {
+            // `login_timeouts` checks a login that its member gives up.
+            let is_given_up =
+                code == "Unavailable" && is_timeout && matches!(call.op, Op::Login { .. });
+            response.is_calm(call.sent_us, end_us) && !is_given_up
+        } else {
+            // Only the next call shows that an earlier fault has broken the client's connection.
+            let used_us = self.last_sent_us.get(&(call.client, call.member));
+            let since_us = used_us
+                .filter(|_| code != "Internal")
+                .unwrap_or(&call.sent_us);
+            delivery.is_calm(*since_us, end_us)
+        };
+        match is_wrong {
+            true => Err(format!(
+                "failed with {} `{}`",
+                code.escape_debug(),
+                message.escape_debug()
+            )),
+            false => Ok(false),
+        }
+    }
+
+    /// Returns the code and the message of an error that no other rule checks against the state.
+    fn failure(&self, call: &Call<'h>) -> Option<(&'h str, &'h str)> {
+        let (Outcome::Refused { code, message } | Outcome::Unknown { code, message }) =
+            call.outcome?
+        else {
+            return None;
+        };
+        let is_about_members =
+            is_membership_change(call.op) || matches!(call.op, Op::MoveLeader { .. });
+        let is_answer = match (message.as_str(), Refusal::from_message(message)) {
+            (SESSION_EXPIRED | NOT_LEADER, _) => call.op.place().is_some(),
+            (notes::V2_DELETION | notes::V2_NO_VALUE, _) => may_wait(call),
+            (notes::EARLIER_RENEWAL_FAILED, _) => true,
+            ("etcdserver: unhealthy cluster", _) => is_about_members,
+            ("etcdserver: not capable", _) => self.has_old_versions,
+            (_, Some(error)) if error.is_about_members() && error != Refusal::NoSpace => {
+                is_about_members
+            }
+            (_, Some(error)) => call.is_refused() || error == Refusal::TooManyTokens,
+            (_, None) => call.is_refused() && !TRANSIENT_CODES.contains(&code.as_str()),
+        };
+        (!is_answer).then_some((code, message))
+    }
+}
+
+fn has_password(call: &Call<'_>) -> bool {
+    matches!(
+        call.op,
+        Op::Login { .. }
+            | Op::UserAdd { .. }
+            | Op::ChangePassword { .. }
+            | Op::V2 { .. }
+            | Op::V2Extended(_)
+    )
+}
+
+/// Whether the duration of `call` depends on other clients or on the size of the store.
+fn may_wait(call: &Call<'_>) -> bool {
+    match call.op {
+        Op::Lock { .. } | Op::Campaign { .. } | Op::Defragment {} | Op::Snapshot { .. } => true,
+        Op::V2 { ask, .. } => matches!(ask, V2Ask::Watch { .. }),
+        Op::V2Extended(call) => matches!(
+            call.ask,
+            V2ExtendedAsk::WatchRecursive { .. } | V2ExtendedAsk::WatchHistory { .. }
+        ),
+        op => {
+            (op.is_watch() || matches!(op, Op::Observe { .. }))
+                && call.outcome.is_none_or(|_| call.reply().is_some())
+        }
+    }
+}
+
+/// Whether a watch ended although neither its client left nor its member gave a reason.
+fn has_lost_stream(call: &Call<'_>) -> bool {
+    let reply = call.reply().filter(|reply| reply.names.is_empty());
+    let watched = reply.and_then(|reply| reply.watched.as_ref());
+    watched.is_some_and(|it| !it.left && it.ended.is_none())
+}

@@ -1,0 +1,67 @@
+//! Checks that a Lock or Campaign call is answered in time once no other key is ahead of it (P19).
+
+use super::queues::{acquire_target, is_unknown_to_member};
+use crate::facts::evidence::pass::RaftLogReplayState;
+use crate::facts::evidence::{ClientCall, describe};
+use crate::property::Property;
+use crate::record::{Outcome, place_key, words};
+use crate::report::coverage::Rule;
+use crate::report::findings::CheckFindings;
+
+pub(crate) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
+    let evidence = pass.evidence;
+    let calls = evidence
+        .run
+        .calls
+        .values()
+        .filter(|_| pass.stop_index > evidence.log.end);
+    for call in calls.filter(|call| acquire_target(call.op).is_some() && call.outcome.is_some()) {
+        let response = evidence.deadlines.response(call.member);
+        let has_joined = evidence
+            .first_step_entry(call)
+            .is_some_and(|it| it.first_applied.event < call.ended);
+        let turn_us = turn_us(pass, call);
+        let due_us = turn_us.map(|turn_us| {
+            response
+                .due(turn_us)
+                .max(evidence.delivery_due(call, turn_us))
+        });
+        // A fault can lose the proposal of the key.
+        let is_waiting = has_joined && !is_unknown_to_member(evidence, call)
+            || response.is_calm(call.sent_us, call.ended_us);
+        let is_late = is_waiting && due_us.is_some_and(|due_us| due_us < call.ended_us);
+        if has_joined
+            && matches!(call.outcome, Some(Outcome::Unknown { code, .. }) if code == "DeadlineExceeded")
+        {
+            findings
+                .coverage
+                .count(Rule::LockTurn, is_late || turn_us.is_none());
+        }
+        if let Some(turn_us) = turn_us.filter(|_| is_late) {
+            let [end, turn] = [call.ended_us, turn_us].map(words::seconds);
+            let sentence = format!(
+                "{} had no response until {end}, although it had been first in the queue since {turn}",
+                describe::call(call)
+            );
+            findings.violation(call.ended, Property::P19, &sentence, vec![call.number]);
+        }
+    }
+}
+
+/// Returns the time from which no other key led the queue of `call` until the call ended.
+fn turn_us(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> Option<u64> {
+    let (name, lease) = acquire_target(call.op)?;
+    let (key, mut turn_us) = (place_key(name, lease), None);
+    let window = pass.evidence.bounds.of_call(call.number);
+    let entries = (window.low..=window.high.min(pass.evidence.log.end))
+        .rev()
+        .filter_map(|index| pass.evidence.log.entry(index));
+    for entry in entries.filter(|entry| entry.first_applied.event < call.ended) {
+        let holder = pass.model.keys().holder_at(name, entry.applied.kv_revision);
+        if holder.is_some_and(|holder| holder.key != key) {
+            break;
+        }
+        turn_us = Some(entry.first_applied.at_us.max(call.sent_us));
+    }
+    turn_us
+}

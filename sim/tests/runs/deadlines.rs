@@ -1,0 +1,110 @@
+//! Tests that the rules about deadlines are in force in generated plans.
+
+use crate::size::thorough;
+use gatehouse::planted::Bug;
+use gatehouse_clients::fuzz::{self, FuzzProfile};
+use gatehouse_judge::coverage::{Rule, RuleCoverage};
+use gatehouse_judge::record::Op;
+use gatehouse_sim::plan::Plan;
+use gatehouse_sim::run::{FinishedRun, RunOptions, run};
+use std::sync::Arc;
+
+type PlanFilter = fn(&Plan) -> bool;
+
+fn calls(plan: &Plan, is_wanted: fn(&Op) -> bool) -> bool {
+    let mut steps = plan.clients.iter().flat_map(|client| &client.steps);
+    steps.any(|step| is_wanted(&step.op))
+}
+
+const LOCKS: PlanFilter = |plan| calls(plan, |op| op.place().is_some());
+const WATCHES: PlanFilter = |plan| calls(plan, Op::is_watch);
+const LEASES: PlanFilter = |plan| calls(plan, |op| matches!(op, Op::LeaseTimeToLive { .. }));
+const RENEWALS: PlanFilter =
+    |plan| calls(plan, |op| matches!(op, Op::LeaseKeepAlive { .. })) && !LEASES(plan);
+const STREAMS: PlanFilter = |plan| WATCHES(plan) || LOCKS(plan);
+
+/// The bugs about a deadline. The filters save the time of plans that lack the bug's feature.
+const BUGS: [(&str, PlanFilter); 17] = [
+    ("lease-timing/c", LEASES),
+    ("lock-misses-its-turn", LOCKS),
+    ("unanswered-read/a", |_| true),
+    ("lock-key-stays", LOCKS),
+    ("lock-cleanup-gives-up", LOCKS),
+    ("watch-event-starved", WATCHES),
+    ("watch-survives-revocation", WATCHES),
+    ("key-rotation/e", WATCHES),
+    ("provider-token/d", STREAMS),
+    ("provider-token/e", LOCKS),
+    ("lease-timing/b", LEASES),
+    ("new-leader-keeps-lease-deadlines", LEASES),
+    ("keep-alives-one-at-a-time", RENEWALS),
+    ("deletion-expires-leases", |plan| {
+        RENEWALS(plan) && plan.cluster.row_us.is_some()
+    }),
+    ("token-lifetime/a", |plan| plan.tokens.ttl_ms < 60_000),
+    ("token-lifetime/b", |plan| plan.tokens.ttl_ms < 60_000),
+    ("auto-compaction/b", |plan| plan.cluster.retention.is_some()),
+];
+
+/// Runs generated plans without their sequences and further checks.
+fn runs(bug: Option<Bug>, is_wanted: PlanFilter) -> impl Iterator<Item = FinishedRun> {
+    let profile = bug.map_or(FuzzProfile::Default, FuzzProfile::showing);
+    let plans = (1..20_000).map(move |seed| (fuzz::plan(profile, seed), seed));
+    plans
+        .filter(move |(plan, _)| is_wanted(plan))
+        .map(move |(mut plan, seed)| {
+            plan.checks.clear();
+            run(
+                &Arc::new(plan),
+                seed,
+                &RunOptions {
+                    bug,
+                    brief: true,
+                    ..RunOptions::default()
+                },
+            )
+        })
+}
+
+#[test]
+fn generated_plans_without_sequences_find_the_bugs_about_deadlines() {
+    let bugs = &BUGS[..if thorough() { BUGS.len() } else { 3 }];
+    let is_missed = |(name, is_wanted): &&(&str, PlanFilter)| {
+        let bug = Bug::named(name)[0];
+        let shows = |run: FinishedRun| {
+            run.found_bug()
+                && bug
+                    .properties()
+                    .contains(&&*run.verdict.property.unwrap_or_default())
+        };
+        let position = runs(Some(bug), *is_wanted).take(100).position(shows);
+        eprintln!("{name}: {position:?}");
+        position.is_none()
+    };
+    let missed = Vec::from_iter(bugs.iter().filter(is_missed).map(|(name, _)| name));
+    assert!(missed.is_empty(), "{missed:?}");
+}
+
+#[test]
+fn rules_about_deadlines_judge_most_of_their_cases() {
+    let rules = [
+        Rule::Answer,
+        Rule::LeaseExpiry,
+        Rule::WatchDelivery,
+        Rule::WatchRevocation,
+        Rule::LockTurn,
+    ];
+    // The later rules have too few cases in a few plans.
+    let (plans, rules) = if thorough() {
+        (300, &rules[..])
+    } else {
+        (8, &rules[..2])
+    };
+    let mut sum = RuleCoverage::default();
+    runs(None, |_| true)
+        .take(plans)
+        .for_each(|run| sum.merge(&run.notes.rules));
+    for (rule, cases) in rules.iter().map(|rule| (rule, sum.of(*rule))) {
+        assert!(cases.judged > 4 * cases.excused, "{rule:?}: {cases:?}");
+    }
+}
