@@ -49,7 +49,7 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
         // A killed command can leave half a line. If that run failed, its history still counts.
         if let Ok(mut run) = serde_json::from_slice::<StoredRunResult>(&line?) {
             // Coverage is required only of generated plans.
-            (run.marks, run.exercised) = Default::default();
+            run.marks.clear();
             outdated.extend(run.history_name().map(ToOwned::to_owned));
             let server = run.etcd.as_ref().map(|etcd| etcd.arguments.clone());
             latest.insert(

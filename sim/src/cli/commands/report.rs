@@ -181,7 +181,9 @@ fn add_histories(
             .runs
             .iter()
             .find(|it| it.history.is_some() && it.history_name() == run.history_name());
-        run.cpu_ms = logged.map_or(0, |it| it.cpu_ms);
+        if let Some(logged) = logged {
+            (run.cpu_ms, run.rules) = (logged.cpu_ms, logged.rules.clone());
+        }
         campaign.runs.extend(Some(run).filter(|_| !is_known));
     }
     latest.runs.retain(|run| run.history.is_none());

@@ -1,7 +1,7 @@
 //! Generates plans with high latency or low bandwidth between members.
 
 use super::steps::{add_client, add_fault, add_small_calls, labelled, up_to};
-use crate::fuzz::ops::{plain_get, plain_put};
+use crate::fuzz::ops::{plain_get, plain_put, watch_with_progress};
 use crate::fuzz::steps::repeated;
 use crate::plan::{
     FaultKind, LinkDirection, MemberRole, MemberSelector, Plan, PlanStep, RandomRange,
@@ -35,6 +35,20 @@ pub(super) fn high_latency(plan: &mut Plan, rng: &mut Rng) {
     } else if rng.chance(0.3) {
         plan.cluster.compare_at_start = rng.chance(0.5);
         add_outage(plan, rng);
+    }
+    // With these calls, the plan no longer describes a healthy cluster.
+    if rng.chance(0.3) {
+        let ops = [
+            Op::LeaseGrant { lease: 1, ttl: 1 },
+            Op::LeaseKeepAlive { lease: 1 },
+            watch_with_progress(election_ms),
+        ];
+        add_client(
+            plan,
+            "holder",
+            MemberSelector::One(1),
+            ops.map(PlanStep::plain).into(),
+        );
     }
 }
 
