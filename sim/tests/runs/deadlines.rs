@@ -68,7 +68,7 @@ fn runs(bug: Option<Bug>, is_wanted: PlanFilter) -> impl Iterator<Item = Finishe
 
 #[test]
 fn generated_plans_without_sequences_find_the_bugs_about_deadlines() {
-    let bugs = &BUGS[..if thorough() { BUGS.len() } else { 3 }];
+    let bugs = &BUGS[..thorough(3, BUGS.len())];
     let is_missed = |(name, is_wanted): &&(&str, PlanFilter)| {
         let bug = Bug::named(name)[0];
         let shows = |run: FinishedRun| {
@@ -95,11 +95,7 @@ fn rules_about_deadlines_judge_most_of_their_cases() {
         Rule::LockTurn,
     ];
     // The later rules have too few cases in a few plans.
-    let (plans, rules) = if thorough() {
-        (300, &rules[..])
-    } else {
-        (8, &rules[..2])
-    };
+    let (plans, rules) = thorough((8, &rules[..2]), (300, &rules[..]));
     let mut sum = RuleCoverage::default();
     runs(None, |_| true)
         .take(plans)

@@ -17,6 +17,13 @@ pub(crate) struct Deadline {
 }
 
 impl Deadline {
+    fn never() -> Deadline {
+        Deadline {
+            unstable: Periods::from_iter([(0, u64::MAX)]),
+            ..Deadline::default()
+        }
+    }
+
     /// Returns the time by which an action that began at `from_us` must have finished, or `u64::MAX` if the
     /// disturbances never end. It can lie beyond the end of the history.
     pub(crate) fn due(&self, from_us: u64) -> u64 {
@@ -57,11 +64,10 @@ pub(crate) struct Deadlines {
 impl Deadlines {
     pub(crate) fn of(history: &History) -> Deadlines {
         let (found, progress) = (Disturbances::of(history), Progress::of(history));
-        let limits = history.header.limits.unwrap_or_default();
-        let micros = |ms: u64| match history.header.limits {
-            Some(_) => drift_bounds(u128::from(ms) * 1_000, history.header.tokens).1,
-            None => ms * 1_000,
+        let Some(limits) = history.header.limits else {
+            return Deadlines::without_limits(history, &found, &progress);
         };
+        let micros = |ms: u64| drift_bounds(u128::from(ms) * 1_000, history.header.tokens).1;
         let recovered = |member: Option<u64>, (from_us, to_us): (u64, u64)| {
             let latest_us = to_us.saturating_add(micros(limits.recovery_ms));
             (from_us, progress.next_commit(member, to_us).min(latest_us))
@@ -101,8 +107,38 @@ impl Deadlines {
         Deadlines {
             commit: deadline(commit.collect(), None, limits.commit_ms),
             members: members.collect(),
-            never: deadline(Periods::from_iter([(0, u64::MAX)]), None, 0),
+            never: Deadline::never(),
             faults: faults.map(|it| it.period).collect(),
+            end_us: history.events.last().map_or(0, |event| event.at_us),
+        }
+    }
+
+    /// The simulator that recorded no limits blocked links for longer than their faults, so every disturbance counts
+    /// for every member.
+    fn without_limits(history: &History, found: &Disturbances, progress: &Progress) -> Deadlines {
+        let margin_us = TimeLimits::default().response_ms * 1_000;
+        let deadline = |member: Option<u64>| {
+            let all = found
+                .all
+                .iter()
+                .filter(|it| it.reach != Reach::Absence || it.member == member);
+            let recovery_us = member.map_or(0, |_| margin_us);
+            Deadline {
+                unstable: all
+                    .map(|it| (it.period.0, it.period.1.saturating_add(recovery_us)))
+                    .collect(),
+                delays: found.deletions.iter().copied().collect(),
+                margin_us,
+            }
+        };
+        let members = progress.by_member.keys();
+        Deadlines {
+            commit: deadline(None),
+            members: members
+                .map(|it| (*it, [Some(*it); 2].map(deadline)))
+                .collect(),
+            never: Deadline::never(),
+            faults: Periods::default(),
             end_us: history.events.last().map_or(0, |event| event.at_us),
         }
     }
@@ -126,9 +162,7 @@ fn delays(
     member: Option<u64>,
 ) -> Periods {
     let annotations = history.events.iter().flat_map(|event| match &event.what {
-        HistoryEventKind::Annotations { annotations } if history.header.limits.is_some() => {
-            &annotations[..]
-        }
+        HistoryEventKind::Annotations { annotations } => &annotations[..],
         _ => &[],
     });
     let injected = annotations.filter(|it| match it.kind {
@@ -169,10 +203,7 @@ impl Progress {
                     .or_insert(event.at_us);
                 progress.commits_us.insert(committed_us);
                 let applied = progress.by_member.entry(entry.member).or_default();
-                // The simulator that recorded no limits blocked single links for longer than their faults.
-                if history.header.limits.is_some() {
-                    applied.entry(committed_us).or_insert(event.at_us);
-                }
+                applied.entry(committed_us).or_insert(event.at_us);
             }
         }
         progress

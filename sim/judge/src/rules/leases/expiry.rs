@@ -74,15 +74,23 @@ pub(super) fn check(
     }
 }
 
-/// Returns the time by which `lease` must have expired. Only an election starts its TTL again.
+/// Returns the time by which `lease` must have expired. Only an election starts its TTL again, or in a history without
+/// limits any disturbance.
 fn due_us(evidence: &IndexedHistory<'_>, lease: &LeasePeriod<'_>, ttl_us: u64) -> u64 {
     let (commit, mut due_us) = (&evidence.deadlines.commit, u64::MAX);
+    match evidence.history.header.limits {
+        None if lease.is_ttl_known => {
+            return commit.due_after(lease.start.first_applied.at_us, ttl_us);
+        }
+        None => return due_us,
+        Some(_) => {}
+    }
     for (leader, elected) in evidence
         .elections
         .range(lease.start.applied.term..)
         .map(|it| it.1)
     {
-        if due_us < elected.at_us || !lease.is_ttl_known {
+        if due_us < elected.at_us {
             break;
         }
         // A new leader counts from its first commit.

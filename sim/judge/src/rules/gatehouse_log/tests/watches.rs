@@ -262,8 +262,10 @@ fn watch_responses_must_arrive_in_time_on_a_stable_cluster() {
         } else {
             assert_passes(&script.history());
         }
-        // A broken stream may have missed any later event.
-        let (mut script, watching, _) = watch_on_stable_cluster(after_ms);
+        // A stream that a fault has broken may have missed any later event.
+        let (mut script, watching, _) = watch_on_stable_cluster(0);
+        script.restart(2, script.index());
+        script.wait_ms(3 * after_ms);
         watching.end(&mut script, vec![], None);
         assert_passes(&script.history());
     }
