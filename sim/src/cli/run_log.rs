@@ -6,6 +6,7 @@ use super::results_file::StoredRunResult;
 use super::run_name::is_generated;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::history_file::HistoryError;
+use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::run::FinishedRun;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -52,16 +53,18 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
             run.marks.clear();
             outdated.extend(run.history_name().map(ToOwned::to_owned));
             let server = run.etcd.as_ref().map(|etcd| etcd.arguments.clone());
-            latest.insert(
-                (
-                    run.scenario.clone(),
-                    run.bug.clone(),
-                    run.seed,
-                    run.variation.clone(),
-                    server,
-                ),
-                run,
+            let name = (
+                run.scenario.clone(),
+                run.bug.clone(),
+                run.seed,
+                run.variation.clone(),
+                server,
             );
+            // Only the same plan can show that a failure is fixed.
+            latest.remove(&(name.clone(), run.plan.clone()));
+            latest.remove(&(name.clone(), None));
+            let has_failed = matches!(run.verdict, VerdictKind::Violation | VerdictKind::Stuck);
+            latest.insert((name, run.plan.clone().filter(|_| has_failed)), run);
         }
     }
     for name in latest.values().filter_map(StoredRunResult::history_name) {

@@ -1,24 +1,30 @@
 //! Compares the outcomes of the clients' steps with their `expect`, and finds the steps that tested nothing.
 //!
-//! An expectation assumes that the steps before it did what they say. If one of those failed, the run is undecided. A
-//! wrong guess about which steps matter therefore never turns a violation into `ok`.
+//! An expectation assumes that the steps before it did what they say. If one of those failed, the run is undecided, unless
+//! `explore` has chosen its schedule. The checker's properties apply in either case.
 
 use super::recorder::RunDiagnostics;
 use gatehouse_clients::plan::{ExpectedOutcome, Plan, PlanStep};
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::{History, Op, Outcome};
+use gatehouse_judge::record::{FaultEvent, History, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::{calls, words};
 use std::collections::BTreeSet;
 
 /// Returns the first unmet expectation. Lists all of them in `notes`, and the steps that tested nothing.
 pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) -> RunFinding {
     let steps = outcomes(plan, history, notes);
-    let succeeded = steps.iter().filter(|it| it.has_succeeded());
+    // One success of these steps makes up for the repetitions that failed.
+    let is_idempotent =
+        |op: &Op| is_auth_change(op) || op.is_get() || matches!(op, Op::Login { .. });
+    let succeeded = steps
+        .iter()
+        .filter(|it| it.has_succeeded() && is_idempotent(&it.step.op));
     let succeeded = BTreeSet::from_iter(succeeded.map(|it| (it.client, it.position)));
     let mut failed = Vec::from_iter(steps.iter().filter(|it| {
         matches!(it.step.when.expect, None | Some(ExpectedOutcome::Ok))
+            && !it.has_succeeded()
             && !succeeded.contains(&(it.client, it.position))
     }));
     let (mut finding, mut tested) = (RunFinding::default(), BTreeSet::new());
@@ -30,18 +36,16 @@ pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) 
             }
             Some((expected, outcome)) if !expected.met_by(outcome) => {
                 let premises = failed.iter().filter(|other| it.rests_on(other));
-                let Some(premise) = premises.max_by_key(|other| it.awaits(other)) else {
+                let premise = premises.max_by_key(|other| it.awaits(other));
+                let reason = premise
+                    .map(|it| format!("it rests on {}, which {}", it.name(plan), it.result()));
+                let Some(reason) = reason.or_else(|| it.delaying_fault(history)) else {
                     finding = finding.or(it.violation(expected, notes));
                     tested.insert(it.position);
                     // This failure is reported, so it excuses nothing.
                     failed.retain(|other| other.position != it.position);
                     continue;
                 };
-                let reason = format!(
-                    "it rests on {}, which {}",
-                    premise.name(plan),
-                    premise.result()
-                );
                 // Like `[expect]`, the order of the steps describes a run without chosen delays or crashes.
                 if finding.is_ok() && !plan.variation.has_schedule() {
                     let sentence = format!(
@@ -142,6 +146,21 @@ impl StepOutcome<'_> {
             .is_some_and(|it| ExpectedOutcome::Ok.is_decided_by(it));
         // A call without a response may also have held up its client, or let its token expire.
         !is_refused || !op.is_get() && (is_own || !matches!(op, Op::Login { .. }))
+    }
+
+    /// Names a fault that may have kept a cancellation from this watch. The checker knows whether it was due (P13).
+    fn delaying_fault(&self, history: &History) -> Option<String> {
+        if self.step.when.expect != Some(ExpectedOutcome::Cancelled) || !self.has_succeeded() {
+            return None;
+        }
+        let events = history.events.iter().map(|event| &event.what);
+        let mut earlier = events.take_while(
+            |it| !matches!(it, HistoryEventKind::Return { call, .. } if *call == self.call),
+        );
+        let fault = earlier.find_map(FaultEvent::of)?;
+        Some(format!(
+            "the fault `{fault}` may have delayed the cancellation"
+        ))
     }
 
     fn name(&self, plan: &Plan) -> String {

@@ -58,6 +58,8 @@ pub(super) fn are_kept(plan: &Plan, candidate: &Plan) -> bool {
     };
     // A disturbance can be the reason for a rejection, or make a step wait for a change.
     let is_independent = |step: &PlanStep| match step.when.expect {
+        // An election extends leases.
+        _ if step.op.is_about_leases() => false,
         None | Some(ExpectedOutcome::Ok | ExpectedOutcome::Cancelled) => true,
         Some(expected) => expected == ExpectedOutcome::Denied && step.when.wait_for.is_some(),
     };

@@ -1,6 +1,7 @@
-//! Keeps watches and waiters open beyond a plan's faults and its other calls, so that what is overdue shows.
+//! Keeps watches and waiters open beyond a plan's faults and its other calls, and all calls beyond their deadlines, so that
+//! what is overdue shows.
 
-use crate::plan::{ClientSpec, Plan};
+use crate::plan::{ClientSpec, Plan, TIMEOUT_MS};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -11,7 +12,10 @@ const PATIENT_SHARE: f64 = 0.5;
 const END_MS_MAX: u64 = 12_000;
 
 /// Least duration of a watch, in margins of a delivery. In a shorter one, most events may still be on their way.
-const DELIVERIES_PER_WATCH: u64 = 5;
+const DELIVERIES_PER_WATCH: u64 = 8;
+
+/// Limit on the timeout that lets a call outlast its deadline. A member's own timeout is longer.
+const TIMEOUT_MS_MAX: u64 = 5_000;
 
 pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
     let faults = plan
@@ -24,6 +28,14 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
         .unwrap_or(0);
     let limits = plan.time_limits();
     let end_ms = END_MS_MAX.min(busy_ms + 2 * limits.response_ms);
+    let timeout_ms = TIMEOUT_MS_MAX
+        .min(2 * limits.response_ms + plan.windows.iter().map(|it| 4 * it.ms.high).sum::<u64>());
+    if timeout_ms > TIMEOUT_MS {
+        plan.limit_ms = plan.limit_ms * timeout_ms / TIMEOUT_MS;
+        for step in plan.steps_mut() {
+            step.when.timeout_ms.get_or_insert(timeout_ms);
+        }
+    }
     for client in &mut plan.clients {
         // Other steps may wait for one with a label.
         let steps = client
@@ -31,20 +43,17 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
             .iter_mut()
             .rev()
             .take_while(|step| step.when.label.is_none());
-        for (later_steps, step) in steps
-            .enumerate()
-            .filter(|(_, step)| step.when.repeat.is_none())
-        {
+        for (later_steps, step) in steps.enumerate() {
             match &mut step.op {
                 Op::Watch { for_ms, .. }
                 | Op::WatchWith { for_ms, .. }
                 | Op::Observe { for_ms, .. } => {
-                    let least_ms = if later_steps == 0 {
+                    let least_ms = if later_steps == 0 && step.when.repeat.is_none() {
                         end_ms
                     } else {
                         DELIVERIES_PER_WATCH * limits.delivery_ms
                     };
-                    *for_ms = least_ms.max(*for_ms);
+                    *for_ms = least_ms.min(end_ms).max(*for_ms);
                 }
                 Op::Lock { .. } | Op::Campaign { .. } => {
                     let timeout_ms = rng.chance(PATIENT_SHARE).then_some(end_ms);

@@ -7,7 +7,7 @@ use gatehouse_judge::record::Op;
 
 /// Overhead of one log entry and its raft messages, in bytes, not counting the entry's keys and values. The estimate
 /// errs on the high side.
-const ENTRY_OVERHEAD_BYTES: u64 = 200;
+pub(super) const ENTRY_OVERHEAD_BYTES: u64 = 200;
 
 /// Number of database rows that a simulated member processes in one step of a compaction, if the member has no other
 /// work.
@@ -170,18 +170,20 @@ impl Plan {
             && network.loss == 0.0
             && cluster.drift_ppm.is_empty()
             && cluster.versions.is_empty();
-        let carries_heartbeats = network
-            .bandwidth_kbit
-            .is_none_or(|kbit| kbit * cluster.heartbeat_ms >= BITS_PER_HEARTBEAT_MIN);
         let clients = self.clients.iter().flat_map(|client| &client.steps);
         let is_checkable = |step: &PlanStep| {
             has_known_cost(&step.op) && step.when.timeout_ms >= Some(self.request_timeout_ms())
         };
         is_undisturbed
-            && carries_heartbeats
+            && self.carries_heartbeats()
             && self.setup.iter().chain(clients).all(is_checkable)
             && cluster.election_ms >= self.suitable_election_ms()
             && self.longest_call_ms() <= self.request_timeout_ms()
+    }
+
+    pub(super) fn carries_heartbeats(&self) -> bool {
+        let bandwidth = self.network.bandwidth_kbit;
+        bandwidth.is_none_or(|kbit| kbit * self.cluster.heartbeat_ms >= BITS_PER_HEARTBEAT_MIN)
     }
 
     /// Returns an estimate of the peak work, in bytes and database rows, that all clients together can have in flight

@@ -1,7 +1,9 @@
 //! Derives the checker's time limits for Gatehouse from a plan's network, disks, load and tuning.
 
+use super::cost::ENTRY_OVERHEAD_BYTES;
 use super::{MirrorSpec, MovingClient, Plan, PlanStep, TIMEOUT_MS};
-use gatehouse_judge::record::TimeLimits;
+use gatehouse_judge::record::{Op, TimeLimits};
+use std::collections::BTreeMap;
 
 /// Time within which a member must serve requests again after a fault. It is scaled up in proportion if the election
 /// timeout exceeds one second.
@@ -32,6 +34,9 @@ const DEFAULT_SYNC_MS: u64 = 5;
 /// Longest simulated time for hashing a password.
 const HASH_MS: u64 = 120;
 
+/// The initial flow-control window of HTTP/2.
+const WINDOW_BYTES: u64 = 64 << 10;
+
 /// Probability below which a series of lost segments counts as impossible.
 const NEGLIGIBLE: f64 = 1e-8;
 
@@ -42,33 +47,27 @@ impl Plan {
         let syncs_ms = SYNCS_PER_BATCH * self.sync_ms().max(DEFAULT_SYNC_MS);
         // A batch applies the calls in flight, and takes a step of maintenance of twice that size.
         let batch_ms = syncs_ms + 3 * self.apply_ms(peak);
-        // Each lost segment costs a round trip.
-        let losses = (1..100).take_while(|count| self.network.loss.powi(*count) > NEGLIGIBLE);
-        let losses_ms = losses.count() as u64 * trip_ms;
-        let rounds = |limit| {
-            self.tuning
-                .get(limit)
-                .map_or(0, |at_once| self.peak_calls() / (*at_once).max(1) as u64)
-        };
-        let backlog_ms = rounds("inflight_appends") * (trip_ms + syncs_ms)
-            + (rounds("events_per_wake") + rounds("apply_batch_bytes")) * syncs_ms
-            + 2 * self.transfer_ms(peak);
+        let (extra_ms, backlog_ms) = (
+            self.extra_round_trips() * trip_ms,
+            self.backlog_ms(trip_ms, syncs_ms),
+        );
         let unread_ms = self
             .client_steps()
             .filter_map(|step| step.when.unread_ms)
             .max();
-        let timeouts_ms = self
-            .setup
-            .iter()
-            .chain(self.client_steps())
-            .filter_map(|step| step.when.timeout_ms);
+        let mut timeouts_ms = Vec::from_iter(
+            self.setup
+                .iter()
+                .chain(self.client_steps())
+                .map(|step| step.when.timeout_ms.unwrap_or(TIMEOUT_MS)),
+        );
+        timeouts_ms.sort_unstable();
 
         let mut limits = TimeLimits::default();
-        limits.delivery_ms =
-            (trip_ms + losses_ms + batch_ms).saturating_add(unread_ms.unwrap_or(0));
+        limits.delivery_ms = (trip_ms + extra_ms + batch_ms).saturating_add(unread_ms.unwrap_or(0));
         limits.commit_ms = 2 * self.cluster.heartbeat_ms
             + COMMIT_ROUND_TRIPS * (trip_ms + batch_ms)
-            + losses_ms
+            + extra_ms
             + backlog_ms;
         // A call can wait at a barrier before it proposes, and a slow follower can have the whole log to apply.
         limits.response_ms = CONNECT_ROUND_TRIPS * trip_ms
@@ -81,11 +80,44 @@ impl Plan {
         // A slow CPU is no excuse, because the leader waits for a member that applies a large deletion.
         limits.renewal_ms = limits
             .renewal_ms
-            .max((CONNECT_ROUND_TRIPS + COMMIT_ROUND_TRIPS) * trip_ms + losses_ms + backlog_ms);
+            .max((CONNECT_ROUND_TRIPS + COMMIT_ROUND_TRIPS) * trip_ms + extra_ms + backlog_ms);
         limits.recovery_ms = self.recovery_ms();
         (limits.election_ms, limits.hash_ms) = (self.cluster.election_ms, HASH_MS);
-        limits.timeout_ms = timeouts_ms.fold(TIMEOUT_MS, u64::min);
+        limits.usual_timeout_ms = *timeouts_ms
+            .get(timeouts_ms.len() / 2)
+            .unwrap_or(&TIMEOUT_MS);
+        limits.timeout_ms = timeouts_ms.into_iter().fold(TIMEOUT_MS, u64::min);
         limits
+    }
+
+    /// Each lost segment costs a round trip, and so can each window of a response with all data.
+    fn extra_round_trips(&self) -> u64 {
+        let losses = (1..100).take_while(|count| self.network.loss.powi(*count) > NEGLIGIBLE);
+        losses.count() as u64 + self.total_work().bytes / WINDOW_BYTES
+    }
+
+    /// Returns the time for which an entry can wait behind those of other calls, and of leases that expire together.
+    fn backlog_ms(&self, trip_ms: u64, syncs_ms: u64) -> u64 {
+        // Behind heartbeats that fill the link, the queue has no bound.
+        if !self.carries_heartbeats() {
+            return self.limit_ms;
+        }
+        let steps = self.setup.iter().chain(self.client_steps());
+        let grants = steps.filter_map(|step| match step.op {
+            Op::LeaseGrant { lease, .. } => Some((lease, step.when.in_flight.unwrap_or(1))),
+            _ => None,
+        });
+        let leases: u64 = BTreeMap::from_iter(grants).values().sum();
+        let (entries, mut work) = (self.peak_calls() + leases, self.peak_work());
+        work.bytes += leases * ENTRY_OVERHEAD_BYTES;
+        let rounds = |limit| {
+            self.tuning
+                .get(limit)
+                .map_or(0, |at_once| entries / (*at_once).max(1) as u64)
+        };
+        rounds("inflight_appends") * (trip_ms + syncs_ms)
+            + (rounds("events_per_wake") + rounds("apply_batch_bytes")) * syncs_ms
+            + 2 * self.transfer_ms(work)
     }
 
     fn recovery_ms(&self) -> u64 {

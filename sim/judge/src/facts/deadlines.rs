@@ -4,9 +4,19 @@
 //! and pauses while the simulator delays a member.
 
 use super::clocks::drift_bounds;
-use super::disturbances::{Disturbance, Disturbances, Periods, Reach};
+use super::disturbances::{Disturbances, Periods, Reach};
 use crate::record::{AnnotationKind, History, HistoryEventKind, TimeLimits};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Time in which a member works off the backlog of a fault, as a multiple of the fault's duration.
+const BACKLOG_FACTOR: u64 = 4;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Action {
+    Commit,
+    Response(u64),
+    Delivery(u64),
+}
 
 /// The deadline of one kind of action.
 #[derive(Debug, Default)]
@@ -68,44 +78,68 @@ impl Deadlines {
             return Deadlines::without_limits(history, &found, &progress);
         };
         let micros = |ms: u64| drift_bounds(u128::from(ms) * 1_000, history.header.tokens).1;
-        let recovered = |member: Option<u64>, (from_us, to_us): (u64, u64)| {
-            let latest_us = to_us.saturating_add(micros(limits.recovery_ms));
-            (from_us, progress.next_commit(member, to_us).min(latest_us))
+        let recovered = |member: Option<u64>, (from_us, to_us): (u64, u64), is_injected: bool| {
+            // A restart or an election is a disturbance of its own. Without one, a short fault leaves only a backlog.
+            let backlog_us = to_us
+                .saturating_sub(from_us)
+                .saturating_mul(BACKLOG_FACTOR)
+                .saturating_add(micros(limits.commit_ms));
+            let limit_us =
+                micros(limits.recovery_ms).min(if is_injected { backlog_us } else { u64::MAX });
+            (
+                from_us,
+                progress
+                    .next_commit(member, to_us)
+                    .min(to_us.saturating_add(limit_us)),
+            )
         };
-        let own = |member: u64| found.all.iter().filter(move |it| it.member == Some(member));
-        let impaired =
-            |member| Periods::from_iter(own(member).map(|it| recovered(Some(member), it.period)));
-        let shared = found.without_quorum(impaired);
-        let deadline = |unstable, member, margin_ms| Deadline {
+        let own = |member: Option<u64>| found.all.iter().filter(move |it| it.member == member);
+        let impaired = |member| {
+            own(Some(member)).map(move |it| recovered(Some(member), it.period, it.is_injected))
+        };
+        let blocked =
+            found.without_quorum(|member| own(Some(member)).map(|it| it.period).collect());
+        let recovering = found.without_quorum(|member| impaired(member).collect());
+        let shared = |member| {
+            let all = own(None)
+                .map(|it| (it.period, it.is_injected))
+                .chain(blocked.iter().map(|it| (it, true)));
+            all.map(move |(period, is_injected)| recovered(member, period, is_injected))
+                .chain(recovering.iter())
+        };
+        let deadline = |unstable, action, margin_ms| Deadline {
             unstable,
-            delays: delays(history, &found, limits, member),
+            delays: delays(history, &found, limits, action),
             margin_us: micros(margin_ms),
         };
         let members = progress.by_member.keys().map(|&member| {
-            let all = shared.iter().chain(own(member).map(|it| it.period));
-            let is_local = |it: &&Disturbance| {
-                it.reach != Reach::Replication && it.member.is_none_or(|hit| hit == member)
-            };
-            let local = found.all.iter().filter(is_local).map(|it| {
-                let (from_us, to_us) = it.period;
-                (from_us, to_us.saturating_add(micros(limits.delivery_ms)))
+            let local = own(None)
+                .chain(own(Some(member)))
+                .filter(|it| it.reach != Reach::Replication);
+            let local = local.map(|it| {
+                (
+                    it.period.0,
+                    it.period.1.saturating_add(micros(limits.delivery_ms)),
+                )
             });
-            let response = all
-                .map(|period| recovered(Some(member), period))
+            let response = shared(Some(member))
+                .chain(impaired(member))
                 .chain(local.clone());
-            let response = deadline(response.collect(), Some(member), limits.response_ms);
-            (
-                member,
-                [
-                    response,
-                    deadline(local.collect(), Some(member), limits.delivery_ms),
-                ],
-            )
+            let response = deadline(
+                response.collect(),
+                Action::Response(member),
+                limits.response_ms,
+            );
+            let delivery = deadline(
+                local.collect(),
+                Action::Delivery(member),
+                limits.delivery_ms,
+            );
+            (member, [response, delivery])
         });
-        let commit = shared.iter().map(|period| recovered(None, period));
         let faults = found.all.iter().filter(|it| it.is_injected);
         Deadlines {
-            commit: deadline(commit.collect(), None, limits.commit_ms),
+            commit: deadline(shared(None).collect(), Action::Commit, limits.commit_ms),
             members: members.collect(),
             never: Deadline::never(),
             faults: faults.map(|it| it.period).collect(),
@@ -154,24 +188,23 @@ impl Deadlines {
     }
 }
 
-/// Returns the periods in which any member was delayed, or a call at `member`.
-fn delays(
-    history: &History,
-    found: &Disturbances,
-    limits: TimeLimits,
-    member: Option<u64>,
-) -> Periods {
+/// Returns the periods of the delays that can affect `action`.
+fn delays(history: &History, found: &Disturbances, limits: TimeLimits, action: Action) -> Periods {
     let annotations = history.events.iter().flat_map(|event| match &event.what {
         HistoryEventKind::Annotations { annotations } => &annotations[..],
         _ => &[],
     });
-    let injected = annotations.filter(|it| match it.kind {
-        AnnotationKind::ScheduledDelay | AnnotationKind::RandomMemberDelay => true,
-        kind => kind == AnnotationKind::RandomDelay && Some(it.member) == member,
+    let injected = annotations.filter(|it| match (it.kind, action) {
+        (_, Action::Delivery(member)) if member != it.member => false,
+        (AnnotationKind::ScheduledDelay | AnnotationKind::RandomMemberDelay, _) => true,
+        (AnnotationKind::RandomDelay, Action::Response(member) | Action::Delivery(member)) => {
+            member == it.member
+        }
+        _ => false,
     });
     // `docs/running.md`: "a lease that becomes due during the deletion expires no earlier than one election timeout
     // after it".
-    let grace_us = member.map_or(limits.election_ms.saturating_mul(1_000), |_| 0);
+    let grace_us = limits.election_ms.saturating_mul(1_000) * u64::from(action == Action::Commit);
     let deletions = found
         .deletions
         .iter()
@@ -287,6 +320,17 @@ mod tests {
             assert_eq!(
                 all.map(|it| it.due(12_100_000) / 1_000),
                 [12_200; 3],
+                "{faults}"
+            );
+        }
+    }
+
+    #[test]
+    fn recovery_of_an_idle_cluster_is_limited_and_short_after_a_short_fault() {
+        for (faults, due_ms) in [("pause n1", 11_600), ("pause n1; resume n1", 10_200)] {
+            assert_eq!(
+                deadlines(faults).commit.due(9_990_000) / 1_000,
+                due_ms,
                 "{faults}"
             );
         }

@@ -25,6 +25,8 @@ pub struct TimeLimits {
     pub election_ms: u64,
     /// The shortest timeout of any call.
     pub timeout_ms: u64,
+    /// The median of the timeouts.
+    pub usual_timeout_ms: u64,
 }
 
 /// The limits for a history that states none. They suit a local network.
@@ -41,6 +43,7 @@ impl Default for TimeLimits {
             recovery_ms: 2_000,
             election_ms: 2_000,
             timeout_ms: 0,
+            usual_timeout_ms: 0,
         }
     }
 }

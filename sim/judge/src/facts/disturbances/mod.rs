@@ -61,7 +61,7 @@ impl Disturbances {
         tracker.finish()
     }
 
-    /// Returns the periods in which the cluster may be unable to commit, given those in which each member is `impaired`.
+    /// Returns the periods in which the leader or a quorum may be missing, given those in which each member is `impaired`.
     pub(crate) fn without_quorum(&self, impaired: impl Fn(u64) -> Periods) -> Periods {
         let members = BTreeSet::from_iter(self.all.iter().filter_map(|it| it.member));
         let impaired = BTreeMap::from_iter(members.into_iter().map(|it| (it, impaired(it))));
@@ -95,8 +95,7 @@ impl Disturbances {
                 .next_back()
                 .is_some_and(|(_, it)| is_blocked(*from, it))
         });
-        let shared = self.all.iter().filter(|it| it.member.is_none());
-        blocked.chain(shared.map(|it| it.period)).collect()
+        blocked.collect()
     }
 }
 

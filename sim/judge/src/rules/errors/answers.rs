@@ -7,7 +7,7 @@ use crate::model::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED, TRANSIENT_C
 use crate::property::Property;
 use crate::record::calls::{self, Call, notes};
 use crate::record::operations::is_membership_change;
-use crate::record::{History, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
+use crate::record::{History, HistoryEventKind, Op, Outcome, TimeLimits, V2Ask, V2ExtendedAsk};
 use crate::report::coverage::{Rule, RuleCoverage};
 use std::collections::BTreeMap;
 
@@ -18,6 +18,7 @@ pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Option<Ru
         hashing: calls::in_order(history).filter(has_password).collect(),
         deadlines: Deadlines::of(history),
         has_old_versions: !history.header.versions.is_empty(),
+has_alarms: history.events.iter().any(|it| matches!(&it.what, HistoryEventKind::Applied(entry) if entry.kind.contains("alarm"))),
         last_sent_us: BTreeMap::new(),
     };
     for call in calls::in_order(history).filter(|call| !call.is_lock_step()) {
@@ -48,6 +49,7 @@ struct AnswerChecker<'h> {
     limits: TimeLimits,
     hashing: Vec<Call<'h>>,
     has_old_versions: bool,
+    has_alarms: bool,
     /// The time of each client's previous call to each member.
     last_sent_us: BTreeMap<(&'h str, u64), u64>,
 }
@@ -81,7 +83,10 @@ impl<'h> AnswerChecker<'h> {
                 _ if has_lost_stream(call) && delivery.is_calm(call.sent_us, end_us) => {
                     Err("lost its stream".to_owned())
                 }
-                _ => Ok(is_calm),
+                // A lost answer shows only if the client waits beyond the deadline.
+                _ => Ok(is_calm
+                    && due_us.saturating_sub(call.sent_us) / 1_000 < self.limits.usual_timeout_ms
+                    && !waits_for_answer(call.op)),
             };
         };
         let is_timeout = matches!(code, "DeadlineExceeded" | "Cancelled")
@@ -128,9 +133,8 @@ impl<'h> AnswerChecker<'h> {
             (notes::EARLIER_RENEWAL_FAILED, _) => true,
             ("etcdserver: unhealthy cluster", _) => is_about_members,
             ("etcdserver: not capable", _) => self.has_old_versions,
-            (_, Some(error)) if error.is_about_members() && error != Refusal::NoSpace => {
-                is_about_members
-            }
+            (_, Some(Refusal::NoSpace)) => self.has_alarms && !call.op.is_get(),
+            (_, Some(error)) if error.is_about_members() => is_about_members,
             (_, Some(error)) => call.is_refused() || error == Refusal::TooManyTokens,
             (_, None) => call.is_refused() && !TRANSIENT_CODES.contains(&code.as_str()),
         };
@@ -149,19 +153,22 @@ fn has_password(call: &Call<'_>) -> bool {
     )
 }
 
-/// Whether the duration of `call` depends on other clients or on the size of the store.
+/// Whether `call` may last beyond the deadline of a response.
 fn may_wait(call: &Call<'_>) -> bool {
-    match call.op {
+    let is_stream = call.op.is_watch() || matches!(call.op, Op::Observe { .. });
+    waits_for_answer(call.op) || is_stream && call.outcome.is_none_or(|_| call.reply().is_some())
+}
+
+/// Whether the time of the answer to `op` depends on other clients or on the size of the store.
+fn waits_for_answer(op: &Op) -> bool {
+    match op {
         Op::Lock { .. } | Op::Campaign { .. } | Op::Defragment {} | Op::Snapshot { .. } => true,
         Op::V2 { ask, .. } => matches!(ask, V2Ask::Watch { .. }),
         Op::V2Extended(call) => matches!(
             call.ask,
             V2ExtendedAsk::WatchRecursive { .. } | V2ExtendedAsk::WatchHistory { .. }
         ),
-        op => {
-            (op.is_watch() || matches!(op, Op::Observe { .. }))
-                && call.outcome.is_none_or(|_| call.reply().is_some())
-        }
+        _ => false,
     }
 }
 

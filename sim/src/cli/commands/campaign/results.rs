@@ -4,13 +4,13 @@ use super::session::SessionRecord;
 use crate::cli::commands::CommandError;
 use crate::cli::commands::batch_status::BatchStatus;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult, deduplicate};
+use gatehouse_judge::Diagnosis;
 use gatehouse_judge::coverage::{CaseCounts, Rule, RuleCoverage};
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_judge::{assess, diagnose, live};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -207,41 +207,28 @@ impl Campaign {
             let file = name.map(|name| self.directory.join(name));
             if let Some(file) = file.filter(|file| file.is_file()) {
                 let history = load_history(&file)?;
+                let Diagnosis {
+                    finding, report, ..
+                } = Diagnosis::of(&history);
                 // The run of an edited plan may have replaced the history.
-                if !run.findings.is_empty() || assess(&history).verdict.kind == run.verdict {
-                    return Ok(Some(StoredFailure::new(file, history, run, group)));
+                if run.findings.is_empty() && finding.verdict.kind != run.verdict {
+                    continue;
                 }
+                let finding = report.map_or(finding, |report| {
+                    let named = report
+                        .findings
+                        .into_iter()
+                        .find(|it| it.signature == group.name);
+                    named.map_or_else(|| run.verdict(), |it| it.verdict).into()
+                });
+                return Ok(Some(StoredFailure {
+                    file,
+                    history,
+                    finding,
+                }));
             }
         }
         Ok(None)
-    }
-}
-
-impl StoredFailure {
-    fn new(
-        file: PathBuf,
-        history: History,
-        run: &StoredRunResult,
-        group: &FailureGroup<'_>,
-    ) -> StoredFailure {
-        let findings = history
-            .header
-            .rules
-            .map(|rules| live::check(&history, rules).findings);
-        let finding = findings
-            .into_iter()
-            .flatten()
-            .find(|finding| finding.signature == group.name);
-        let finding = match finding {
-            Some(finding) => finding.verdict.into(),
-            None if history.header.rules.is_some() => run.verdict().into(),
-            None => diagnose(&history).0,
-        };
-        StoredFailure {
-            file,
-            history,
-            finding,
-        }
     }
 }
 

@@ -55,6 +55,19 @@ fn correct_history_passes_when_it_contains_only_client_events() {
 }
 
 #[test]
+fn serializable_read_must_not_reject_a_valid_token() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
+    let alice = script.log_in("alice", 1, "alice", "old");
+    let read = script.invoke("alice", 2, Some(alice), local_get("/app/x"));
+    script.respond(read, Err(Refusal::InvalidToken));
+    let verdict = verdict_of(&client_history(script));
+    assert_eq!(
+        (verdict.kind, verdict.property.as_deref()),
+        (VerdictKind::Violation, Some("P7"))
+    );
+}
+
+#[test]
 fn accepting_a_token_after_a_password_change_is_a_violation() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
