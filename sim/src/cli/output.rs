@@ -62,8 +62,8 @@ struct RunJsonLine<'r> {
     tolerated: &'r BTreeMap<ToleratedServerBehaviour, u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     cpu_ms: Option<u128>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    plan: Option<(&'r str, bool)>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    general: bool,
 }
 
 /// Formats the hash of a run's event trace as 16 hex digits.
@@ -81,15 +81,10 @@ pub(crate) fn json_run(
     json_line(out, &run_line(run, history))
 }
 
-/// Returns the line of [`json_run`] for a file of results, which also has the CPU time and identifies the plan.
+/// Returns the line of [`json_run`] for a file of results, which also has the CPU time.
 pub(crate) fn stored_line(run: &FinishedRun, history: Option<&Path>) -> io::Result<Vec<u8>> {
     let (mut bytes, mut line) = (Vec::new(), run_line(run, history));
     line.cpu_ms = Some(run.notes.cpu_time.as_millis());
-    let header = &run.history.header;
-    line.plan = header
-        .plan_hash
-        .as_deref()
-        .map(|hash| (hash, header.general));
     json_line(&mut bytes, &line).map(|()| bytes)
 }
 
@@ -129,7 +124,7 @@ fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r>
             .filter(|it| !it.is_empty() && !is_generated(&run.scenario)),
         tolerated: &run.notes.tolerated,
         cpu_ms: None,
-        plan: None,
+        general: run.history.header.general,
     }
 }
 

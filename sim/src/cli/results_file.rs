@@ -40,9 +40,9 @@ pub(crate) struct StoredRunResult {
     /// It is 0 in the results of earlier releases.
     #[serde(default)]
     pub(crate) cpu_ms: u64,
-    /// The hash of the plan, and whether it ran with `--general`.
+    /// Whether the expectations of its steps were not checked.
     #[serde(default)]
-    pub(crate) plan: Option<(String, bool)>,
+    pub(crate) general: bool,
     pub(crate) marks: CoverageCounts,
     #[serde(default)]
     pub(crate) rules: RuleCoverage,
@@ -83,7 +83,7 @@ impl StoredRunResult {
             virtual_ms: history.events.last().map_or(0, |event| event.at_us / 1_000),
             wall_ms: 0,
             cpu_ms: 0,
-            plan: None,
+            general: header.general,
             marks: marks::count(history),
             rules: RuleCoverage::default(),
             variation: header.variation.clone(),

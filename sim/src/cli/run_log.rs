@@ -6,7 +6,6 @@ use super::results_file::StoredRunResult;
 use super::run_name::is_generated;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::history_file::HistoryError;
-use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::run::FinishedRun;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -60,11 +59,7 @@ pub(crate) fn read(directory: &Path) -> io::Result<LatestRuns> {
                 run.variation.clone(),
                 server,
             );
-            // Only the same plan can show that a failure is fixed.
-            latest.remove(&(name.clone(), run.plan.clone()));
-            latest.remove(&(name.clone(), None));
-            let has_failed = matches!(run.verdict, VerdictKind::Violation | VerdictKind::Stuck);
-            latest.insert((name, run.plan.clone().filter(|_| has_failed)), run);
+            latest.insert((name, run.general), run);
         }
     }
     for name in latest.values().filter_map(StoredRunResult::history_name) {

@@ -25,6 +25,10 @@ pub use crate::deprecated::shrink::*;
 /// phase begins when one seed per candidate no longer finds a smaller failing plan.
 const SEEDS_PER_PHASE: [u64; 2] = [1, 5];
 
+/// Number of further seeds with which a plan must fail to count as reliable. A regression test that fails with few seeds
+/// would soon stop showing its bug.
+const CONFIRMING_SEEDS: u64 = 3;
+
 /// Default time limit for minimising a plan. Most plans need less.
 pub const LONGEST: Duration = Duration::from_secs(60);
 
@@ -97,14 +101,18 @@ pub fn shrink(
         is_out_of_time,
         runs: 0,
         keeps_expectations: false,
+        is_reliable: false,
     };
     minimiser.remove_expectations();
     if !is_out_of_time() {
         minimiser.use_brief_check_if_sufficient();
         let named = simplification::with_named_stalls(&minimiser.plan, &minimiser.run.notes.stalls);
         minimiser.adopt_first_failing(&[named], 0, 1);
+        let plan = Arc::new(minimiser.plan.clone());
+        minimiser.is_reliable =
+            plan.variation.is_empty() && minimiser.fails_with_other_seeds(&plan);
     }
-    for seeds in SEEDS_PER_PHASE {
+    for &seeds in &SEEDS_PER_PHASE[..if minimiser.is_reliable { 1 } else { 2 }] {
         while minimiser.try_all_reductions(seeds) {}
     }
     let PlanMinimiser {
@@ -133,6 +141,8 @@ struct PlanMinimiser<'s> {
     runs: u64,
     /// Whether only the plan's own expectations show the failure.
     keeps_expectations: bool,
+    /// Whether the original plan fails with most seeds.
+    is_reliable: bool,
 }
 
 impl PlanMinimiser<'_> {
@@ -246,12 +256,28 @@ impl PlanMinimiser<'_> {
         self.runs += run_count as u64;
         let run = found?;
         let (number, plan) = &valid[(run_count - 1) / seeds_per_plan];
+        if self.is_reliable && !self.fails_with_other_seeds(plan) {
+            let next = Some(number + 1).filter(|_| !(self.is_out_of_time)())?;
+            return self.adopt_first_failing(plans, next, seeds);
+        }
         self.plan = Plan {
             seeds: vec![run.seed],
             ..Plan::clone(plan)
         };
         self.run = run;
         Some(*number)
+    }
+
+    fn fails_with_other_seeds(&mut self, plan: &Arc<Plan>) -> bool {
+        (1..=CONFIRMING_SEEDS).all(|offset| {
+            if (self.is_out_of_time)() {
+                return false;
+            }
+            let mut run = run::run(plan, self.run.seed.wrapping_add(offset), &self.options);
+            run.focus_on(&self.finding);
+            self.runs += 1;
+            self.has_same_failure(&run)
+        })
     }
 
     /// Whether `run` fails in the same way as the run that is being minimised. The two verdicts must agree in all of

@@ -182,6 +182,22 @@ fn mistake_in_the_plan_is_undecided_and_names_its_field() {
 }
 
 #[test]
+fn fault_that_breaks_a_repeated_step_or_delays_a_cancellation_leaves_the_expectation_undecided() {
+    for steps in [
+        "{ do = 'lease-grant', lease = 1, ttl = 2 }, { do = 'lease-keep-alive', lease = 1, repeat = 4, after_ms = 300 },
+         { do = 'put', key = 'k', value = 'v', lease = 1, expect = 'ok', member = 'leader' }",
+        "{ do = 'watch', key = 'k', for_ms = 700, expect = 'cancelled' }",
+    ] {
+        let plan = format!(
+            "version = 1\nname = 'p'\nfault = [{{ kind = 'kill', member = 'follower', at_ms = 500 }}]
+             [[client]]\nname = 'a'\nmember = {{ fault = 1 }}\nsteps = [{steps}]"
+        );
+        let run = run_plan(&plan, false);
+        assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("coverage")));
+    }
+}
+
+#[test]
 fn watch_can_be_expected_to_be_cancelled() {
     for (user, kind) in [("alice", VerdictKind::Ok), ("root", VerdictKind::Violation)] {
         let login = format!("{{ do = 'login', user = '{user}', password = '{user}-1' }}");

@@ -74,7 +74,8 @@ impl Plan {
             + 2 * limits.commit_ms
             + 2 * self.apply_ms(self.total_work());
         limits.copy_ms = self.mirror.as_ref().map_or(0, |mirror| {
-            let transactions = mirrored_keys(mirror).div_ceil(mirror.max_txn_ops.max(2) as u64 - 1);
+            let transactions = (MovingClient::KEYS * mirror.clients.len() as u64)
+                .div_ceil(mirror.max_txn_ops.max(2) as u64 - 1);
             transactions * COPY_ROUND_TRIPS * (trip_ms + backlog_ms)
         });
         // A slow CPU is no excuse, because the leader waits for a member that applies a large deletion.

@@ -247,6 +247,7 @@ pub fn reply(reply: &Reply) -> String {
     }
     if let Some(ttl) = reply.ttl {
         parts.push(format!("{ttl} s"));
+        parts.extend((reply.count != 0).then(|| format!("{} s left", reply.count)));
     }
     if let Some(succeeded) = reply.succeeded {
         let branch = if succeeded { "success" } else { "failure" };
@@ -271,7 +272,7 @@ pub fn reply(reply: &Reply) -> String {
         }
         (false, _) => parts.push(reply.names.join(" ")),
     }
-    if reply.count != 0 {
+    if reply.count != 0 && reply.ttl.is_none() {
         parts.push(format!("count {}", reply.count));
     }
     parts.extend(reply.watched.as_deref().map(watched));

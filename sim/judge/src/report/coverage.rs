@@ -54,6 +54,7 @@ rules! {
     AuditRecord = "a call has its audit record",
     V2 = "a v2 call fits into one order with the others",
     MirroredKey = "the mirror copies the changes of a key",
+    MirrorSignal = "the mirror keeps giving its signal to switch",
     OrdinaryCall = "a call is served beside greedy clients",
 }
 

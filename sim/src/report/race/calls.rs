@@ -212,10 +212,10 @@ impl<'h> CallScan<'_, 'h> {
             format!("; it has applied index {applied}, but this call does not see that")
         });
         let text = format!(
-            "n{member} decides {subject} on its own state at index {index}{lag}{}",
+            "n{member} answers {subject} from its own state at index {index}{lag}{}",
             hidden.unwrap_or_default()
         );
-        Some(self.decision(Some(number), member, format!("decides at {index}"), text))
+        Some(self.decision(Some(number), member, format!("answers from {index}"), text))
     }
 
     /// Says what a state at `index` lacks, if that is a named call or an auth change that some member has applied.

@@ -7,6 +7,13 @@
 //!   expiries and what lease calls report.
 //! - **Real clusters** record no expiries, so a history in which a lease may have expired is undecided. [`live_keys`]
 //!   checks the keys of each lease. Its check that only readable keys are listed also applies to simulated etcd.
+//!
+//! Other topics treat leases like everything else that they check:
+//!
+//! - the permissions for a lease and its keys: `model/authorisation.rs`, and for etcd `facts/live/requirements.rs`;
+//! - the lease of a key: `rules/watches/streams.rs` in events, and `rules/keys/etcd_responses.rs` in etcd's reads;
+//! - the effect of an expiry: `rules/replay/internal_entries.rs`;
+//! - [`errors`](super::errors), [`audit`](super::audit) records, and the mirror's copies in [`workloads`](super::workloads).
 
 pub(crate) mod etcd_lifetimes;
 mod expiry;

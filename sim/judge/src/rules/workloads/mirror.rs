@@ -20,10 +20,10 @@ const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(3);
 /// Number of calls that the explanation of a violation lists.
 const CALLS_SHOWN: usize = 6;
 
-/// Returns the first violation. `gap` is the longest time between two signals to switch.
+/// Returns the first violation. `copy` is the time that a copy of the changing keys can take.
 pub(super) fn check(
     evidence: &MirrorEvidence,
-    gap: Duration,
+    copy: Duration,
     coverage: &mut RuleCoverage,
 ) -> Result<(), RunFinding> {
     let events = &evidence.destination.events;
@@ -67,18 +67,23 @@ pub(super) fn check(
         let violation = |sentence| checker.violation(Property::P36, key, None, sentence);
         checker.check_no_gap(key).map_err(violation)?;
     }
-    check_progress(evidence, gap)
+    // `docs/moving.md`: the signal may never appear "if copying the changing keys takes over three seconds".
+    let is_long = evidence.calm.start.saturating_add(GAP_MAX) < evidence.calm.end;
+    match is_long && coverage.count(Rule::MirrorSignal, copy <= MEASUREMENT_AGE_MAX) {
+        true => check_progress(evidence),
+        false => Ok(()),
+    }
 }
 
 /// Checks that the mirror keeps giving its signal to switch while clients work and no fault is active.
-fn check_progress(evidence: &MirrorEvidence, gap: Duration) -> Result<(), RunFinding> {
+fn check_progress(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
     let (mut last, end) = (evidence.calm.start, evidence.calm.end);
     let zeros = evidence.zeros.iter();
     let shown =
         zeros.filter(|zero| zero.reported < zero.measured.saturating_add(MEASUREMENT_AGE_MAX));
     let reports = shown.map(|zero| zero.reported.min(end));
     for time in reports.chain([end]) {
-        if time > last.saturating_add(gap) {
+        if time > last.saturating_add(GAP_MAX) {
             let sentence = format!(
                 "no fault was active, but the mirror did not report `0 revisions behind` from {:.3} s to {:.3} s",
                 last.as_secs_f64(),

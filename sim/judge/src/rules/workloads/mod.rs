@@ -45,8 +45,7 @@ pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> RunFindin
             _ => evidence.add(record.clone()),
         }
     }
-    // A signal can wait for the copy in progress, and for the next one.
     let copy = Duration::from_millis(history.header.limits.map_or(0, |it| it.copy_ms));
-    let found = found.or_else(|| mirror::check(&evidence, GAP_MAX.max(2 * copy), coverage).err());
+    let found = found.or_else(|| mirror::check(&evidence, copy, coverage).err());
     found.unwrap_or_default()
 }

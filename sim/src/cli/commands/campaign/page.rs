@@ -232,7 +232,7 @@ impl Campaign {
         let rules = self.rules().map(|(rule, cases)| {
             [
                 rule.description().to_owned(),
-                run_count(cases.judged),
+                cases.judged.to_string(),
                 cases.excused.to_string(),
             ]
         });
