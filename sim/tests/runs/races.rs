@@ -50,7 +50,7 @@ fn race_names_the_cause_in_at_most_nine_lines() {
     for (bug, expected) in [
         (
             Bug::TokenActivationLag,
-            &["decides call", "is committed, so it lacks call"][..],
+            &["answers call", "is committed, so it lacks call"][..],
         ),
         (
             Bug::EnabledFlagLostOnBoot,

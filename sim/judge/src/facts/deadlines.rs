@@ -4,8 +4,8 @@
 //! and pauses while the simulator delays a member.
 
 use super::clocks::drift_bounds;
-use super::disturbances::{Disturbances, Periods, Reach};
-use crate::record::{AnnotationKind, History, HistoryEventKind, TimeLimits};
+use super::disturbances::{Disturbance, Disturbances, Periods, Reach};
+use crate::record::{AnnotationKind, History, HistoryEventKind, TimeLimits, calls};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Time in which a member works off the backlog of a fault, as a multiple of the fault's duration.
@@ -66,7 +66,8 @@ pub(crate) struct Deadlines {
     /// For a member that has never started.
     never: Deadline,
     /// The periods in which any injected fault was active.
-    pub(crate) faults: Periods,
+    faults: Periods,
+    absences: Vec<Disturbance>,
     /// Time of the history's last event.
     pub(crate) end_us: u64,
 }
@@ -89,7 +90,7 @@ impl Deadlines {
             (
                 from_us,
                 progress
-                    .next_commit(member, to_us)
+                    .recovered(member, to_us)
                     .min(to_us.saturating_add(limit_us)),
             )
         };
@@ -142,6 +143,12 @@ impl Deadlines {
             commit: deadline(shared(None).collect(), Action::Commit, limits.commit_ms),
             members: members.collect(),
             never: Deadline::never(),
+            absences: found
+                .all
+                .iter()
+                .copied()
+                .filter(|it| it.reach == Reach::Absence)
+                .collect(),
             faults: faults.map(|it| it.period).collect(),
             end_us: history.events.last().map_or(0, |event| event.at_us),
         }
@@ -173,8 +180,17 @@ impl Deadlines {
                 .collect(),
             never: Deadline::never(),
             faults: Periods::default(),
+            absences: Vec::new(),
             end_us: history.events.last().map_or(0, |event| event.at_us),
         }
+    }
+
+    /// Whether any fault was active from `from_us` to `to_us`, or `member` was not part of the running cluster.
+    pub(crate) fn has_fault(&self, member: u64, from_us: u64, to_us: u64) -> bool {
+        let mut absences = self.absences.iter().filter(|it| it.member == Some(member));
+        self.faults.overlaps(from_us, to_us)
+            || !self.members.contains_key(&member)
+            || absences.any(|it| it.period.0 <= to_us && from_us <= it.period.1)
     }
 
     /// Returns the deadline for an action of `member` that needs a quorum.
@@ -215,12 +231,12 @@ fn delays(history: &History, found: &Disturbances, limits: TimeLimits, action: A
         .collect()
 }
 
-/// The times at which log entries were committed and applied. A member has recovered from a disturbance once it has
-/// applied an entry that was committed afterwards.
+/// The signs of recovery. A member has recovered from a disturbance once it has applied an entry that was committed
+/// afterwards, or has served a linearizable read that was sent afterwards.
 #[derive(Default)]
 struct Progress {
     commits_us: BTreeSet<u64>,
-    /// The time at which a member first applied each entry, by the time of the entry's commit.
+    /// The times of a member's signs, by the time of the commit or the request.
     by_member: BTreeMap<u64, BTreeMap<u64, u64>>,
 }
 
@@ -235,23 +251,34 @@ impl Progress {
                     .entry((entry.term, entry.index))
                     .or_insert(event.at_us);
                 progress.commits_us.insert(committed_us);
-                let applied = progress.by_member.entry(entry.member).or_default();
-                applied.entry(committed_us).or_insert(event.at_us);
+                progress.add(entry.member, committed_us, event.at_us);
             }
+        }
+        let reads = calls::in_order(history).filter(|call| call.op.is_get() && !call.op.is_local());
+        for read in reads.filter(|call| call.reply().is_some()) {
+            progress.add(read.member, read.sent_us, read.ended_us);
         }
         progress
     }
 
-    /// Returns when `member`, or any member, applied the first entry that was committed from `at_us` on.
-    fn next_commit(&self, member: Option<u64>, at_us: u64) -> u64 {
-        let applied_us = match member {
+    fn add(&mut self, member: u64, from_us: u64, at_us: u64) {
+        self.by_member
+            .entry(member)
+            .or_default()
+            .entry(from_us)
+            .or_insert(at_us);
+    }
+
+    /// Returns when `member`, or else the cluster, had recovered from a disturbance that ended at `at_us`.
+    fn recovered(&self, member: Option<u64>, at_us: u64) -> u64 {
+        let sign_us = match member {
             Some(member) => self
                 .by_member
                 .get(&member)
                 .and_then(|it| Some(it.range(at_us..).next()?.1)),
             None => self.commits_us.range(at_us..).next(),
         };
-        applied_us.copied().unwrap_or(u64::MAX)
+        sign_us.copied().unwrap_or(u64::MAX)
     }
 }
 

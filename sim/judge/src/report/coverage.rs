@@ -32,7 +32,7 @@ rules! {
     Read = "a read matches the state that served it",
     Rejection = "a state during the call explains an error without a log entry",
     ErrorCode = "an error has its gRPC code",
-    Answer = "a call that overlaps no fault is answered in time",
+    Answer = "a call to a running member that overlaps no fault is answered in time",
     AnswerDuringFault = "a call is answered in time if the active faults cannot delay it",
     TokenRefresh = "a use of a simple token is reported in time",
     TokenExpiry = "a simple token is not accepted after its idle limit",

@@ -23,7 +23,10 @@ has_alarms: history.events.iter().any(|it| matches!(&it.what, HistoryEventKind::
     };
     for call in calls::in_order(history).filter(|call| !call.is_lock_step()) {
         let end_us = call.ended_us.min(checker.deadlines.end_us);
-        let rule = match checker.deadlines.faults.overlaps(call.sent_us, end_us) {
+        let rule = match checker
+            .deadlines
+            .has_fault(call.member, call.sent_us, end_us)
+        {
             true => Rule::AnswerDuringFault,
             false => Rule::Answer,
         };
