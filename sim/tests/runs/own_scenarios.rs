@@ -133,6 +133,18 @@ fn shrunk(plan: &Plan, polls_max: u32) -> Plan {
 }
 
 #[test]
+fn shrinking_does_not_make_a_reliable_failure_rare() {
+    let fault = "fault = [{ kind = 'cut-off', member = 'last-follower', wait_for_start = 'revoke', for_ms = 300 }]";
+    let race = scenarios::text_of("race-stale-follower")
+        .unwrap()
+        .replace("after_ms = 20, ", "");
+    let plan = toml::from_str(&format!("bug = 'stale-member-check/a'\n{fault}\n{race}")).unwrap();
+    let shrunk = Arc::new(shrunk(&plan, 400));
+    let failures = (11..=16).filter(|seed| run(&shrunk, *seed, &RunOptions::default()).found_bug());
+    assert!(failures.count() >= 5, "{shrunk:?}");
+}
+
+#[test]
 fn shrinking_keeps_the_reasons_of_an_expectation_that_is_the_failure() {
     let wrong = tutorial().replace("\"denied\" },", "'ok' },\n{ do = 'get', key = 'later' },");
     let fault = "fault = [{ kind = 'latency', ms = 5, for_ms = 50 }]";

@@ -14,8 +14,11 @@ const END_MS_MAX: u64 = 12_000;
 /// Least duration of a watch, in margins of a delivery. In a shorter one, most events may still be on their way.
 const DELIVERIES_PER_WATCH: u64 = 8;
 
-/// Limit on the timeout that lets a call outlast its deadline. A member's own timeout is longer.
-const TIMEOUT_MS_MAX: u64 = 5_000;
+/// A shorter timeout is meant to end calls early.
+const EXTENDED_TIMEOUT_MS_MIN: u64 = 300;
+
+/// Number of times that a call may meet each of the plan's delay windows.
+const DELAYS_PER_CALL: u64 = 4;
 
 pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
     let faults = plan
@@ -28,14 +31,7 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
         .unwrap_or(0);
     let limits = plan.time_limits();
     let end_ms = END_MS_MAX.min(busy_ms + 2 * limits.response_ms);
-    let timeout_ms = TIMEOUT_MS_MAX
-        .min(2 * limits.response_ms + plan.windows.iter().map(|it| 4 * it.ms.high).sum::<u64>());
-    if timeout_ms > TIMEOUT_MS {
-        plan.limit_ms = plan.limit_ms * timeout_ms / TIMEOUT_MS;
-        for step in plan.steps_mut() {
-            step.when.timeout_ms.get_or_insert(timeout_ms);
-        }
-    }
+    extend_timeouts(plan, limits.response_ms);
     for client in &mut plan.clients {
         // Other steps may wait for one with a label.
         let steps = client
@@ -62,6 +58,23 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
                 }
                 _ => {}
             }
+        }
+    }
+}
+
+fn extend_timeouts(plan: &mut Plan, response_ms: u64) {
+    let delays_ms: u64 = plan
+        .windows
+        .iter()
+        .map(|it| DELAYS_PER_CALL * it.ms.high)
+        .sum();
+    // The additional quarter covers clock drift.
+    let least_ms = END_MS_MAX.min(response_ms * 5 / 4 + delays_ms);
+    plan.limit_ms = plan.limit_ms * least_ms.max(TIMEOUT_MS) / TIMEOUT_MS;
+    for step in plan.steps_mut().filter(|step| step.op.place().is_none()) {
+        if (EXTENDED_TIMEOUT_MS_MIN..least_ms).contains(&step.when.timeout_ms.unwrap_or(TIMEOUT_MS))
+        {
+            step.when.timeout_ms = Some(least_ms);
         }
     }
 }
