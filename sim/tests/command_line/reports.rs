@@ -70,7 +70,7 @@ fn campaign_page_counts_every_run_and_shows_each_kind_of_failure() {
             "2 of 2 runs passed",
             "no results from fuzz-auth-2-of-2",
             "never reached",
-            "counted if",
+            "a revoked watch ends",
         ],
     );
     let found = run_line(

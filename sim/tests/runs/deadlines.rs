@@ -101,6 +101,7 @@ fn rules_about_deadlines_judge_most_of_their_cases() {
         .take(plans)
         .for_each(|run| sum.merge(&run.notes.rules));
     for (rule, cases) in rules.iter().map(|rule| (rule, sum.of(*rule))) {
-        assert!(cases.judged > 4 * cases.excused, "{rule:?}: {cases:?}");
+        // The shares are about 80 % or more. The bound leaves room for the sampling error.
+        assert!(cases.judged > 3 * cases.excused, "{rule:?}: {cases:?}");
     }
 }

@@ -137,7 +137,7 @@ fn shrinking_does_not_make_a_reliable_failure_rare() {
     let fault = "fault = [{ kind = 'cut-off', member = 'last-follower', wait_for_start = 'revoke', for_ms = 300 }]";
     let race = scenarios::text_of("race-stale-follower")
         .unwrap()
-        .replace("after_ms = 20, ", "");
+        .replace("\"follower\"", "'last-follower'");
     let plan = toml::from_str(&format!("bug = 'stale-member-check/a'\n{fault}\n{race}")).unwrap();
     let shrunk = Arc::new(shrunk(&plan, 400));
     let failures = (11..=16).filter(|seed| run(&shrunk, *seed, &RunOptions::default()).found_bug());

@@ -1,7 +1,7 @@
 //! Keeps watches and waiters open beyond a plan's faults and its other calls, and all calls beyond their deadlines, so that
 //! what is overdue shows.
 
-use crate::plan::{ClientSpec, Plan, TIMEOUT_MS};
+use crate::plan::{ClientSpec, FaultKind, Plan, TIMEOUT_MS};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -19,6 +19,9 @@ const EXTENDED_TIMEOUT_MS_MIN: u64 = 300;
 
 /// Number of times that a call may meet each of the plan's delay windows.
 const DELAYS_PER_CALL: u64 = 4;
+
+/// The highest `limit_ms` of a valid plan.
+const LIMIT_MS_MAX: u64 = 3_600_000;
 
 pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
     let faults = plan
@@ -70,7 +73,17 @@ fn extend_timeouts(plan: &mut Plan, response_ms: u64) {
         .sum();
     // The additional quarter covers clock drift.
     let least_ms = END_MS_MAX.min(response_ms * 5 / 4 + delays_ms);
-    plan.limit_ms = plan.limit_ms * least_ms.max(TIMEOUT_MS) / TIMEOUT_MS;
+    // A client may spend all attempts of every step on a machine that stays silent.
+    let has_lost_machine = plan.faults.iter().any(|it| {
+        matches!(
+            it.kind,
+            FaultKind::DiskRot { .. } | FaultKind::DiskLoss { .. }
+        )
+    }) || plan.cluster.spares > 0;
+    plan.limit_ms = match has_lost_machine {
+        true => LIMIT_MS_MAX,
+        false => plan.limit_ms * least_ms.max(TIMEOUT_MS) / TIMEOUT_MS,
+    };
     for step in plan.steps_mut().filter(|step| step.op.place().is_none()) {
         if (EXTENDED_TIMEOUT_MS_MIN..least_ms).contains(&step.when.timeout_ms.unwrap_or(TIMEOUT_MS))
         {

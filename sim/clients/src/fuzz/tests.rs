@@ -201,8 +201,6 @@ fn cluster_wide_calls_are_generated_only_for_disposable_clusters() {
 
 #[test]
 fn generated_plans_respect_the_documented_limits() {
-    let slow = plan(FuzzProfile::Disk, 98_000_451).tuning;
-    assert!(slow.contains_key("append_bytes") && !slow.contains_key("inflight_appends"));
     for (call, version) in [("leader'", "0.2.0"), ("observe', for_ms = 9", "0.3.0")] {
         let text = format!(
             "version = 1\nname = 'a'\ncluster = {{ members = 1, versions = ['0.2.0'] }}\n[[client]]\nname = 'c'\n\

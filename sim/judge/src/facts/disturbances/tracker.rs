@@ -1,6 +1,6 @@
 //! Decides what each event of a history means for the stability of the cluster.
 
-use super::{Disturbance, Disturbances, Reach, Roles};
+use super::disturbance::{Disturbance, Disturbances, Reach, Roles};
 use crate::record::calls;
 use crate::record::{FaultEvent, History, HistoryEventKind, Op, Outcome, StallFault};
 use std::collections::{BTreeMap, BTreeSet};

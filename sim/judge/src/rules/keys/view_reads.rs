@@ -109,7 +109,10 @@ impl ReadResponseChecker {
                 .applied_indices
                 .first_published_beyond(member, index);
             // A restart can take the member back.
-            let delivery = evidence.deadlines.delivery(member);
+            let delivery = match evidence.history.header.limits {
+                Some(_) => evidence.deadlines.delivery(member),
+                None => &evidence.deadlines.commit,
+            };
             let left = left.filter(|left| {
                 delivery.due(left.at_us) < call.sent_us && delivery.is_calm(left.at_us, end.at_us)
             });

@@ -80,7 +80,10 @@ fn due_us(evidence: &IndexedHistory<'_>, lease: &LeasePeriod<'_>, ttl_us: u64) -
     let (commit, mut due_us) = (&evidence.deadlines.commit, u64::MAX);
     match evidence.history.header.limits {
         None if lease.is_ttl_known => {
-            return commit.due_after(lease.start.first_applied.at_us, ttl_us);
+            let end_of = |start_us: u64| commit.due(start_us.saturating_add(ttl_us));
+            return commit
+                .unstable
+                .first_gap(lease.start.first_applied.at_us, end_of);
         }
         None => return due_us,
         Some(_) => {}
