@@ -15,17 +15,12 @@ use std::collections::BTreeSet;
 /// Returns the first unmet expectation. Lists all of them in `notes`, and the steps that tested nothing.
 pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) -> RunFinding {
     let steps = outcomes(plan, history, notes);
-    // One success of these steps makes up for the repetitions that failed.
-    let is_idempotent =
-        |op: &Op| is_auth_change(op) || op.is_get() || matches!(op, Op::Login { .. });
-    let succeeded = steps
-        .iter()
-        .filter(|it| it.has_succeeded() && is_idempotent(&it.step.op));
+    let succeeded = steps.iter().filter(|it| it.has_succeeded());
     let succeeded = BTreeSet::from_iter(succeeded.map(|it| (it.client, it.position)));
     let mut failed = Vec::from_iter(steps.iter().filter(|it| {
         matches!(it.step.when.expect, None | Some(ExpectedOutcome::Ok))
             && !it.has_succeeded()
-            && !succeeded.contains(&(it.client, it.position))
+            && (!succeeded.contains(&(it.client, it.position)) || it.is_lost_repetition())
     }));
     let (mut finding, mut tested) = (RunFinding::default(), BTreeSet::new());
     let mut untested = Vec::new();
@@ -114,6 +109,16 @@ fn outcomes<'r>(
 impl StepOutcome<'_> {
     fn has_succeeded(&self) -> bool {
         matches!(self.outcome, Some(Outcome::Ok(_)))
+    }
+
+    /// Whether the call got no answer, and another repetition of its step cannot make up for it.
+    fn is_lost_repetition(&self) -> bool {
+        let op = &self.step.op;
+        let is_idempotent = is_auth_change(op) || op.is_get() || matches!(op, Op::Login { .. });
+        !is_idempotent
+            && !self
+                .outcome
+                .is_some_and(|it| ExpectedOutcome::Ok.is_decided_by(it))
     }
 
     fn awaits(&self, other: &StepOutcome<'_>) -> bool {
