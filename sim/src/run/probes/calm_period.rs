@@ -23,7 +23,7 @@ pub(crate) async fn wait_for_leases(context: &RunContext) {
                     *known = (ttl.unsigned_abs().max(known.0), at);
                 }
                 Op::LeaseKeepAlive { lease } => {
-                    drop(leases.entry(lease).and_modify(|it| it.1 = at))
+                    leases.entry(lease).and_modify(|it| it.1 = at);
                 }
                 _ => {}
             },

@@ -135,7 +135,7 @@ impl<'h> AnswerChecker<'h> {
             (notes::V2_DELETION | notes::V2_NO_VALUE, _) => may_wait(call),
             (notes::EARLIER_RENEWAL_FAILED, _) => true,
             ("etcdserver: unhealthy cluster", _) => is_about_members,
-            ("etcdserver: not capable", _) => self.has_old_versions,
+            (text, _) if text.contains("etcdserver: not capable") => self.has_old_versions,
             (_, Some(Refusal::NoSpace)) => self.has_alarms && !call.op.is_get(),
             (_, Some(error)) if error.is_about_members() => is_about_members,
             (_, Some(error)) => call.is_refused() || error == Refusal::TooManyTokens,
