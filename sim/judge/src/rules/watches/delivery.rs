@@ -341,7 +341,11 @@ fn check_stream(
     let response = pass.evidence.deadlines.response(call.member);
     let is_due =
         response.due(middle_us) < call.ended_us && response.is_calm(call.sent_us, call.ended_us);
-    if let Some((_, problem)) = streams::check(states, responses, is_due) {
+    // `docs/auth.md`: the watch "names the oldest revision that is available". After an old compaction, that is the next one.
+    if let Some((detail, problem)) = streams::check(states, responses, is_due)
+        && !(detail == "compact-revision"
+            && old_compactions::may_follow(pass.evidence, u64::MAX, call))
+    {
         return Some(problem);
     }
     // A watch that waits for a future revision gets no response.
