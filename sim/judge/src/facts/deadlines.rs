@@ -158,12 +158,11 @@ impl Deadlines {
     /// for every member.
     fn without_limits(history: &History, found: &Disturbances, progress: &Progress) -> Deadlines {
         let margin_us = TimeLimits::default().response_ms * 1_000;
-        let deadline = |member: Option<u64>| {
+        let deadline = |member: Option<u64>, recovery_us: u64| {
             let all = found
                 .all
                 .iter()
                 .filter(|it| it.reach != Reach::Absence || it.member == member);
-            let recovery_us = member.map_or(0, |_| margin_us);
             Deadline {
                 unstable: all
                     .map(|it| (it.period.0, it.period.1.saturating_add(recovery_us)))
@@ -174,9 +173,14 @@ impl Deadlines {
         };
         let members = progress.by_member.keys();
         Deadlines {
-            commit: deadline(None),
+            commit: deadline(None, 0),
             members: members
-                .map(|it| (*it, [Some(*it); 2].map(deadline)))
+                .map(|it| {
+                    (
+                        *it,
+                        [0, margin_us].map(|recovery_us| deadline(Some(*it), recovery_us)),
+                    )
+                })
                 .collect(),
             never: Deadline::never(),
             faults: Periods::default(),

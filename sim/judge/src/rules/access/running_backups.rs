@@ -129,15 +129,13 @@ impl RunningBackup {
             (Outcome::Ok(_), Some(index)) => {
                 let applied = &evidence.applied_indices;
                 let from_us = applied.first_reaching(call.member, index, call.sent)?.at_us;
-                let due_us = evidence
-                    .deadlines
-                    .commit
-                    .due_after(from_us, CHUNK_DELAY_US_MAX);
-                let is_late = due_us < end_us
-                    && evidence
-                        .deadlines
-                        .delivery(call.member)
-                        .is_calm(from_us, end_us);
+                let commit = &evidence.deadlines.commit;
+                let (wait_us, local) = match evidence.history.header.limits {
+                    Some(_) => (CHUNK_DELAY_US_MAX, evidence.deadlines.delivery(call.member)),
+                    None => (0, commit),
+                };
+                let is_late =
+                    commit.due_after(from_us, wait_us) < end_us && local.is_calm(from_us, end_us);
                 is_late.then(|| {
                     let ms = (end_us - from_us) / 1_000;
                     format!(
