@@ -260,6 +260,9 @@ pub struct OptionalMemberConfig {
     /// Whether leases keep their remaining time when this member becomes the leader or restarts. Otherwise they get
     /// their full TTL again. All members should use the same value.
     pub lease_checkpoints: bool,
+    /// Limit on how far the state that decides a call may be out of date when the call begins (`--max-staleness`). With a
+    /// limit, serializable reads fail without a quorum too.
+    pub max_staleness: Option<Duration>,
     /// Settings and additional listeners for the HTTP (non-gRPC) endpoints.
     pub http: HttpEndpointConfig,
     /// Addresses at which clients connect without TLS, even if the listeners of [`Config::listen_client`] use TLS.

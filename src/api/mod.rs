@@ -14,6 +14,7 @@ pub(crate) use http::BrowserAccessRules;
 pub(crate) use http::waiting::waiting_router;
 pub(crate) use service::CredentialVerifiers;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Options for the client-facing API. They select the optional endpoints, restrict the allowed CORS origins and host
 /// names, and configure monitoring.
@@ -23,6 +24,7 @@ pub(crate) struct ApiOptions {
     /// Whether membership changes are allowed even if they may cost the cluster its quorum
     /// (`--strict-reconfig-check=false`).
     pub(crate) skips_reconfig_check: bool,
+    pub(crate) max_staleness: Option<Duration>,
     pub(crate) record_call_durations: bool,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub(crate) not_serving_during_defrag: bool,
@@ -66,7 +68,8 @@ impl ApiRouters {
             closing: options.closing,
             audit: options.audit.clone(),
         };
-        let api = service::Api::new(node, credentials, monitoring_options);
+        let api = service::Api::new(node, credentials, monitoring_options)
+            .with_max_staleness(options.max_staleness);
         let api = Arc::new(api.skipping_reconfig_check(options.skips_reconfig_check));
         let grpc = grpc::router(Arc::clone(&api));
         let gateway_services = options.gateway.then(|| grpc.clone());

@@ -201,6 +201,11 @@ pub(crate) struct Args {
     #[arg(long, env = "ETCD_WATCH_AUTH", default_value = "changes")]
     watch_auth: WatchAuthMode,
 
+    /// Decide no call from a state that is more than this far out of date, such as 1s, so that a revocation holds at this
+    /// member within that time; serializable reads then fail without a quorum. By default, there is no limit.
+    #[arg(long, env = "ETCD_MAX_STALENESS", value_name = "DURATION", value_parser = duration::duration)]
+    max_staleness: Option<Duration>,
+
     /// Interval between progress notifications for an idle watch that requested them; a number without a unit means
     /// milliseconds.
     #[arg(long, env = "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL", value_name = "TIME", default_value = "10m",
@@ -389,6 +394,7 @@ impl Args {
         let mut extras = OptionalMemberConfig::default();
         extras.clients = self.clients.rules();
         extras.skips_reconfig_check = !self.strict_reconfig_check;
+        extras.max_staleness = self.max_staleness;
         extras.lease_checkpoints = self.experimental_enable_lease_checkpoint;
         extras.retention = self.compaction.retention()?;
         self.observation.add_to(&mut extras);

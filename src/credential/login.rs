@@ -168,6 +168,7 @@ impl PendingLogin<'_> {
             call: self.client_request_id,
             request_id,
         });
+        let proposed = self.clock.mono();
         let outcome = self.node.propose(command, self.deadline).await?;
         outcome.note_in(self.audit);
         match &outcome.result {
@@ -178,6 +179,7 @@ impl PendingLogin<'_> {
                     prefix.hash(),
                     "the token hash in the applied Authenticate entry must equal the hash of the token that this login generated"
                 );
+                self.node.token_issued(*key, proposed);
                 let token = prefix.token(key.index);
                 Ok(Some(SuccessfulLogin { token, outcome }))
             }

@@ -4,6 +4,8 @@
 //!
 //! The active bug is thread-local, because each simulation runs on one thread. Bug names must stay stable: they appear
 //! on the command line (`--bug authn-changepw-toctou/a`), in reports and in stored plans.
+//!
+//! The file is long because it is one table.
 
 /// Defines [`Bug`] from rows with a description, a variant, a name, and the properties that may detect the bug.
 macro_rules! bugs {
@@ -152,12 +154,18 @@ bugs! {
     RootUnprotected = "root-unprotected" [P16],
     /// An idle token expires even if a member has reported a new use since the leader proposed the expiry.
     TokenLifetimeA = "token-lifetime/a" [P7],
-    /// Idle auth tokens never expire, because the leader never proposes their expiry.
+    /// Idle auth tokens never expire, because no member proposes their expiry.
     TokenLifetimeB = "token-lifetime/b" [P17],
     /// A login that exceeds the user's token limit evicts the user's most recently used token instead of the least
     /// recently used one.
     // The token that should have been evicted stays valid (P6), and the token evicted in its place is rejected (P7).
     TokenLifetimeC = "token-lifetime/c" [P6 P7],
+    /// Every leader change gives all tokens their full lifetime again.
+    TokenLifetimeD = "token-lifetime/d" [P17],
+    /// A member accepts every token in its own state, so an idle token never expires at a member that is cut off.
+    TokenLifetimeE = "token-lifetime/e" [P17],
+    /// A restarted member does not learn the age of the tokens from its peers, so rolling restarts keep a token alive.
+    TokenLifetimeF = "token-lifetime/f" [P17],
     /// A member sends responses before the data that they acknowledge is durable.
     CommitSkipsSync = "commit-skips-sync" [P9 P11],
     /// When a new leader replaces a member's conflicting log entries with fewer entries, the stale ones beyond the new
@@ -529,6 +537,28 @@ bugs! {
     LeaseTimingC = "lease-timing/c" [P17],
     /// A watch event does not name the lease of its key.
     WatchEventLacksLease = "watch-event-lacks-lease" [P11],
+    /// The header of a login's response has a revision that does not exist yet.
+    LoginRevisionAhead = "login-revision-ahead" [P1],
+    /// An observer of an election hears of no leader after the first.
+    ObserverStalls = "observer-stalls" [P19],
+    /// A member ignores requests for a progress notification.
+    ProgressRequestIgnored = "progress-request-ignored" [P11],
+    /// A lagging member raises the NOSPACE alarm for the put of a user who has lost the permission.
+    StaleAlarmA = "stale-alarm/a" [P2],
+    /// The leader appends a NOSPACE alarm although the user whose put caused it has lost the permission meanwhile.
+    StaleAlarmB = "stale-alarm/b" [P2],
+    /// Two restores of one backup get the same auth revisions, and so accept each other's JWTs.
+    RestoreReusesRevisions = "restore-reuses-revisions" [P34],
+    /// The leader appends the proposals of a member that has been removed.
+    RemovedMemberProposes = "removed-member-proposes" [P38],
+    /// After auth is enabled, the client of a quiet watch resumes it with an event from before its creation.
+    WatchResumesTooEarly = "watch-resumes-too-early" [P11],
+    /// `--max-staleness` does not apply while auth is off at the member, which may have missed that it was enabled.
+    MaxStalenessA = "max-staleness/a" [P37],
+    /// `--max-staleness` counts from the end of the last barrier instead of its start.
+    MaxStalenessB = "max-staleness/b" [P37],
+    /// `--max-staleness` does not apply to the v2 API.
+    MaxStalenessC = "max-staleness/c" [P37],
 }
 
 impl Bug {

@@ -12,7 +12,8 @@ use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, Entry
 /// proposal may succeed later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposalRejection {
-    /// Some members are unreachable, and the membership change could leave the cluster without a quorum.
+    /// Some members are unreachable, and the membership change could leave the cluster without a quorum. Between members, it
+    /// also rejects an alarm whose check of the quota is outdated.
     #[error("unhealthy cluster")]
     Unhealthy,
     /// The learner to be promoted has not caught up with the leader.
@@ -74,6 +75,20 @@ impl From<pb::ForwardedEntry> for ProposalAppendOutcome {
             }
         }
     }
+}
+
+/// The members whose removal is in the leader's log, and has not been applied.
+#[derive(Default)]
+pub(super) struct PendingRemovals {
+    /// The term and raft's `pending_conf_index` for which the log was read.
+    pub(super) read_at: (u64, u64),
+    /// `None` if a new leader has too many entries to read. All proposals then wait until it has applied these.
+    pub(super) members: Option<Vec<u64>>,
+}
+
+/// Whether the leader checks `command` before it appends it.
+pub(super) fn needs_leader_check(command: &Command) -> bool {
+    conf_change(&command.op).is_some() || command.quota_checked_at().is_some()
 }
 
 /// Returns the raft configuration change for `op`, or `None` if `op` does not change the voters or learners.

@@ -95,11 +95,13 @@ pub(super) enum EventLoopInput {
 }
 
 pub(super) struct ForwardedProposal {
+    /// The member that forwarded it. Releases up to 0.6.0 do not say.
+    pub(super) sender: Option<u64>,
     /// Raft term for which the proposal was made. The proposal may only be appended by the leader of exactly this term.
     pub(super) term: u64,
     /// The proposed command in encoded form. The receiver has already checked that the bytes can be decoded.
     pub(super) entry: Bytes,
-    pub(super) is_conf_change: bool,
+    pub(super) needs_leader_check: bool,
     /// Minimum version that the cluster must have before the proposed entry may be appended.
     pub(super) required_version: Version,
     /// Channel on which the event loop reports whether it has appended the proposal to the leader's log.

@@ -1,6 +1,6 @@
 //! The handle through which the rest of the server uses a running member.
 
-use super::conf_change::{ProposalRejection, conf_change};
+use super::conf_change::{ProposalRejection, needs_leader_check};
 use super::event::EventLoopInput;
 use super::lease_correction::DeadlineCorrector;
 use super::proposal::send_state::ProposalSendState;
@@ -12,9 +12,10 @@ use super::{NodeStatus, OpenWatches, ReadView};
 use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::metrics::MemberMetrics;
 use crate::observer::Observer;
+use crate::planted::{Bug, planted};
 use crate::platform::{BackgroundPool, WatchChannelReceiver};
 use crate::state::{
-    Alarm, AlarmChange, Caller, Command, MemberOp, MemberPublish, Op, SimpleTokenId, State, Version,
+    Alarm, AlarmChange, Caller, Command, MemberOp, MemberPublish, Op, State, Version,
 };
 use crate::storage::BackupStream;
 use crate::wire::entry;
@@ -184,10 +185,8 @@ impl Node {
         let _ = self.submit(EventLoopInput::CompareStateWithStore);
     }
 
-    /// Records that a client has used the valid auth token that `key` identifies. The member later proposes a raft log
-    /// entry that reports the use. That entry extends the token's lifetime.
-    pub fn token_used(&self, key: SimpleTokenId) {
-        self.inner.common.token_uses.record(key);
+    pub(super) fn shared(&self) -> &SharedNodeState {
+        &self.inner.common
     }
 
     /// Returns the registry of the member's open watches.
@@ -220,10 +219,35 @@ impl Node {
     /// Returns the errors of [`Node::read_index`], or [`NodeError::WaitTimeout`] if the commit index is not applied in
     /// time.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<ReadView>, NodeError> {
+        let SharedNodeState {
+            clock,
+            last_barrier,
+            ..
+        } = self.shared();
+        let began = clock.mono();
         let index = self.read_index(deadline).await?;
         let view = self.wait_applied(index, deadline).await?;
+        last_barrier.record(if planted(Bug::MaxStalenessB) {
+            clock.mono()
+        } else {
+            began
+        });
         self.inner.startup.finish();
         Ok(view)
+    }
+
+    /// Returns a view that was less than `age` out of date when this call began. Waits at a barrier if the last one began
+    /// longer ago.
+    pub(crate) async fn recent_view(
+        &self,
+        age: Duration,
+        deadline: Instant,
+    ) -> Result<Arc<ReadView>, NodeError> {
+        match self.shared().last_barrier.is_within(age) {
+            true => Ok(self.view()),
+            // Boxed, so that it does not enlarge the future of every call.
+            false => Box::pin(self.barrier(deadline)).await,
+        }
     }
 
     /// Returns a snapshot of the state that is recent enough for a linearizable read.
@@ -371,60 +395,6 @@ impl Node {
         self.propose(command, deadline).await.map(drop)
     }
 
-    /// Checks that this member is the leader according to its own local status.
-    ///
-    /// # Errors
-    /// Returns [`NodeError::NotLeader`] if the local status names another leader or no leader.
-    pub fn check_leads(&self) -> Result<(), NodeError> {
-        let leads = self.status().leader == self.member_id();
-        leads.then_some(()).ok_or(NodeError::NotLeader)
-    }
-
-    /// Transfers the raft leadership to member `to`, and waits until this member sees `to` as the leader. Raft aborts a
-    /// transfer that takes longer than one election timeout. New proposals are held back while the transfer is in
-    /// progress.
-    ///
-    /// # Errors
-    /// Returns [`NodeError::TransferTimeout`] at the deadline, [`NodeError::TooManyRequests`] on overload, and
-    /// [`NodeError::Stopped`] if the member has stopped.
-    pub async fn move_leader(&self, to: u64, deadline: Instant) -> Result<(), NodeError> {
-        self.submit(EventLoopInput::MoveLeader(to))?;
-        self.await_leader(|leader| leader == to, deadline).await
-    }
-
-    /// Hands the leadership over to another voter, in preparation for shutting this member down. Does nothing if this
-    /// member is not the leader, or if there is no other voter. Waits at most one election timeout for the transfer.
-    ///
-    /// # Errors
-    /// Returns the errors of [`Node::move_leader`].
-    pub async fn hand_over(&self) -> Result<(), NodeError> {
-        let (caller, successor) = oneshot::channel();
-        self.submit(EventLoopInput::HandOver(caller))?;
-        let has_successor = successor.await.map_err(|_| NodeError::Stopped)?;
-        if !has_successor {
-            return Ok(());
-        }
-        let deadline = Instant::now() + self.config().election;
-        let is_other = |leader| leader != self.member_id();
-        self.await_leader(is_other, deadline).await
-    }
-
-    /// Waits until `is_wanted` returns true. The closure is called repeatedly with the id of the member that the local
-    /// member currently considers the leader.
-    async fn await_leader(
-        &self,
-        is_wanted: impl Fn(u64) -> bool,
-        deadline: Instant,
-    ) -> Result<(), NodeError> {
-        while !is_wanted(self.status().leader) {
-            if Instant::now() >= deadline {
-                return Err(NodeError::TransferTimeout);
-            }
-            tokio::time::sleep(self.config().heartbeat).await;
-        }
-        Ok(())
-    }
-
     /// Defragments the store in order to shrink its file. The call has no timeout. The member keeps serving meanwhile.
     ///
     /// # Errors
@@ -458,7 +428,8 @@ impl Node {
         let is_known = view.state.member(id).is_some_and(|known| {
             (&known.name, &known.client_urls) == (&own.name, &own.client_urls)
         });
-        if !is_known {
+        // A restored cluster should have its final auth revision before clients read it.
+        if !is_known || view.state.is_newly_restored() {
             let command = Command {
                 request_id: self.next_request_id(),
                 caller: Caller::INTERNAL,
@@ -498,7 +469,7 @@ impl Node {
         self.submit(EventLoopInput::Propose(Proposal {
             request_id: command.request_id,
             entry,
-            is_conf_change: conf_change(&command.op).is_some(),
+            needs_leader_check: needs_leader_check(&command),
             required_version,
             deadline,
             stage: Arc::clone(&stage),
@@ -592,7 +563,7 @@ async fn permit(
 
 /// Awaits `future` until `deadline`, and returns `None` if the deadline passes first. This function replaces
 /// `tokio::time::timeout_at`, which the simulator's replacement for tokio does not provide.
-async fn timeout_at<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
+pub(super) async fn timeout_at<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
     let left = deadline.saturating_duration_since(Instant::now());
     tokio::time::timeout(left, future).await.ok()
 }

@@ -20,7 +20,7 @@ use super::snapshot::inbox::SnapshotInbox;
 use super::snapshot::offers::OutgoingSnapshots;
 use super::startup::StartupCatchUpTracker;
 use super::ticker::RaftTicker;
-use super::token::TokenLifetimeManager;
+use super::token::{SharedTokenState, TokenLifetimeManager};
 use super::versions::keeper::ClusterVersionUpgrader;
 use super::{Node, NodeStatus, PeerService, ReadView};
 use crate::audit::AuditLog;
@@ -170,6 +170,7 @@ impl RunningMember {
         let first = first_view(&state, raft.raft.term, &storage)?;
         let (view, views) = watched(Arc::clone(&first));
         let (defragments, defragmenting) = watched(false);
+        let first = (first, loaded.last_index);
         let common =
             SharedNodeState::new(&config, own, first, boot_nonce, &clock, defragmenting, tls);
         let mut peers =
@@ -199,7 +200,7 @@ impl RunningMember {
             barriers: ReadIndexBatcher::new(config.member_id, boot_nonce),
             peers,
             ticker: RaftTicker::new(clock.clone(), config.heartbeat),
-            token_keeper: token_keeper(&config, &clock, &common),
+            token_keeper: token_keeper(&config, &common),
             lease_keeper: lease_keeper(&config, options, loaded.last_index, &common),
             version_keeper: ClusterVersionUpgrader::new(own, &config, &common.request_ids),
             watches: Arc::clone(&common.watches),
@@ -259,9 +260,13 @@ fn lease_keeper(
     )
 }
 
-fn token_keeper(config: &Config, clock: &Clock, common: &SharedNodeState) -> TokenLifetimeManager {
-    let (uses, request_ids) = (&common.token_uses, &common.request_ids);
-    TokenLifetimeManager::new(config, clock.clone(), uses, request_ids)
+fn token_keeper(config: &Config, common: &SharedNodeState) -> TokenLifetimeManager {
+    let shared = SharedTokenState {
+        uses: Arc::clone(&common.token_uses),
+        ages: Arc::clone(&common.entry_ages),
+        last_barrier: Arc::clone(&common.last_barrier),
+    };
+    TokenLifetimeManager::new(config, common.clock.clone(), shared, &common.request_ids)
 }
 
 fn first_view(state: &State, term: u64, storage: &Storage) -> Result<Arc<ReadView>, MemberError> {

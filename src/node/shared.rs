@@ -1,8 +1,10 @@
 //! State that a member's request handlers share with its event loop.
 
 use super::digests::StateHashHistory;
+use super::freshness::LastBarrier;
 use super::lease::SharedLeaseDeadlines;
 use super::proposal::RequestIdGenerator;
+use super::token::ages::EntryAges;
 use super::token::uses::RecentlyUsedTokens;
 use super::{OpenWatches, ReadView};
 use crate::config::Config;
@@ -18,6 +20,9 @@ use std::sync::atomic::AtomicU64;
 pub(super) struct SharedNodeState {
     pub(super) request_ids: Arc<RequestIdGenerator>,
     pub(super) token_uses: Arc<RecentlyUsedTokens>,
+    pub(super) entry_ages: Arc<EntryAges>,
+    pub(super) last_barrier: Arc<LastBarrier>,
+    pub(super) clock: Clock,
     pub(super) lease_clock: Arc<SharedLeaseDeadlines>,
     pub(super) peer_tls: Option<ClientTls>,
     pub(super) watches: Arc<OpenWatches>,
@@ -36,11 +41,12 @@ pub(super) struct SharedNodeState {
 
 impl SharedNodeState {
     /// Creates the state that the request handlers share with the event loop. `first` is a snapshot of the member's
-    /// state at startup. `boot_nonce` is a random number that is chosen each time the member starts.
+    /// state at startup, and `log_end` the last index of its log.
+    /// `boot_nonce` is a random number that is chosen each time the member starts.
     pub(super) fn new(
         config: &Config,
         version: Version,
-        first: Arc<ReadView>,
+        (first, log_end): (Arc<ReadView>, u64),
         boot_nonce: u64,
         clock: &Clock,
         defragments: WatchChannelReceiver<bool>,
@@ -50,6 +56,9 @@ impl SharedNodeState {
         SharedNodeState {
             request_ids: Arc::new(RequestIdGenerator::from(boot_nonce)),
             token_uses: Arc::default(),
+            entry_ages: Arc::new(EntryAges::new(clock.clone(), config.token_ttl, log_end)),
+            last_barrier: Arc::new(LastBarrier::new(clock.clone())),
+            clock: clock.clone(),
             lease_clock: Arc::new(SharedLeaseDeadlines::new(clock.clone(), state)),
             peer_tls: peer_tls.cloned(),
             digests: Arc::new(StateHashHistory::new(&state.meta())),

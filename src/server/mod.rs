@@ -225,6 +225,7 @@ fn api_rules(
         gateway,
         browsers: BrowserAccessRules { origins, hosts },
         skips_reconfig_check: extras.skips_reconfig_check,
+        max_staleness: extras.max_staleness,
         record_call_durations: extras.times_calls,
         not_serving_during_defrag: extras.yields_to_defragment,
         v2,

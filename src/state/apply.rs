@@ -1,6 +1,6 @@
 //! The state transition, [`State::apply`]. It checks the caller's permissions against the state just before the log
 //! entry, executes the entry, and adds the outcome to the digest (the running hash that members compare). A rejected
-//! entry changes only the applied index and the digest.
+//! entry changes only the applied index and the digest, unless it is the first after a restore (see `incarnation.rs`).
 
 use super::auth_requirement::RpcAuthorisationRequirement;
 use super::command::{Caller, CallerIdentity, Command, MemberOp, Op};
@@ -73,10 +73,11 @@ impl State {
         effects: &mut ApplyEffects,
     ) -> Result<ApplyResponse, KvReadRejectionOrFailure> {
         let Command {
-            request_id: _,
+            request_id,
             caller,
             op,
         } = command;
+        self.auth.begin_incarnation(request_id);
         // Check permissions before the operation's own validation.
         if !planted_skips_check(&op, &caller) {
             self.permit(&caller, &op)?;

@@ -19,6 +19,28 @@ pub struct Command {
     pub op: Op,
 }
 
+impl Command {
+    /// Returns the alarm for a permitted write that exceeded the quota of the member `id` at the log index `checked_at`.
+    pub(crate) fn quota_alarm(request_id: u64, id: u64, checked_at: u64) -> Command {
+        let (alarm, active) = (Alarm::NoSpace, true);
+        Command {
+            request_id,
+            caller: Caller {
+                identity: CallerIdentity::Internal,
+                auth_revision: checked_at,
+            },
+            op: Op::Member(MemberOp::Alarm(AlarmChange { id, alarm, active })),
+        }
+    }
+
+    /// Returns the log index at which the quota was checked, if this is the alarm for an exceeded quota.
+    pub fn quota_checked_at(&self) -> Option<u64> {
+        let is_own_alarm = matches!(self.op, Op::Member(MemberOp::Alarm(_)))
+            && self.caller.identity == CallerIdentity::Internal;
+        Some(self.caller.auth_revision).filter(|index| is_own_alarm && *index > 0)
+    }
+}
+
 /// The sender of a request. It consists of the sender's identity, and the auth revision at which the receiving member
 /// looked up the sender's credential.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +49,7 @@ pub struct Caller {
     pub identity: CallerIdentity,
     /// The auth revision at which the caller's credential was looked up. The lookup is made by the member that received
     /// the request. The value is 0 for an anonymous caller, and `u64::MAX` for a JWT from an external identity
-    /// provider.
+    /// provider. In the alarm for an exceeded quota, it is the log index at which the member checked the rejected write.
     pub auth_revision: u64,
 }
 

@@ -21,6 +21,7 @@ mod deletion_size;
 mod digest;
 mod effects;
 mod fingerprint;
+mod incarnation;
 mod key_permissions;
 mod key_range;
 mod kv;
@@ -537,6 +538,15 @@ impl State {
     /// Returns the record of the simple token identified by `key`, or `None` if the token has expired or been revoked.
     pub fn token(&self, key: &SimpleTokenId) -> Option<&TokenRecord> {
         self.auth.token(key)
+    }
+
+    pub(crate) fn has_simple_tokens(&self) -> bool {
+        self.auth.has_simple_tokens()
+    }
+
+    /// Whether the next command is the first since a restore, and so changes the auth revision.
+    pub(crate) fn is_newly_restored(&self) -> bool {
+        incarnation::is_pending(self.meta().epoch_floor)
     }
 
     /// Returns the simple tokens whose last refresh was at or before log index `index`. These tokens are candidates for

@@ -170,19 +170,12 @@ pub struct StateMeta {
 }
 
 impl StateMeta {
-    /// Amount that is added to the auth revision when a backup is restored, so that all earlier credentials become
-    /// invalid. The original cluster may have made more auth changes after the backup was taken. This amount is larger
-    /// than any realistic number of such changes.
-    const RESTORE_REVISION_BUMP: u64 = 1 << 32;
-
     /// Returns the initial metadata for a cluster that is restored from a backup. The metadata invalidates all existing
     /// credentials:
     /// - A credential issued after the backup was taken must not work in the restored cluster.
     /// - A credential issued before the backup was taken may have been revoked since.
     pub(crate) fn restored(self) -> StateMeta {
-        let auth_revision = self
-            .auth_revision
-            .saturating_add(StateMeta::RESTORE_REVISION_BUMP);
+        let auth_revision = super::incarnation::after_restore(self.auth_revision);
         StateMeta {
             auth_revision,
             epoch_floor: auth_revision,

@@ -133,7 +133,11 @@ async fn client_for(anonymous: &GrpcTestClient, caller: CallerPrivilegeLevel) ->
 /// If the RPC reads a key, the request names a key that the user `alice` may access. If the RPC reads a user, the
 /// request names `alice`. If the RPC changes users, roles or members, the request is deliberately invalid. It then
 /// changes nothing, even if the caller passes the access check.
-async fn send_call(client: &GrpcTestClient, call: &str, peer: &str) -> Result<(), Status> {
+pub(crate) async fn send_call(
+    client: &GrpcTestClient,
+    call: &str,
+    peer: &str,
+) -> Result<(), Status> {
     match call {
         "Range" | "RangeStream" | "Put" | "DeleteRange" | "Txn" | "Compact" | "Watch" => {
             send_kv_call(client, call).await

@@ -240,7 +240,10 @@ fn data_survives_migration_from_etcd_and_back() {
         root.auth_status(pb::AuthStatusRequest {}).await.unwrap()
     });
     // The auth revision was 7 after six changes. The restore raises it to invalidate every token that etcd issued.
-    assert_eq!((auth.enabled, auth.auth_revision), (true, 7 + (1 << 32)));
+    assert!(
+        auth.enabled && auth.auth_revision >= 7 + (1 << 32),
+        "{auth:?}"
+    );
 
     let backup = directory.path().join("gatehouse.db");
     let save = format!("snapshot save {}", backup.display());

@@ -95,6 +95,7 @@ mod certificate_policy;
 
 /// Tests of listing, adding, promoting and removing members.
 #[cfg(not(simulated))]
+mod max_staleness;
 mod members;
 
 /// Tests of leader transfer, downgrade, defragmentation and alarms.

@@ -6,6 +6,7 @@ use crate::property::Property;
 use crate::record::History;
 use crate::record::validation;
 use crate::report::coverage::RuleCoverage;
+use crate::rules::access::max_staleness;
 use crate::rules::access::staleness::RevokedAccessStats;
 use crate::rules::errors::answers;
 use crate::rules::gatehouse_log;
@@ -152,6 +153,9 @@ impl Diagnosis {
         }
         if let Some(split) = split {
             self.add(|coverage| split.check_v2(coverage));
+        }
+        if self.finding.is_ok() {
+            self.add(|coverage| max_staleness::check(history, coverage).unwrap_or_default());
         }
     }
 }

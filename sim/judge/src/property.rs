@@ -180,4 +180,10 @@ properties! {
     Coverage = "coverage", "undecided: the run lacks the coverage that its plan expects";
     Settings = "settings", "undecided: etcd rejects the settings";
     Host = "host", "undecided: this machine cannot run etcd";
+    P37 = "P37", "bounded staleness",
+        "a member decided a call from a state that was too far out of date",
+        "with `--max-staleness`, the state that decides a call was at most that far out of date when the call began";
+    P38 = "P38", "removed members",
+        "a removed member wrote to the log",
+        "a call that is sent to a member after its removal has no effect";
 }

@@ -9,7 +9,7 @@ use gatehouse_judge::record::{FaultEvent, History, HistoryEventKind, IssuedJwt, 
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each property, and the situation in which a run counts as having exercised it.
-pub const PROPERTY_SITUATIONS: [(&str, &str); 36] = [
+pub const PROPERTY_SITUATIONS: [(&str, &str); 38] = [
     ("P1", "a log entry of a user was denied"),
     (
         "P2",
@@ -73,6 +73,8 @@ pub const PROPERTY_SITUATIONS: [(&str, &str); 36] = [
     ("P34", "the plan has a sequence"),
     ("P35", "the plan has a heavy user without a competitor"),
     ("P36", "the mirror's clients work long after its last fault"),
+    ("P37", "the plan sets a limit on staleness"),
+    ("P38", "the plan removes a member"),
 ];
 
 /// Returns the properties of [`PROPERTY_SITUATIONS`] whose situation occurred.
@@ -100,6 +102,12 @@ pub(super) fn exercised(
         checks(ExtraCheck::Metrics) || checks(ExtraCheck::Log),
     );
     scan.note(Property::P28, checks(ExtraCheck::InvalidRequests));
+    scan.note(Property::P37, plan.cluster.max_staleness_ms.is_some());
+    let mut steps = plan.clients.iter().flat_map(|client| &client.steps);
+    scan.note(
+        Property::P38,
+        steps.any(|step| matches!(step.op, Op::MemberRemove { .. })),
+    );
     scan.note(Property::P30, plan.mirror.is_some());
     scan.note(Property::P31, plan.mirror.is_some());
     scan.note(

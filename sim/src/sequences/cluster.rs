@@ -1,9 +1,11 @@
 //! The cluster of a sequence. Its members can be stopped by a signal, and started with other flags.
 
 use super::checked::Checked;
+use crate::support::backup_file::restore_to_new_disk;
 use crate::support::session::Session;
 use gatehouse::config::{AuditConfig, AuditLevel, Config, OptionalMemberConfig};
 use gatehouse::credential::jwt::Jwt;
+use gatehouse::node::RestoredMemberConfig;
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::platform::{Channel, ChannelOptions, Clock, Disk, SimClock, SimDataFile, SimDisk};
 use gatehouse::server::{MemberDependencies, MemberTlsConfig, run_with};
@@ -344,6 +346,17 @@ impl SequenceMember {
             .iter()
             .for_each(|file| copy.copy_file(*file, self.machine.disk()));
         copy
+    }
+
+    /// Restores the backup `file` for this member onto a new disk.
+    pub(super) async fn restored_disk(&self, file: &[u8]) -> Checked<SimDisk> {
+        let config = RestoredMemberConfig {
+            cluster_id: self.config.cluster_id,
+            member_id: self.config.member_id,
+            members: self.config.members.clone(),
+            secured: false,
+        };
+        restore_to_new_disk(&config, file, 0, 0).await
     }
 
     /// Replaces each of the stopped member's [`FILES`] by that of the copy at the same position.

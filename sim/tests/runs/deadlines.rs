@@ -21,10 +21,12 @@ const WATCHES: PlanFilter = |plan| calls(plan, Op::is_watch);
 const LEASES: PlanFilter = |plan| calls(plan, |op| matches!(op, Op::LeaseTimeToLive { .. }));
 const RENEWALS: PlanFilter =
     |plan| calls(plan, |op| matches!(op, Op::LeaseKeepAlive { .. })) && !LEASES(plan);
+const IDLE_TOKENS: PlanFilter = |plan| plan.tokens.ttl_ms < 60_000;
+const STALENESS: PlanFilter = |plan| plan.cluster.max_staleness_ms.is_some();
 const STREAMS: PlanFilter = |plan| WATCHES(plan) || LOCKS(plan);
 
 /// The bugs about a deadline. The filters save the time of plans that lack the bug's feature.
-const BUGS: [(&str, PlanFilter); 17] = [
+const BUGS: [(&str, PlanFilter); 27] = [
     ("lease-timing/c", LEASES),
     ("lock-misses-its-turn", LOCKS),
     ("unanswered-read/a", |_| true),
@@ -41,8 +43,26 @@ const BUGS: [(&str, PlanFilter); 17] = [
     ("deletion-expires-leases", |plan| {
         RENEWALS(plan) && plan.cluster.row_us.is_some()
     }),
-    ("token-lifetime/a", |plan| plan.tokens.ttl_ms < 60_000),
-    ("token-lifetime/b", |plan| plan.tokens.ttl_ms < 60_000),
+    ("token-lifetime/a", IDLE_TOKENS),
+    ("token-lifetime/b", IDLE_TOKENS),
+    ("token-lifetime/d", IDLE_TOKENS),
+    ("token-lifetime/e", IDLE_TOKENS),
+    ("token-lifetime/f", |plan| {
+        IDLE_TOKENS(plan) && plan.faults.len() > 3
+    }),
+    ("stale-alarm/a", |plan| plan.cluster.quota_bytes.is_some()),
+    ("stale-alarm/b", |plan| plan.cluster.quota_bytes.is_some()),
+    ("removed-member-proposes", |plan| {
+        calls(plan, |op| matches!(op, Op::MemberRemove { .. }))
+    }),
+    ("watch-resumes-too-early", |plan| {
+        WATCHES(plan) && calls(plan, |op| *op == Op::AuthEnable {})
+    }),
+    ("max-staleness/a", STALENESS),
+    ("max-staleness/b", STALENESS),
+    ("max-staleness/c", |plan| {
+        STALENESS(plan) && plan.cluster.v2_checked_by_receiver
+    }),
     ("auto-compaction/b", |plan| plan.cluster.retention.is_some()),
 ];
 

@@ -197,8 +197,9 @@ impl Api {
             deadline: call.deadline(),
         };
         let SuccessfulLogin { token, outcome } = attempt.run().await?;
+        let revision = outcome.revision + i64::from(planted(Bug::LoginRevisionAhead));
         Ok(pb::AuthenticateResponse {
-            header: Some(self.header(outcome.revision, outcome.term)),
+            header: Some(self.header(revision, outcome.term)),
             token,
         })
     }

@@ -128,6 +128,15 @@ pub(crate) enum ApiError {
 }
 
 impl ApiError {
+    /// Whether the member could not catch up with the cluster.
+    pub(in crate::api) fn is_unavailable(&self) -> bool {
+        use NodeError::{NoLeader, Stopped, Timeout, WaitTimeout};
+        matches!(
+            self,
+            ApiError::Node(NoLeader | Stopped | Timeout | WaitTimeout)
+        )
+    }
+
     /// Whether this is an internal server error. The client cannot act on such an error, so it is logged with its
     /// cause.
     pub(in crate::api) fn is_internal(&self) -> bool {

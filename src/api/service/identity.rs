@@ -35,7 +35,8 @@ enum ViewAge {
 
 impl Api {
     /// Identifies the caller from the credentials of `call`. The credentials are verified against the state `view`. If
-    /// the member has to catch up first, they are verified against the newer state instead.
+    /// the member has to catch up first, they are verified against the newer state instead. Every v3 call that a member
+    /// decides alone passes through here, so this enforces `--max-staleness`.
     ///
     /// # Errors
     /// Returns [`ApplyError::InvalidAuthToken`] for an invalid token while auth is enabled. Returns a [`NodeError`] if
@@ -45,6 +46,14 @@ impl Api {
         call: &CallContext,
         view: Arc<ReadView>,
     ) -> Result<ResolvedCaller, ApiError> {
+        let view = match self.max_staleness {
+            Some(_) if planted(Bug::MaxStalenessA) && !view.state.auth_enabled() => view,
+            Some(bound) => {
+                drop(view);
+                self.node.recent_view(bound, call.deadline()).await?
+            }
+            None => view,
+        };
         self.resolve_in(call, view, ViewAge::MayLag).await
     }
 
@@ -109,7 +118,7 @@ impl Api {
         } else {
             key.index
         };
-        let view = if age == ViewAge::Current || awaited <= view.state.meta().applied_index {
+        let mut view = if age == ViewAge::Current || awaited <= view.state.meta().applied_index {
             view
         } else {
             // Catch up even if auth is disabled locally, because this member may not have applied `AuthEnable` yet.
@@ -118,11 +127,14 @@ impl Api {
                 None => return self.resolve_invalid_token(call, view),
             }
         };
+        if view.state.token(&key).is_some() && !self.node.use_recent_token(key) {
+            drop(view);
+            view = Box::pin(self.node.confirm_token(key, call.deadline())).await?;
+        }
         let Some(record) = view.state.token(&key) else {
             return self.resolve_invalid_token(call, view);
         };
         call.set_user(&record.user);
-        self.node.token_used(key);
         let identity = CallerIdentity::User(
             record.user.clone(),
             Credential::SimpleToken(key, record.epoch),

@@ -43,6 +43,7 @@ use error::ApiError;
 use limits::ClientLimits;
 use planted_identity_slot::SharedCallerForPlantedBugs;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The components that a member needs to verify credentials: a password hasher, the JWT keys and a clock.
 pub(crate) struct CredentialVerifiers {
@@ -84,6 +85,7 @@ pub(super) struct Api {
     /// Whether membership changes are allowed even if they may cost the cluster its quorum
     /// (`--strict-reconfig-check=false`).
     skips_reconfig_check: bool,
+    max_staleness: Option<Duration>,
     traffic: Arc<TrafficCounters>,
     not_serving_during_defrag: bool,
     /// Becomes true when the corruption check at startup has passed, or at once if it is disabled.
@@ -117,6 +119,7 @@ impl Api {
             background: Arc::default(),
             health_checks: HealthCheckMetrics::default(),
             skips_reconfig_check: false,
+            max_staleness: None,
             traffic: monitoring.traffic,
             not_serving_during_defrag: monitoring.not_serving_during_defrag,
             verified: monitoring.verified,
@@ -135,6 +138,13 @@ impl Api {
             }));
         }
         api
+    }
+
+    pub(super) fn with_max_staleness(self, max_staleness: Option<Duration>) -> Api {
+        Api {
+            max_staleness,
+            ..self
+        }
     }
 
     /// Whether the CN of a client certificate identifies the caller. This is the case if `--client-cert-auth` is set
@@ -196,9 +206,12 @@ impl Api {
         let token_was_ignored = caller == Caller::ANONYMOUS
             && call.token().is_some()
             && !adds_user_with_empty_name(&op);
-        self.check_space(call, &view, &caller, &op).await?;
         let lacks_identity = missing_identity(&view, &caller, &op).is_some();
         drop(view);
+        if self.exceeds_quota(&op) {
+            // Boxed, so that it does not enlarge the future of every write.
+            Box::pin(self.check_space(call, &caller, &op)).await?;
+        }
         if lacks_identity && !planted(Bug::AnonymousWritesProposed) {
             self.reject_without_identity(call, &caller, &op).await?;
         }

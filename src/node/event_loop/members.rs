@@ -6,9 +6,8 @@ use crate::node::conf_change::{ProposalAppendOutcome, ProposalRejection, conf_ch
 use crate::node::failure::MemberError;
 use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
-use crate::state::{MemberOp, MemberRole, Op};
+use crate::state::{Command, MemberOp, MemberRole, Op};
 use crate::storage::conf_state;
-use crate::wire::entry;
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::StateRole;
@@ -24,8 +23,11 @@ impl EventLoop {
     /// Appends a membership change to the leader's log. The change is not appended if an earlier membership change is
     /// still pending. It is also not appended if it is unsafe, either because some members are unreachable or because
     /// the learner to be promoted is too far behind.
-    pub(super) fn append_membership_change(&mut self, entry: &Bytes) -> ProposalAppendOutcome {
-        let command = entry::decode(entry).expect("a proposed log entry can always be decoded");
+    pub(super) fn append_membership_change(
+        &mut self,
+        command: &Command,
+        entry: &Bytes,
+    ) -> ProposalAppendOutcome {
         let change = conf_change(&command.op).expect("the caller passes only membership changes");
         // Raft would replace a second pending change with an empty entry. A removed leader must not accept further
         // changes.

@@ -3,6 +3,7 @@
 
 mod defragment;
 mod members;
+mod preconditions;
 mod propose;
 mod self_check;
 mod snapshots;
@@ -13,6 +14,7 @@ mod tick;
 use super::apply::{AppliedBatchResults, LogEntryApplier, SLOW_APPLY};
 use super::barriers::ReadIndexBatcher;
 use super::compaction::sweeper::CompactedVersionRemover;
+use super::conf_change::PendingRemovals;
 use super::defragmentation::DefragmentationState;
 use super::event::{EventLoopInput, ForwardedProposal};
 use super::failure::MemberError;
@@ -87,6 +89,7 @@ pub(super) struct DeferredEventLoopWork {
     /// leader has just become able to answer ReadIndex requests.
     retry_read_index: bool,
     defragmentation: DefragmentationState,
+    removals: PendingRemovals,
     /// Log index up to which old entries are to be removed from the raft log, or `None` if no truncation has been
     /// requested.
     truncate_up_to: Option<u64>,
@@ -508,7 +511,7 @@ impl EventLoop {
     fn observe_role(&mut self) {
         let raft = &self.raft.raft;
         let leader_term = (raft.state == StateRole::Leader).then_some(raft.term);
-        self.token_keeper.set_leader_term(leader_term);
+        self.token_keeper.set_leader(raft.term, raft.leader_id);
         self.lease_keeper.set_leader_term(leader_term);
         self.version_keeper.set_leader_term(leader_term);
         if leader_term == self.leader_term {

@@ -6,6 +6,7 @@ use crate::node::event::ForwardedProposal;
 use crate::node::versions::needs_newer_cluster;
 use crate::planted::{Bug, planted};
 use crate::tuning;
+use crate::wire::entry::decode;
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, StateRole};
 use tokio::sync::oneshot;
@@ -43,26 +44,32 @@ impl EventLoop {
         let mut batch = ProposalBatch::default();
         for proposal in self.proposals.send(term) {
             let origin = ProposalOrigin::Local(proposal.request_id);
-            let (entry, is_change) = (proposal.entry, proposal.is_conf_change);
-            if needs_newer_cluster(proposal.required_version, &self.applier.state) {
+            let (entry, needs_check) = (proposal.entry, proposal.needs_leader_check);
+            if self.is_leaving(self.raft.raft.id) {
+                self.report_append_result(origin, ProposalAppendOutcome::Dropped, term);
+            } else if needs_newer_cluster(proposal.required_version, &self.applier.state) {
                 self.report_append_result(
                     origin,
                     ProposalAppendOutcome::Rejected(ProposalRejection::OlderMembers),
                     term,
                 );
             } else {
-                self.append_to(&mut batch, entry, is_change, origin, term);
+                self.append_to(&mut batch, entry, needs_check, origin, term);
             }
         }
         for ForwardedProposal {
+            sender,
             term: expected,
             entry,
-            is_conf_change,
+            needs_leader_check,
             required_version,
             answer,
         } in std::mem::take(&mut self.forwarded)
         {
-            if expected == term && needs_newer_cluster(required_version, &self.applier.state) {
+            if sender.is_some_and(|sender| self.is_leaving(sender)) {
+                let _ = answer.send(ProposalAppendOutcome::Dropped);
+            } else if expected == term && needs_newer_cluster(required_version, &self.applier.state)
+            {
                 let _ = answer.send(ProposalAppendOutcome::Rejected(
                     ProposalRejection::OlderMembers,
                 ));
@@ -70,7 +77,7 @@ impl EventLoop {
                 self.append_to(
                     &mut batch,
                     entry,
-                    is_conf_change,
+                    needs_leader_check,
                     ProposalOrigin::Peer(answer),
                     term,
                 );
@@ -85,15 +92,23 @@ impl EventLoop {
         &mut self,
         batch: &mut ProposalBatch,
         entry: bytes::Bytes,
-        is_conf_change: bool,
+        needs_leader_check: bool,
         origin: ProposalOrigin,
         term: u64,
     ) {
-        if is_conf_change {
+        if needs_leader_check {
             self.append_batch(std::mem::take(batch), term);
-            let appended = self.append_membership_change(&entry);
-            self.report_append_result(origin, appended, term);
-            return;
+            let command = decode(&entry).expect("a proposed log entry can always be decoded");
+            let outcome = match command.quota_checked_at() {
+                None => Some(self.append_membership_change(&command, &entry)),
+                Some(index) if self.is_quota_check_current(index) => None,
+                Some(_) => Some(ProposalAppendOutcome::Rejected(
+                    ProposalRejection::Unhealthy,
+                )),
+            };
+            if let Some(outcome) = outcome {
+                return self.report_append_result(origin, outcome, term);
+            }
         }
         if batch.bytes + entry.len() > tuning::append_bytes() {
             self.append_batch(std::mem::take(batch), term);

@@ -52,7 +52,7 @@ impl EventLoop {
         self.lease_keeper.append_checkpoint(&mut self.raft);
         let tokens = self
             .token_keeper
-            .tick(&self.applier.state, self.raft.raft.term);
+            .tick(&self.applier.state, &mut self.barriers);
         let leases = self.lease_keeper.tick(&self.applier.state);
         for proposal in tokens.chain(leases) {
             let required_version =

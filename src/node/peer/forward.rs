@@ -5,6 +5,7 @@ use crate::message_hooks::{self, MessageDeliveryDecision, RaftMessageRpcId, Raft
 use crate::node::conf_change::ProposalAppendOutcome;
 use crate::node::event::EventLoopInput;
 use crate::node::proposal::{OutgoingProposal, ProposalTracker};
+use crate::node::versions::handshake::{MEMBER_ID_KEY, attach_id};
 use crate::pb::gatehousepb::ForwardRequest;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{Channel, is_unsent};
@@ -63,7 +64,7 @@ impl PeerTransport {
         );
         let mut client = PeerClient::new(channel.clone());
         let events = self.events.clone();
-        let cluster_id = self.cluster_id;
+        let (cluster_id, member_id) = (self.cluster_id, self.member_id);
         let fate = message_hooks::fate(self.member_id, leader);
         let message_id = message_hooks::sent(fate, || RaftMessageSummary {
             from: self.member_id,
@@ -89,19 +90,7 @@ impl PeerTransport {
                 MessageDeliveryDecision::Lost => return fail(),
                 MessageDeliveryDecision::Late(delay) => tokio::time::sleep(delay).await,
             }
-            let entries = proposals
-                .iter()
-                .map(|queued| queued.entry.clone())
-                .collect();
-            let mut request = tonic::Request::new(ForwardRequest {
-                cluster_id,
-                term,
-                entries,
-            });
-            // Use the latest deadline. Callers with an earlier one time out without waiting for the leader's response.
-            if let Some(last) = proposals.iter().map(|queued| queued.deadline).max() {
-                request.set_timeout(last.saturating_duration_since(Instant::now()));
-            }
+            let request = request(cluster_id, member_id, term, &proposals);
             let appended: Vec<ProposalAppendOutcome> = match client.propose(request).await {
                 Ok(response) => {
                     let entries = response.into_inner().entries;
@@ -131,6 +120,29 @@ impl PeerTransport {
             }
         });
     }
+}
+
+fn request(
+    cluster_id: u64,
+    sender: u64,
+    term: u64,
+    proposals: &[OutgoingProposal],
+) -> tonic::Request<ForwardRequest> {
+    let entries = proposals
+        .iter()
+        .map(|queued| queued.entry.clone())
+        .collect();
+    let mut request = tonic::Request::new(ForwardRequest {
+        cluster_id,
+        term,
+        entries,
+    });
+    attach_id(MEMBER_ID_KEY, sender, request.metadata_mut());
+    // Use the latest deadline. Callers with an earlier one time out without waiting for the leader's response.
+    if let Some(last) = proposals.iter().map(|queued| queued.deadline).max() {
+        request.set_timeout(last.saturating_duration_since(Instant::now()));
+    }
+    request
 }
 
 fn batch_bytes(proposals: &[OutgoingProposal]) -> usize {

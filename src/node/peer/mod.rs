@@ -23,6 +23,7 @@ use crate::node::event::EventLoopInput;
 use crate::node::shared::SharedNodeState;
 use crate::node::snapshot::offers::OutgoingSnapshot;
 use crate::node::snapshot::sender::SnapshotTransfer;
+use crate::node::token::ages::EntryAges;
 use crate::planted::{Bug, planted};
 use crate::platform::{
     Channel, ClientTls, Clock, WatchChannelSender, address_in, addresses_in, watched,
@@ -62,6 +63,7 @@ pub(in crate::node) struct PeerTransport {
     version: Version,
     /// The cluster version (the newest version that all members support), encoded as a number.
     cluster_version: Arc<AtomicU32>,
+    entry_ages: Arc<EntryAges>,
 }
 
 struct PeerConnectionState {
@@ -120,6 +122,7 @@ impl PeerTransport {
             metrics: Arc::clone(&common.metrics),
             version: common.version,
             cluster_version: Arc::default(),
+            entry_ages: Arc::clone(&common.entry_ages),
         }
     }
 
@@ -295,6 +298,7 @@ impl PeerTransport {
             version: self.version,
             peer_version: Arc::clone(&version),
             cluster_version: Arc::clone(&self.cluster_version),
+            entry_ages: Arc::clone(&self.entry_ages),
         };
         tokio::spawn(stream.run());
         PeerOutbox {

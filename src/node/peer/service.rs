@@ -8,11 +8,12 @@ use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::message_hooks::{self, RaftMessageRpcId};
 use crate::metrics::MemberMetrics;
 use crate::node::ReadView;
-use crate::node::conf_change::{ProposalAppendOutcome, conf_change};
+use crate::node::conf_change::{ProposalAppendOutcome, needs_leader_check};
 use crate::node::digests::StateHashHistory;
 use crate::node::event::{EventLoopInput, ForwardedProposal};
 use crate::node::lease::SharedLeaseDeadlines;
 use crate::node::shared::SharedNodeState;
+use crate::node::token::ages::EntryAges;
 use crate::node::versions::handshake::{CLUSTER_ID_KEY, MEMBER_ID_KEY};
 use crate::node::versions::{check_readable, handshake, required_cluster_version};
 use crate::pb::gatehousepb::peer_server::{Peer, PeerServer};
@@ -20,6 +21,7 @@ use crate::pb::gatehousepb::{
     DigestRequest, DigestResponse, ForwardRequest, ForwardResponse, MembersRequest,
     MembersResponse, RaftFrame, SnapshotPart, SnapshotProgress,
 };
+use crate::planted::{Bug, planted};
 use crate::platform::{SingleTimerSleep, WatchChannelReceiver};
 use crate::state::{MemberRecord, Version};
 use crate::wire::{entry, member_record_to_pb};
@@ -69,6 +71,7 @@ struct PeerServiceInner {
     view: WatchChannelReceiver<Arc<ReadView>>,
     digests: Arc<StateHashHistory>,
     leases: Arc<SharedLeaseDeadlines>,
+    entry_ages: Arc<EntryAges>,
     events: mpsc::Sender<EventLoopInput>,
     metrics: Arc<MemberMetrics>,
     version: Version,
@@ -91,6 +94,7 @@ impl PeerService {
                 view,
                 digests: Arc::clone(&common.digests),
                 leases: Arc::clone(&common.lease_clock),
+                entry_ages: Arc::clone(&common.entry_ages),
                 events,
                 metrics: Arc::clone(&common.metrics),
                 version: common.version,
@@ -116,6 +120,7 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::RaftStream>, Status> {
         let member = Arc::clone(&self.member);
         member.check_version(request.metadata())?;
+        let sender = handshake::id_of(MEMBER_ID_KEY, request.metadata());
         let lane = MainOrHeartbeatConnection::of_stream(request.metadata());
         let mut frames = request.into_inner();
         // Dropping the sender ends the response stream.
@@ -124,7 +129,7 @@ impl Peer for PeerService {
             let result = tokio::select! {
                 biased;
                 result = member.receive(&mut frames, lane.unwrap_or(MainOrHeartbeatConnection::Main)) => result,
-                () = member.send_keepalive_frames(&response_sender), if lane.is_some() => Ok(()),
+                result = member.send_keepalive_frames(&response_sender, sender), if lane.is_some() => result,
             };
             if let Err(reason) = result {
                 let _ = response_sender.send(Err(reason)).await;
@@ -132,6 +137,12 @@ impl Peer for PeerService {
         });
         let mut response = Response::new(ReceiverStream::new(responses));
         handshake::attach_version(self.member.version, response.metadata_mut());
+        handshake::attach_id(
+            CLUSTER_ID_KEY,
+            self.member.cluster_id,
+            response.metadata_mut(),
+        );
+        self.member.entry_ages.attach(response.metadata_mut());
         Ok(response)
     }
 
@@ -139,6 +150,10 @@ impl Peer for PeerService {
         &self,
         request: Request<ForwardRequest>,
     ) -> Result<Response<ForwardResponse>, Status> {
+        let sender = handshake::id_of(MEMBER_ID_KEY, request.metadata());
+        if let Some(id) = sender.filter(|_| !planted(Bug::RemovedMemberProposes)) {
+            self.member.check_sender(id)?;
+        }
         let ForwardRequest {
             cluster_id,
             term,
@@ -149,7 +164,7 @@ impl Peer for PeerService {
         let mut accepted = Vec::with_capacity(entries.len());
         for entry in entries {
             let (answer, outcome) = oneshot::channel();
-            forwarded.push(self.member.validate_proposal(term, entry, answer)?);
+            forwarded.push(self.member.validate_proposal(sender, term, entry, answer)?);
             accepted.push(outcome);
         }
         let event = EventLoopInput::Forwarded(forwarded);
@@ -251,6 +266,7 @@ impl PeerServiceInner {
     /// Validates a proposal that a peer has forwarded. Rejects an entry that this member cannot decode.
     fn validate_proposal(
         &self,
+        sender: Option<u64>,
         term: u64,
         entry: Bytes,
         answer: oneshot::Sender<ProposalAppendOutcome>,
@@ -264,8 +280,9 @@ impl PeerServiceInner {
         let command = command.map_err(|cause| Status::invalid_argument(cause.to_string()))?;
         RaftMessageRpcId::Proposal(command.request_id).arrived(self.member_id);
         Ok(ForwardedProposal {
+            sender,
             term,
-            is_conf_change: conf_change(&command.op).is_some(),
+            needs_leader_check: needs_leader_check(&command),
             required_version: required_cluster_version(&self.view.get().state, &command, &entry),
             entry,
             answer,
@@ -327,9 +344,18 @@ impl PeerServiceInner {
     /// Sends empty frames to the peer as keepalives, until the peer disconnects. The frames show the peer that the
     /// connection is alive while the peer is sending a large amount of data. The peer's own HTTP/2 pings cannot show
     /// that, because they are queued behind the data.
-    async fn send_keepalive_frames(&self, answer: &mpsc::Sender<Result<RaftFrame, Status>>) {
+    ///
+    /// Fails once `peer` has been removed, which closes its stream even if that is idle.
+    async fn send_keepalive_frames(
+        &self,
+        answer: &mpsc::Sender<Result<RaftFrame, Status>>,
+        peer: Option<u64>,
+    ) -> Result<(), Status> {
         while !answer.is_closed() {
             SingleTimerSleep::new(self.timeouts.keepalive_frame_interval()).await;
+            if let Some(id) = peer.filter(|_| !planted(Bug::RemovedLearnerKeepsRunning)) {
+                self.check_sender(id)?;
+            }
             // If the previous frame is still queued, no new one is needed.
             let _ = answer.try_send(Ok(RaftFrame::default()));
         }

@@ -7,9 +7,11 @@ use super::timeouts::PeerTimeouts;
 use crate::message_hooks::{self, TrackedRaftMessageId};
 use crate::metrics::PeerMetrics;
 use crate::node::event::EventLoopInput;
+use crate::node::token::ages::EntryAges;
 use crate::node::versions::handshake::{self, CLUSTER_ID_KEY, MEMBER_ID_KEY};
 use crate::pb::gatehousepb::RaftFrame;
 use crate::pb::gatehousepb::peer_client::PeerClient;
+use crate::planted::{Bug, planted};
 use crate::platform::{Channel, WatchChannelReceiver, timing_bytes};
 use crate::state::Version;
 use crate::tuning;
@@ -57,6 +59,7 @@ pub(super) struct PeerStreamSender {
     pub(super) version: Version,
     pub(super) peer_version: Arc<AtomicU32>,
     pub(super) cluster_version: Arc<AtomicU32>,
+    pub(super) entry_ages: Arc<EntryAges>,
 }
 
 impl PeerStreamSender {
@@ -133,6 +136,11 @@ impl PeerStreamSender {
                 let cluster = Version::from_number(self.cluster_version.load(Ordering::Relaxed));
                 handshake::admit(version, cluster).map_err(|rejection| error_chain(&rejection))?;
                 self.peer_version.store(version.number(), Ordering::Relaxed);
+                if handshake::id_of(CLUSTER_ID_KEY, response.metadata()) == Some(self.cluster_id)
+                    && !planted(Bug::TokenLifetimeF)
+                {
+                    self.entry_ages.merge(response.metadata());
+                }
                 Ok((frames, response.into_inner()))
             }
             Ok(Err(status)) => {

@@ -50,7 +50,7 @@ impl InternalProposer {
         let proposal = Proposal {
             request_id,
             entry,
-            is_conf_change: false,
+            needs_leader_check: false,
             // The caller sets the required version if the entry needs a newer one.
             required_version: Version::OLDEST,
             deadline: Instant::now() + self.timeout,

@@ -71,7 +71,7 @@ pub(in crate::node) type ProposalReply = Result<ProposalOutcome, ProposalRejecti
 pub(in crate::node) struct Proposal {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
-    pub(in crate::node) is_conf_change: bool,
+    pub(in crate::node) needs_leader_check: bool,
     /// Lowest cluster version at which this log entry may be appended to the log.
     pub(in crate::node) required_version: Version,
     /// Time at which the caller stops waiting.
@@ -84,7 +84,7 @@ pub(in crate::node) struct Proposal {
 pub(in crate::node) struct OutgoingProposal {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
-    pub(in crate::node) is_conf_change: bool,
+    pub(in crate::node) needs_leader_check: bool,
     pub(in crate::node) required_version: Version,
     pub(in crate::node) deadline: Instant,
     pub(in crate::node) stage: Arc<ProposalSendState>,
@@ -140,7 +140,7 @@ impl ProposalTracker {
                 outgoing.push(OutgoingProposal {
                     request_id,
                     entry: proposal.entry.clone(),
-                    is_conf_change: proposal.is_conf_change,
+                    needs_leader_check: proposal.needs_leader_check,
                     required_version: proposal.required_version,
                     deadline: proposal.deadline,
                     stage: Arc::clone(&proposal.stage),
@@ -300,7 +300,7 @@ mod tests {
     fn add(proposals: &mut ProposalTracker, request_id: u64) -> oneshot::Receiver<ProposalReply> {
         let (answer, outcome) = oneshot::channel();
         proposals.add(Proposal {
-            is_conf_change: false,
+            needs_leader_check: false,
             required_version: Version::OLDEST,
             request_id,
             entry: Bytes::new(),

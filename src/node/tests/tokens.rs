@@ -134,7 +134,8 @@ fn only_idle_tokens_expire_even_after_a_leader_change() {
             let elected = Instant::now();
             used.members = others;
             let expired_at = used.use_until_other_expires(&idle_at_failover, new).await;
-            assert_in_time(expired_at - elected);
+            // The new leader waits for delayed reports, but does not start the lifetime again.
+            assert!(expired_at - elected < TTL, "{:?}", expired_at - elected);
 
             // After its restart, the old leader agrees on both tokens.
             cluster.restart(old);

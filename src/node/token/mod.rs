@@ -1,18 +1,22 @@
 //! Refreshes simple tokens that are in use and expires idle ones, through internal proposals made on ticks. Every
-//! member proposes a refresh for the tokens that its clients have used, but only the leader proposes expiry. Whether a
-//! token really expires is decided when the expiry entry is applied.
+//! member proposes a refresh for the tokens that its clients have used. The leader proposes expiry, and so does a follower
+//! if the leader is late. Whether a token really expires is decided when the expiry entry is applied.
 
-mod deadlines;
+pub(in crate::node) mod ages;
+mod grace;
 mod planted_login_queue;
 mod reports;
 pub(in crate::node) mod uses;
 
 use crate::config::Config;
+use crate::node::barriers::ReadIndexBatcher;
+use crate::node::freshness::{BackgroundBarrier, LastBarrier};
 use crate::node::proposal::internal::{
     InternalProposalHandle, InternalProposalStatus, InternalProposer,
 };
 use crate::node::proposal::{Proposal, RequestIdGenerator};
-use crate::node::token::deadlines::TokenDeadlines;
+use crate::node::token::ages::EntryAges;
+use crate::node::token::grace::ExpiryGrace;
 use crate::node::token::planted_login_queue::PlantedBugLoginQueue;
 use crate::node::token::reports::TokenUseReporter;
 use crate::node::token::uses::RecentlyUsedTokens;
@@ -26,14 +30,27 @@ use std::time::Duration;
 /// Maximum number of auth tokens that one proposal expires. If more tokens have expired, they wait for the next tick.
 const TOKENS_PER_EXPIRY_MAX: usize = 1024;
 
-/// Manages the lifetime of simple auth tokens. On every member, it proposes log entries that extend the lifetime of the
-/// tokens that clients have used on that member. On the leader, it also proposes log entries that expire idle tokens.
+/// The state that request handlers also need to accept a token.
+pub(in crate::node) struct SharedTokenState {
+    pub(in crate::node) uses: Arc<RecentlyUsedTokens>,
+    pub(in crate::node) ages: Arc<EntryAges>,
+    pub(in crate::node) last_barrier: Arc<LastBarrier>,
+}
+
+/// Proposes the log entries that extend the lifetime of the simple tokens that clients have used on this member, and those
+/// that expire idle tokens.
 pub(in crate::node) struct TokenLifetimeManager {
+    member_id: u64,
+    lifetime: Duration,
     clock: Clock,
-    uses: Arc<RecentlyUsedTokens>,
+    shared: SharedTokenState,
     proposer: InternalProposer,
     reports: TokenUseReporter,
-    deadlines: TokenDeadlines,
+    grace: ExpiryGrace,
+    term: u64,
+    /// The leader's id, or 0.
+    leader: u64,
+    barrier: Option<BackgroundBarrier>,
     report: Option<InternalProposalHandle>,
     /// Raft term in which `report` was proposed.
     report_term: u64,
@@ -47,15 +64,24 @@ impl TokenLifetimeManager {
     pub(in crate::node) fn new(
         config: &Config,
         clock: Clock,
-        uses: &Arc<RecentlyUsedTokens>,
+        shared: SharedTokenState,
         request_ids: &Arc<RequestIdGenerator>,
     ) -> TokenLifetimeManager {
+        let election_ticks = config.election.as_nanos() / config.heartbeat.as_nanos().max(1);
         TokenLifetimeManager {
+            member_id: config.member_id,
+            lifetime: config.token_ttl,
             clock,
-            uses: Arc::clone(uses),
+            shared,
             proposer: InternalProposer::new(config, request_ids),
             reports: TokenUseReporter::new(config.token_ttl),
-            deadlines: TokenDeadlines::new(config.token_ttl),
+            grace: ExpiryGrace::new(
+                u32::try_from(election_ticks).unwrap_or(u32::MAX),
+                config.token_ttl,
+            ),
+            term: 0,
+            leader: 0,
+            barrier: None,
             report: None,
             report_term: 0,
             expiry: None,
@@ -63,19 +89,21 @@ impl TokenLifetimeManager {
         }
     }
 
-    /// Records the term in which this member is the leader. `None` means that it is not the leader. If the value
-    /// changes, a token expiry proposal that was made in the earlier term and has not been sent yet is cancelled.
-    pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) {
-        if self.deadlines.set_leader_term(term) {
-            self.expiry = None;
+    /// Records the term and its leader. If either has changed, an expiry that has not been sent yet is cancelled.
+    pub(in crate::node) fn set_leader(&mut self, term: u64, leader: u64) {
+        if (self.term, self.leader) != (term, leader) {
+            (self.term, self.leader, self.expiry) = (term, leader, None);
+            if planted(Bug::TokenLifetimeD) {
+                self.shared.ages.planted_clear();
+            }
         }
     }
 
-    /// Records the applied index of `state` together with the current time. The leader uses these (time, index) samples
-    /// to determine when tokens expire.
+    /// Starts the idle time of the tokens that were issued or refreshed up to the applied index of `state`.
     pub(in crate::node) fn applied(&mut self, state: &State) {
-        let index = state.meta().applied_index;
-        self.deadlines.applied(self.clock.mono(), index);
+        if state.has_simple_tokens() {
+            self.shared.ages.applied(state.meta().applied_index);
+        }
     }
 
     /// Implements the planted bug `TokenKeeperLockCycle`, a deadlock that the simulator can switch on.
@@ -101,12 +129,13 @@ impl TokenLifetimeManager {
     pub(in crate::node) fn tick(
         &mut self,
         state: &State,
-        term: u64,
+        barriers: &mut ReadIndexBatcher,
     ) -> impl Iterator<Item = Proposal> + use<> {
         let now = self.clock.mono();
         self.planted_login_queue.drain();
         self.applied(state);
-        let report = self.report(now, state, term);
+        self.renew_barrier(now, state, barriers);
+        let report = self.report(now, state);
         report.into_iter().chain(self.expire(now, state))
     }
 
@@ -114,8 +143,24 @@ impl TokenLifetimeManager {
         self.report.is_none() && self.expiry.is_none() && self.reports.is_idle()
     }
 
-    fn report(&mut self, now: Duration, state: &State, term: u64) -> Option<Proposal> {
-        self.reports.used(now, self.uses.take());
+    /// Passes a barrier four times in a lifetime. The first use of a token at this member then needs none of its own, and
+    /// succeeds for a while after the quorum is lost.
+    fn renew_barrier(&mut self, now: Duration, state: &State, barriers: &mut ReadIndexBatcher) {
+        let last = &self.shared.last_barrier;
+        self.barrier
+            .take_if(|it| it.poll(state.meta().applied_index, last) || self.leader == 0);
+        if self.barrier.is_none()
+            && self.leader != 0
+            && state.has_simple_tokens()
+            && !last.is_within(self.lifetime / 4)
+        {
+            self.barrier = Some(BackgroundBarrier::begin(now, barriers));
+        }
+    }
+
+    fn report(&mut self, now: Duration, state: &State) -> Option<Proposal> {
+        let (term, exists) = (self.term, |key: &_| state.token(key).is_some());
+        self.reports.used(now, self.shared.uses.take(exists));
         if let Some(report) = &mut self.report {
             // Repeating a report that is merely slow would add to the backlog that delays it.
             let may_be_lost = report.has_forward_failed() || self.report_term < term;
@@ -130,25 +175,28 @@ impl TokenLifetimeManager {
             }
         }
         self.report = None;
-        let tokens = self.reports.next(now, |key| state.token(key).is_some())?;
+        let tokens = self.reports.next(now, exists)?;
         let (pending, proposal) = self.proposer.begin(Op::TokenRefresh(tokens));
         (self.report, self.report_term) = (Some(pending), term);
         Some(proposal)
     }
 
     fn expire(&mut self, now: Duration, state: &State) -> Option<Proposal> {
-        let due = self.deadlines.poll(now);
-        if let Some(InternalProposalStatus::Pending) =
-            self.expiry.as_mut().map(InternalProposalHandle::status)
-        {
+        let may_expire = self.grace.tick(now, self.term, self.leader != 0);
+        self.expiry.take_if(|it| {
+            it.has_forward_failed() || !matches!(it.status(), InternalProposalStatus::Pending)
+        });
+        if !may_expire || self.expiry.is_some() {
             return None;
         }
-        self.expiry = None;
-        assert!(
-            due <= Some(state.meta().applied_index),
-            "only applied logins and refreshes can expire"
-        );
-        let due = state.tokens_refreshed_until(due?);
+        // A follower may know a greater age than a leader that has lagged.
+        let ages = &self.shared.ages;
+        let age = if self.leader == self.member_id {
+            ages.expiry_age()
+        } else {
+            ages.overdue_age()
+        };
+        let due = state.tokens_refreshed_until(ages.older_than(age));
         let due: Vec<_> = due.take(TOKENS_PER_EXPIRY_MAX).collect();
         if due.is_empty() || planted(Bug::TokenLifetimeB) {
             return None;

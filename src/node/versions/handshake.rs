@@ -12,10 +12,10 @@ const MEMBER_VERSION_KEY: &str = "gatehouse-version";
 /// peer whose version is too old.
 const CLUSTER_VERSION_KEY: &str = "gatehouse-cluster-version";
 
-/// gRPC metadata key for the id of the cluster that rejects a peer whose version is too old.
+/// gRPC metadata key for the cluster id of a member that accepts a raft stream, or rejects a peer's version.
 pub(in crate::node) const CLUSTER_ID_KEY: &str = "gatehouse-cluster-id";
 
-/// gRPC metadata key for the id of the member that opens a raft stream.
+/// gRPC metadata key for the id of the member that opens a raft stream or forwards proposals.
 pub(in crate::node) const MEMBER_ID_KEY: &str = "gatehouse-member-id";
 
 /// Adds `version`, the Gatehouse version of this member, to the `metadata` of an outgoing gRPC message.

@@ -1,6 +1,7 @@
 //! Enabling and disabling auth.
 
 use super::super::effects::ApplyEffects;
+use super::super::incarnation;
 use super::super::name::{ROOT, RoleName, UserName};
 use super::super::outcome::{ApplyError, StoreWrite};
 use super::AuthStore;
@@ -13,6 +14,14 @@ impl AuthStore {
 
     pub(in crate::state) fn revision(&self) -> u64 {
         self.revision
+    }
+
+    /// Moves to a random auth revision if the command with `request_id` is the first since a restore.
+    pub(in crate::state) fn begin_incarnation(&mut self, request_id: u64) {
+        if incarnation::is_pending(self.epoch_floor) {
+            self.revision = incarnation::first_revision(self.revision, request_id);
+            self.epoch_floor = self.revision;
+        }
     }
 
     /// Enables auth, or does nothing if it is already enabled. As in etcd, the auth revision does not change. The

@@ -9,6 +9,10 @@ use super::AuthStore;
 use crate::planted::{Bug, planted};
 
 impl AuthStore {
+    pub(in crate::state) fn has_simple_tokens(&self) -> bool {
+        self.tokens.live_count() > 0
+    }
+
     /// Records that the simple tokens with the ids in `keys` were refreshed at log index `index`, which postpones their
     /// expiry. Tokens that no longer exist are ignored.
     pub(in crate::state) fn token_refresh(

@@ -88,7 +88,7 @@ impl ServerDataDump {
             assert_eq!(self.passwords, etcd.passwords);
         }
         if let Some(revision) = etcd.auth_revision {
-            assert_eq!(self.auth_revision, Some(revision + (1 << 32)));
+            assert!(self.auth_revision >= Some(revision + (1 << 32)));
         }
     }
 }

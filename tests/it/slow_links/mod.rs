@@ -1,6 +1,6 @@
 //! Tests of clusters with high latency or low bandwidth between members.
 
-mod relay;
+pub(crate) mod relay;
 mod relayed_cluster;
 
 use crate::client::block_on;

@@ -50,6 +50,7 @@ impl TcpRelay {
                     return;
                 }
                 let [inbound, outbound] = busy_until.clone();
+                let [stops_in, stops_out] = [(); 2].map(|()| Arc::clone(&is_stopped));
                 spawn(move || {
                     // Emulate the round trip of the TCP handshake.
                     sleep(link.round_trip);
@@ -57,8 +58,8 @@ impl TcpRelay {
                         return;
                     };
                     let (from, to) = (server.try_clone().unwrap(), client.try_clone().unwrap());
-                    spawn(move || forward(from, to, link, &outbound));
-                    forward(client, server, link, &inbound);
+                    spawn(move || forward(from, to, link, &outbound, &stops_out));
+                    forward(client, server, link, &inbound, &stops_in);
                 });
             }
         });
@@ -82,6 +83,7 @@ fn forward(
     mut to: TcpStream,
     link: NetworkLinkConfig,
     busy_until: &Mutex<Instant>,
+    stopped: &AtomicBool,
 ) {
     let _ = to.set_nodelay(true);
     let (sent, in_transit) = mpsc::channel::<(Instant, Vec<u8>)>();
@@ -95,7 +97,9 @@ fn forward(
         let _ = to.shutdown(Shutdown::Both);
     });
     let mut buffer = vec![0; link.bits_per_second.map_or(BUFFER_BYTES, |_| PACKET_BYTES)];
-    while let Ok(length @ 1..) = from.read(&mut buffer) {
+    while let Ok(length @ 1..) = from.read(&mut buffer)
+        && !stopped.load(Ordering::Relaxed)
+    {
         if let Some(rate) = link.bits_per_second {
             let time = Duration::from_secs(8 * length as u64) / rate;
             let mut busy_until = busy_until.lock().unwrap();

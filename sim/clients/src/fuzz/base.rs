@@ -52,6 +52,7 @@ pub(super) enum GeneratedPlanPart {
     Stalls = 76,
     Crashes = 77,
     CalmPeriod = 78,
+    Staleness = 79,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {

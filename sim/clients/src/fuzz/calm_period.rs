@@ -1,7 +1,7 @@
 //! Keeps watches and waiters open beyond a plan's faults and its other calls, and all calls beyond their deadlines, so that
 //! what is overdue shows.
 
-use crate::plan::{ClientSpec, FaultKind, Plan, TIMEOUT_MS};
+use crate::plan::{ClientSpec, FaultKind, Plan, TIME_MS_MAX, TIMEOUT_MS};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
@@ -19,9 +19,6 @@ const EXTENDED_TIMEOUT_MS_MIN: u64 = 300;
 
 /// Number of times that a call may meet each of the plan's delay windows.
 const DELAYS_PER_CALL: u64 = 4;
-
-/// The highest `limit_ms` of a valid plan.
-const LIMIT_MS_MAX: u64 = 3_600_000;
 
 pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
     let faults = plan
@@ -55,7 +52,7 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
                     *for_ms = least_ms.min(end_ms).max(*for_ms);
                 }
                 Op::Lock { .. } | Op::Campaign { .. } => {
-                    let timeout_ms = rng.chance(PATIENT_SHARE).then_some(end_ms);
+                    let timeout_ms = rng.chance(PATIENT_SHARE).then_some(end_ms.max(TIMEOUT_MS));
                     step.when.timeout_ms = step.when.timeout_ms.max(timeout_ms);
                     break;
                 }
@@ -81,7 +78,7 @@ fn extend_timeouts(plan: &mut Plan, response_ms: u64) {
         )
     }) || plan.cluster.spares > 0;
     plan.limit_ms = match has_lost_machine {
-        true => LIMIT_MS_MAX,
+        true => TIME_MS_MAX,
         false => plan.limit_ms * least_ms.max(TIMEOUT_MS) / TIMEOUT_MS,
     };
     for step in plan.steps_mut().filter(|step| step.op.place().is_none()) {

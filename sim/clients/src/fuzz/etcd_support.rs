@@ -177,6 +177,8 @@ pub fn unsupported_on_etcd(plan: &Plan) -> Vec<&'static str> {
         (plan.greedy.is_some(), "greedy clients"),
         (!plan.tuning.is_empty(), "tuning values"),
         (cluster.tls, "TLS"),
+        (cluster.max_staleness_ms.is_some(), "a limit on staleness"),
+        (cluster.quota_bytes.is_some(), "a quota"),
         (cluster.audit.is_some(), "the audit log"),
         (!cluster.versions.is_empty(), "versions of Gatehouse"),
         (cluster.retention.is_some(), "automatic compaction"),

@@ -10,7 +10,7 @@ use super::initial_state::InitialKeysAndPermissions;
 use super::profile::FuzzProfile;
 use super::topics::{
     access_sweep, auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers,
-    revisions, running_backups, stale_reads, sweeps, token_lifetime, tokens, watches,
+    revisions, revocations, running_backups, stale_reads, sweeps, token_lifetime, tokens, watches,
 };
 use crate::plan::{ClusterSpec, NetworkSpec, Plan, RandomRange};
 use crate::rng::Rng;
@@ -39,6 +39,7 @@ pub(super) enum FeatureUnderTest {
     SlowWatcher,
     ReadsAfterWrites,
     WritesAfterRevocations,
+    Revocations,
 }
 
 const TOPIC_WEIGHTS: [(u64, FeatureUnderTest); 9] = [
@@ -155,6 +156,7 @@ pub(super) fn combine(
         FeatureUnderTest::WatchSweep => sweeps::add_watches(&mut builder, rng),
         FeatureUnderTest::LeaseSweep => sweeps::add_leases(&mut builder, rng),
         FeatureUnderTest::Revisions => revisions::add_focused(&mut builder, rng),
+        FeatureUnderTest::Revocations => revocations::add_focused(&mut builder, rng),
         FeatureUnderTest::SlowWatcher => revisions::add_slow_watcher(&mut builder, rng),
         FeatureUnderTest::ReadsAfterWrites => {
             stale_reads::add_reads_after_writes(&mut builder, rng)
@@ -168,8 +170,9 @@ pub(super) fn combine(
 
 fn nemesis_for(topic: FeatureUnderTest, profile: FuzzProfile, rng: &mut Rng) -> Nemesis {
     match topic {
-        // Use no faults: if the call that disarms an alarm were lost, the alarm would stay active forever.
-        FeatureUnderTest::Maintenance => Nemesis::None,
+        // This workload needs a single member.
+        FeatureUnderTest::Maintenance => rng.one_of(&[Nemesis::None, Nemesis::Restarts]),
+        FeatureUnderTest::Revocations => Nemesis::Healthy,
         // This workload schedules its own faults, relative to the lifetime of its tokens.
         FeatureUnderTest::TokenLifetime => Nemesis::None,
         // This workload adds one early fault, so that the deadlines apply afterwards.

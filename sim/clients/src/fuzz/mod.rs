@@ -100,6 +100,10 @@ fn plan_without_extra_checks(profile: FuzzProfile, seed: u64) -> Plan {
     let mut plan =
         recovery::plan(profile, seed).unwrap_or_else(|| plan_without_costs(profile, seed));
     costs::add_moderate(&mut plan, rng);
+    let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Staleness);
+    if rng.chance(MAX_STALENESS_SHARE) {
+        plan.cluster.max_staleness_ms = Some((1 << rng.between(0, 12)) - 1);
+    }
     topics::audit::add(
         profile,
         &mut plan,
@@ -148,6 +152,14 @@ fn v3_plan(profile: FuzzProfile, seed: u64) -> Plan {
     if profile != FuzzProfile::Jwt && special_rng.chance(TOKEN_LIFETIME_SHARE) {
         return focused::token_lifetime_plan(profile, base_plan, special_rng);
     }
+    if special_rng.chance(REVOCATIONS_SHARE) {
+        return focused::plan_about(
+            Some(focused::FeatureUnderTest::Revocations),
+            profile,
+            base_plan,
+            special_rng,
+        );
+    }
     focused::plan(profile, base_plan, rng)
 }
 
@@ -165,3 +177,9 @@ const ADMINISTRATION_SHARE: f64 = 0.12;
 
 /// Fraction of the remaining focused plans that test the refresh and expiry of simple tokens.
 const TOKEN_LIFETIME_SHARE: f64 = 0.12;
+
+/// Fraction of the remaining focused plans in which a member misses a revocation.
+const REVOCATIONS_SHARE: f64 = 0.15;
+
+/// Fraction of the plans that set `--max-staleness`, whatever their workload.
+const MAX_STALENESS_SHARE: f64 = 0.15;

@@ -28,6 +28,7 @@ mod variation;
 mod write;
 
 pub use audit::AuditLevel;
+pub(crate) use check::TIME_MS_MAX;
 pub use check::{MEMBERS_MAX, PlanError};
 pub use cost::{NetworkAndDiskLoadEstimate, may_delete_many_keys};
 pub use etcd::{EtcdLimit, InjectedStall, Stall};
@@ -215,6 +216,12 @@ pub struct ClusterSpec {
     /// Whether the member that receives a v2 request checks its permission, as with `--v2-auth=receiver`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub v2_checked_by_receiver: bool,
+    /// The members' `--max-staleness`, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_staleness_ms: Option<u64>,
+    /// The members' `--quota-backend-bytes`. `None` means no quota.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quota_bytes: Option<u64>,
 }
 
 #[expect(
@@ -254,6 +261,8 @@ impl Default for ClusterSpec {
             signed_tokens: None,
             audit: None,
             v2_checked_by_receiver: false,
+            max_staleness_ms: None,
+            quota_bytes: None,
         }
     }
 }

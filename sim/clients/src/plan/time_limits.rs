@@ -1,7 +1,7 @@
 //! Derives the checker's time limits for Gatehouse from a plan's network, disks, load and tuning.
 
 use super::cost::ENTRY_OVERHEAD_BYTES;
-use super::{MirrorSpec, MovingClient, Plan, PlanStep, TIMEOUT_MS};
+use super::{MirrorSpec, MovingClient, Plan, TIMEOUT_MS};
 use gatehouse_judge::record::{Op, TimeLimits};
 use std::collections::BTreeMap;
 
@@ -52,14 +52,12 @@ impl Plan {
             self.backlog_ms(trip_ms, syncs_ms),
         );
         let unread_ms = self
-            .client_steps()
-            .filter_map(|step| step.when.unread_ms)
+            .located_steps()
+            .filter_map(|(_, step)| step.when.unread_ms)
             .max();
         let mut timeouts_ms = Vec::from_iter(
-            self.setup
-                .iter()
-                .chain(self.client_steps())
-                .map(|step| step.when.timeout_ms.unwrap_or(TIMEOUT_MS)),
+            self.located_steps()
+                .map(|(_, step)| step.when.timeout_ms.unwrap_or(TIMEOUT_MS)),
         );
         timeouts_ms.sort_unstable();
 
@@ -82,6 +80,8 @@ impl Plan {
         limits.renewal_ms = limits
             .renewal_ms
             .max((CONNECT_ROUND_TRIPS + COMMIT_ROUND_TRIPS) * trip_ms + extra_ms + backlog_ms);
+        limits.max_staleness_ms = self.cluster.max_staleness_ms;
+        limits.has_quota = self.cluster.quota_bytes.is_some();
         limits.recovery_ms = self.recovery_ms();
         (limits.election_ms, limits.hash_ms) = (self.cluster.election_ms, HASH_MS);
         limits.usual_timeout_ms = *timeouts_ms
@@ -103,8 +103,7 @@ impl Plan {
         if !self.carries_heartbeats() {
             return self.limit_ms;
         }
-        let steps = self.setup.iter().chain(self.client_steps());
-        let grants = steps.filter_map(|step| match step.op {
+        let grants = self.located_steps().filter_map(|(_, step)| match step.op {
             Op::LeaseGrant { lease, .. } => Some((lease, step.when.in_flight.unwrap_or(1))),
             _ => None,
         });
@@ -142,10 +141,6 @@ impl Plan {
             in_flight.max().unwrap_or(1) * client.copies.unwrap_or(1)
         });
         calls.chain(self.mirror.as_ref().map(mirrored_keys)).sum()
-    }
-
-    fn client_steps(&self) -> impl Iterator<Item = &PlanStep> {
-        self.clients.iter().flat_map(|client| &client.steps)
     }
 }
 

@@ -121,6 +121,8 @@ fn simplify_settings(plan: &Plan) -> Vec<Plan> {
             &|plan| plan.cluster.snapshot_count = defaults.snapshot_count,
             &|plan| plan.cluster.snapshot_part_bytes = defaults.snapshot_part_bytes,
             &|plan| plan.cluster.compare_ms = 0,
+            &|plan| plan.cluster.max_staleness_ms = None,
+            &|plan| plan.cluster.quota_bytes = None,
             &|plan| plan.cluster.compare_at_start = false,
             &|plan| plan.cluster.retention = None,
             &|plan| plan.cluster.audit = None,

@@ -68,6 +68,10 @@ pub(crate) struct Deadlines {
     /// The periods in which any injected fault was active.
     faults: Periods,
     absences: Vec<Disturbance>,
+    /// `docs/design.md`: after a leader change, expiry waits for "up to three" election timeouts.
+    pub(crate) token_grace_us: u64,
+    /// The large deletions, during which leases do not expire.
+    pub(crate) deletions: Periods,
     /// Time of the history's last event.
     pub(crate) end_us: u64,
 }
@@ -149,6 +153,8 @@ impl Deadlines {
                 .copied()
                 .filter(|it| it.reach == Reach::Absence)
                 .collect(),
+            token_grace_us: micros(limits.election_ms.saturating_mul(3)),
+            deletions: found.deletions.iter().copied().collect(),
             faults: faults.map(|it| it.period).collect(),
             end_us: history.events.last().map_or(0, |event| event.at_us),
         }
@@ -185,6 +191,8 @@ impl Deadlines {
             never: Deadline::never(),
             faults: Periods::default(),
             absences: Vec::new(),
+            token_grace_us: 0,
+            deletions: Periods::default(),
             end_us: history.events.last().map_or(0, |event| event.at_us),
         }
     }

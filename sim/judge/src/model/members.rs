@@ -63,7 +63,7 @@ impl Membership {
     /// Returns an error if a NOSPACE alarm is active and the call may write new data.
     pub(super) fn check_space(&self, op: &Op) -> Result<(), Refusal> {
         let has_space = self.no_space.is_empty() && self.no_space_before_join.is_empty();
-        if has_space || !writes(op) {
+        if has_space || !adds_data(op) {
             return Ok(());
         }
         Err(Refusal::NoSpace)
@@ -116,7 +116,7 @@ impl Membership {
 
 /// Whether the call may write new data. Such a call is rejected while a NOSPACE alarm is active. A transaction may
 /// write new data if either of its branches may.
-fn writes(op: &Op) -> bool {
+pub(crate) fn adds_data(op: &Op) -> bool {
     leaf_ops(op).any(|op| op.is_put() || matches!(op, Op::LeaseGrant { .. }))
 }
 

@@ -81,6 +81,9 @@ pub const FORCE_NEW_CLUSTER_FAULT: &str = "force a new cluster from n";
 #[doc(hidden)]
 pub const FORCE_NEW_CLUSTER_KIND: &str = "force-new-cluster";
 
+/// Start of the kind of the log entry with which a member raises NOSPACE for its own quota. The member's number follows.
+pub const QUOTA_ALARM_KIND: &str = "quota-alarm-n";
+
 /// The record of one run: a header and the events in the order in which they happened.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct History {

@@ -27,6 +27,12 @@ pub struct TimeLimits {
     pub timeout_ms: u64,
     /// The median of the timeouts.
     pub usual_timeout_ms: u64,
+    /// The members' `--max-staleness`, which also holds during faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_staleness_ms: Option<u64>,
+    /// Whether the members have a quota, and so may reject a write without an alarm.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_quota: bool,
 }
 
 /// The limits for a history that states none. They suit a local network.
@@ -44,6 +50,8 @@ impl Default for TimeLimits {
             election_ms: 2_000,
             timeout_ms: 0,
             usual_timeout_ms: 0,
+            max_staleness_ms: None,
+            has_quota: false,
         }
     }
 }

@@ -277,6 +277,7 @@ fn extras(plan: &Plan) -> OptionalMemberConfig {
         .cluster
         .audit
         .map(|level| AuditConfig::new("audit.log".into(), level.into()));
+    extras.max_staleness = plan.cluster.max_staleness_ms.map(Duration::from_millis);
     extras.age.beside_others = !plan.cluster.versions.is_empty();
     if let Some(planned) = plan.cluster.retention {
         extras.retention = retention(planned);
@@ -309,6 +310,7 @@ fn config(plan: &Plan, member: u64, kind: &MemberKind) -> Config {
             total: plan.tokens.total_max,
         },
         certificate_names: plan.cluster.tls && !plan.cluster.ignores_certificate_names,
+        quota_bytes: plan.cluster.quota_bytes.unwrap_or(base.quota_bytes),
         snapshot_count: plan.cluster.snapshot_count,
         snapshot_part_bytes: plan.cluster.snapshot_part_bytes,
         comparisons: CorruptionCheckConfig {

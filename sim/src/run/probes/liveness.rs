@@ -252,6 +252,21 @@ impl LivenessCheckClient {
         signed.filter(|signed| signed.verify_only.contains(&self.member))
     }
 
+    /// Disarms the NOSPACE alarms that the plan has left, as an operator would. The checker judges whether they were justified.
+    async fn disarm_alarms(&mut self, token: Option<&ClientToken>) {
+        for of in 1..=self.context.cluster.size() {
+            let (member, op, timeout) = (self.member, &Op::AlarmDisarm { of }, self.limits.call);
+            self.caller
+                .call(CallParams {
+                    member,
+                    op,
+                    token,
+                    timeout,
+                })
+                .await;
+        }
+    }
+
     /// Sends `op` to this client's member, retries until the call succeeds, and returns the completed call. Two errors
     /// also end the retries and are returned as a completed call:
     ///
@@ -312,6 +327,9 @@ impl LivenessCheckClient {
                 );
                 let subjects = Subjects::at(&[self.member], None).with_related([completed.number]);
                 return Err(no_progress::finding(&self.context, sentence).about(subjects));
+            }
+            if last_error.contains(plan_mistakes::NO_SPACE) {
+                self.disarm_alarms(token).await;
             }
             sleep(RETRY_DELAY).await;
         }

@@ -6,6 +6,8 @@ use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::Op;
 
+pub(super) const NO_SPACE: &str = "database space exceeded";
+
 /// Returns an error if `plan` explains why the cluster keeps rejecting `op` with `message`.
 pub(super) fn check(plan: &Plan, op: &Op, message: &str) -> Result<(), RunFinding> {
     let limit = plan.tokens.total_max;
@@ -23,6 +25,9 @@ pub(super) fn check(plan: &Plan, op: &Op, message: &str) -> Result<(), RunFindin
             if matches!(op, Op::Login { .. }) && limit < SimpleTokenConfig::default().total_max =>
         {
             format!("needs one token per member, but tokens.total_max = {limit} is too low")
+        }
+        text if text.ends_with(NO_SPACE) && plan.cluster.quota_bytes.is_some() => {
+            "cannot write: cluster.quota_bytes must leave room after the last step".to_owned()
         }
         _ => return Ok(()),
     };

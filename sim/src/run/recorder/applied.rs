@@ -2,7 +2,7 @@
 
 use super::expiry::{expired_lease, token_notes};
 use gatehouse::state::{self, ApplyResponse, Caller, CallerIdentity, Command, StateMeta};
-use gatehouse_judge::record::{EntryAppliedEvent, HistoryEventKind};
+use gatehouse_judge::record::{EntryAppliedEvent, HistoryEventKind, QUOTA_ALARM_KIND};
 use gatehouse_judge::text::Text;
 
 pub(super) fn applied_entry(
@@ -17,7 +17,7 @@ pub(super) fn applied_entry(
         index: applied.index,
         term,
         request_id: command.map_or(0, |command| command.request_id),
-        kind: command.map_or("", op_name).into(),
+        kind: command.map(kind).unwrap_or_default(),
         user: command.map(user).unwrap_or_default(),
         header_auth_revision: command.map_or(0, |command| command.caller.auth_revision),
         decision: decision(applied),
@@ -33,6 +33,16 @@ pub(super) fn applied_entry(
             .unwrap_or_default(),
         lease: command.and_then(|command| expired_lease(&command.op)),
     }))
+}
+
+fn kind(command: &Command) -> Text {
+    match (&command.op, command.quota_checked_at()) {
+        // A plan with a quota has only initial members, whose ids are their numbers.
+        (state::Op::Member(state::MemberOp::Alarm(change)), Some(_)) => {
+            format!("{QUOTA_ALARM_KIND}{}", change.id).into()
+        }
+        _ => op_name(command).into(),
+    }
 }
 
 fn user(command: &Command) -> Text {

@@ -526,7 +526,7 @@ impl Observer for MemberEventRecorder {
                 op,
             } => record.record_lock_step(member, call, request_id, op),
             ObservedEvent::Served { call, index } => {
-                if let Some(call) = parse_call_number(call) {
+                if let Some(call) = parse_call_number(call.strip_prefix("v2-").unwrap_or(call)) {
                     record.push(HistoryEventKind::Served {
                         member,
                         call,

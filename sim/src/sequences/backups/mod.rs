@@ -1,16 +1,15 @@
 //! The sequence of backups: generated files are restored or rejected, and then three members start from equal or from
-//! different files.
+//! different files, or one backup is restored repeatedly.
 
 mod files;
+mod incarnations;
 
 use super::checked::{Checked, dump, expect, expect_errors};
 use super::cluster::{SequenceCluster, SequenceMember};
 use super::key_model::KeyModel;
-use crate::support::backup_file::{remarks_and_status, restore_to_new_disk, restored_state};
+use crate::support::backup_file::{remarks_and_status, restored_state};
 use files::{Backup, ROLE, etcd_file, random_etcd_backup, random_legacy_backup, random_model};
-use gatehouse::node::RestoredMemberConfig;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse::platform::SimDisk;
 use gatehouse_clients::rng::Rng;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -33,22 +32,14 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
         ));
         check_restore(&cluster.members[0], &backup).await?;
     }
+    if rng.chance(0.3) {
+        return incarnations::run(cluster, etcd_file(&random_model(rng)), rng).await;
+    }
     start_from_backups(cluster, rng).await
 }
 
-/// Restores `file` for `member` onto a new disk.
-async fn restored_disk(member: &SequenceMember, file: &[u8]) -> Checked<SimDisk> {
-    let config = RestoredMemberConfig {
-        cluster_id: member.config.cluster_id,
-        member_id: member.config.member_id,
-        members: member.config.members.clone(),
-        secured: false,
-    };
-    restore_to_new_disk(&config, file, 0, 0).await
-}
-
 async fn check_restore(member: &SequenceMember, backup: &Backup) -> Checked {
-    let restored = restored_disk(member, &backup.bytes).await;
+    let restored = member.restored_disk(&backup.bytes).await;
     let Some(disk) = expect_errors(restored, backup.error.as_slice())? else {
         return Ok(());
     };
@@ -108,7 +99,9 @@ async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Che
     let (variants, start) = (&variants[..running], Instant::now());
     cluster.members[0].config.comparisons.at_start = checks_at_start;
     for (member, number) in cluster.members.iter_mut().zip(variants) {
-        let disk = restored_disk(member, &etcd_file(&variant(&model, *number))).await?;
+        let disk = member
+            .restored_disk(&etcd_file(&variant(&model, *number)))
+            .await?;
         member.restore_directory([&disk; 4]);
         member.spawn();
     }

@@ -256,6 +256,8 @@ impl RestartSequence<'_> {
             ..self.member(at).connect()
         };
         match session.read_all(true).await {
+            // `docs/design.md`: "A restarted member accepts no simple token before it has reached a quorum."
+            data if !self.uses_jwt => drop(expect_errors(data, &["no leader"])?),
             Err(error) if may_need_quorum && error.contains("no leader") => {}
             data => expect("the data", &data?, &self.values)?,
         }
@@ -296,6 +298,8 @@ impl RestartSequence<'_> {
             read_due(&mut strict).await.1,
             None,
         )?;
+        // The token stays in use, once in its lifetime.
+        session.read_all(true).await?;
         sleep(4 * self.election).await;
         expect_errors(
             read_due(&mut strict).await.1.unwrap_or(Ok(())),

@@ -47,13 +47,19 @@ pub(super) fn routes(api: Arc<Api>, auth: V2PermissionCheckMode) -> Router {
         .with_state(v2)
 }
 
-/// Middleware that delays requests while the member is starting, until it has caught up with the cluster.
+/// Middleware that delays requests until the member has caught up with the cluster, if it is starting or may be too stale.
 async fn hold_until_caught_up(
     State(v2): State<V2HandlerState>,
     request: Request,
     next: Next,
 ) -> Response {
-    match v2.api.hold_until_caught_up(v2.api.v2_deadline()).await {
+    let deadline = v2.api.v2_deadline();
+    let mut caught_up = v2.api.hold_until_caught_up(deadline).await;
+    // The statistics are metrics, which must work without a quorum.
+    if caught_up.is_ok() && !request.uri().path().starts_with("/v2/stats/") {
+        caught_up = v2.api.v2_bound_staleness(deadline).await;
+    }
+    match caught_up {
         Ok(()) => next.run(request).await,
         Err(cause) => error::error_message(
             StatusCode::SERVICE_UNAVAILABLE,

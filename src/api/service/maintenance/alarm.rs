@@ -5,13 +5,19 @@ use crate::api::service::call::CallContext;
 use crate::api::service::error::ApiError;
 use crate::api::service::identity::ResolvedCaller;
 use crate::audit::AuditedRequestResources;
-use crate::node::ReadView;
+use crate::node::{NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::alarm_request::AlarmAction;
+use crate::planted::{Bug, planted};
 use crate::state::{
-    Alarm, AlarmChange, ApplyError, Caller, MemberOp, Op, RpcAuthorisationRequirement,
+    Alarm, AlarmChange, ApplyError, Caller, Command, MemberOp, Op, RpcAuthorisationRequirement,
+    State,
 };
 use crate::wire::{alarm_from_pb, alarm_to_pb};
+use tokio::time::{Instant, timeout};
+
+/// Maximum number of alarms that one rejected write proposes.
+const ALARM_ATTEMPTS_MAX: usize = 3;
 
 impl Api {
     /// Handles the Alarm RPC, which lists, activates or deactivates alarms. If the request changes an alarm, the
@@ -61,7 +67,7 @@ impl Api {
             alarm,
             active,
         };
-        let was_active = member_has_alarm(&view, change.id, alarm);
+        let was_active = member_has_alarm(&view.state, change.id, alarm);
         let (header, _) = self
             .write(call, Op::Member(MemberOp::Alarm(change)))
             .await?;
@@ -85,39 +91,66 @@ impl Api {
             || !active_alarms(&self.node.view(), Some(Alarm::NoSpace)).is_empty()
     }
 
-    /// Checks that the store has space for the write `op`. A write that adds data is rejected if the store would then
-    /// reach its quota. The rejection also raises the NOSPACE alarm.
+    /// Whether `op` adds data, and this member's store would then reach its quota.
+    pub(in crate::api::service) fn exceeds_quota(&self, op: &Op) -> bool {
+        let bytes = self
+            .node
+            .status()
+            .kv_bytes
+            .saturating_add(op.added_bytes() as u64);
+        bytes >= self.node.config().quota_bytes && op.grows()
+    }
+
+    /// Rejects `op` and raises the NOSPACE alarm, if `op` still exceeds the quota once this member has caught up.
     ///
-    /// The alarm stops the writes of all users. It is therefore raised only if `caller` has the permission for `op`.
+    /// The alarm stops the writes of all users. It is therefore raised only if `caller` has the permission for `op`. The
+    /// leader rejects it if its log has a later revocation or compaction, and the check then starts again.
     ///
     /// # Errors
-    /// Returns [`ApplyError::NoSpace`] if the write is rejected.
+    /// Returns [`ApplyError::NoSpace`] if the write is rejected, or the errors of a barrier.
     pub(in crate::api::service) async fn check_space(
         &self,
         call: &CallContext,
-        view: &ReadView,
         caller: &Caller,
         op: &Op,
     ) -> Result<(), ApiError> {
-        let (config, status) = (self.node.config(), self.node.status());
-        let added = op.added_bytes() as u64;
-        if status.kv_bytes.saturating_add(added) < config.quota_bytes || !op.grows() {
-            return Ok(());
-        }
-        let id = config.member_id;
-        if !member_has_alarm(view, id, Alarm::NoSpace) && view.state.permit(caller, op).is_ok() {
+        let (id, deadline) = (self.node.member_id(), call.deadline());
+        for _ in 0..ALARM_ATTEMPTS_MAX {
+            let state = self.swept_state(deadline).await?;
+            if !self.exceeds_quota(op) {
+                return Ok(());
+            }
+            if member_has_alarm(&state, id, Alarm::NoSpace) || state.permit(caller, op).is_err() {
+                break;
+            }
             tracing::warn!(
-                bytes = status.kv_bytes,
-                request_bytes = added,
-                quota = config.quota_bytes,
+                bytes = self.node.status().kv_bytes,
+                request_bytes = op.added_bytes(),
+                quota = self.node.config().quota_bytes,
                 "the store has reached its quota and rejects writes that add data: compact, then disarm the NOSPACE alarm"
             );
-            let raised = self.node.raise_alarm(id, Alarm::NoSpace, call.deadline());
+            let alarm =
+                Command::quota_alarm(self.node.next_request_id(), id, state.meta().applied_index);
             // If the proposal is lost, the next rejected write raises the alarm again.
-            // Boxed, so that it does not enlarge the future of every write.
-            let _ = Box::pin(raised).await;
+            if !matches!(
+                self.node.propose(alarm, deadline).await,
+                Err(NodeError::Hindered(_))
+            ) {
+                break;
+            }
         }
         Err(ApplyError::NoSpace.into())
+    }
+
+    /// Returns the current state, once this member has freed the space of its compacted versions.
+    async fn swept_state(&self, deadline: Instant) -> Result<State, NodeError> {
+        let state = match planted(Bug::StaleAlarmA) {
+            true => self.node.view().state.clone(),
+            false => self.node.linearizable_view(deadline).await?.state.clone(),
+        };
+        let swept = self.node.await_compaction(state.meta().compact_revision);
+        let swept = timeout(deadline.saturating_duration_since(Instant::now()), swept).await;
+        swept.unwrap_or(Err(NodeError::Timeout)).map(|()| state)
     }
 }
 
@@ -133,7 +166,6 @@ pub(super) fn active_alarms(view: &ReadView, kind: Option<Alarm>) -> Vec<pb::Ala
         .collect()
 }
 
-fn member_has_alarm(view: &ReadView, id: u64, alarm: Alarm) -> bool {
-    let mut alarms = view.state.alarms();
-    alarms.any(|active| active == (id, alarm))
+fn member_has_alarm(state: &State, id: u64, alarm: Alarm) -> bool {
+    state.alarms().any(|active| active == (id, alarm))
 }

@@ -189,7 +189,7 @@ impl LockAcquisitionTask {
                 () = validity.ended() => Err(invalid_token()),
                 // The clock may have jumped past the expiry without waking the branch above.
                 waited = self.wait_until_first(entry) => validity.check().map_err(|_| invalid_token()).and(waited),
-                never = self.renew(granted) => match never {},
+                never = self.renew(entry, granted) => match never {},
                 error = api.interrupted(self.call.needs_leader()) => Err(error.into()),
             },
         };
@@ -276,13 +276,29 @@ impl LockAcquisitionTask {
     /// Keeps renewing the lease that the server created for a lock request without a lease. Never returns.
     ///
     /// `granted` is the id of that lease. It is `None` if the client supplied its own lease, and then nothing is
-    /// renewed. The renewals continue even if the client's auth token becomes invalid.
-    async fn renew(&self, granted: Option<i64>) -> Infallible {
+    /// renewed. The renewals continue even if the client's auth token expires.
+    async fn renew(&self, entry: &LockQueueEntry, granted: Option<i64>) -> Infallible {
         let Some(lease) = granted else {
             return pending().await;
         };
         loop {
             sleep(IMPLICIT_LEASE_RENEW_INTERVAL).await;
+            // The barrier reveals a revocation that this member has missed, which ends the wait.
+            let node = &self.api.node;
+            let Ok(view) = node
+                .barrier(Instant::now() + node.config().request_timeout())
+                .await
+            else {
+                continue;
+            };
+            if view
+                .state
+                .permit_waiting(&self.caller, &entry.queue_range, &entry.key)
+                .is_err()
+            {
+                continue;
+            }
+            drop(view);
             // A failed renewal is retried before the lease expires. If the lease does expire, the waiter gets an error.
             let _ = self
                 .api

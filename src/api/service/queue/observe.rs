@@ -11,6 +11,7 @@ use crate::pb::etcdserverpb::{
 };
 use crate::pb::mvccpb::KeyValue;
 use crate::pb::v3electionpb as pb;
+use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, KeyAndRangeEnd};
 use futures_util::stream::{self, Stream, StreamExt as _};
 use std::collections::VecDeque;
@@ -111,7 +112,9 @@ impl ElectionServiceObserveStream {
                 });
             }
             self.header = header.unwrap_or(self.header);
-            self.ready.extend(self.candidates.apply_events(events));
+            if !planted(Bug::ObserverStalls) {
+                self.ready.extend(self.candidates.apply_events(events));
+            }
         }
     }
 }

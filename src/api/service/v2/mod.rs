@@ -20,7 +20,7 @@ use super::owner::Owner;
 use crate::audit::{
     AuditedRequestResources, CallOutcome, CallProtocol, ClientAddressAndProtocol, v2_call_name,
 };
-use crate::node::ReadView;
+use crate::node::{NodeError, ReadView};
 use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
 use crate::platform::{ClientAddress, ConnectionId, rfc3339};
@@ -69,6 +69,17 @@ impl Api {
             audit: self
                 .audit
                 .begin_call("V2AuthGet", ClientAddressAndProtocol { client, protocol }),
+        }
+    }
+
+    /// Waits until the member's state is recent enough for `--max-staleness`.
+    pub(in crate::api) async fn v2_bound_staleness(
+        &self,
+        deadline: Instant,
+    ) -> Result<(), NodeError> {
+        match self.max_staleness.filter(|_| !planted(Bug::MaxStalenessC)) {
+            Some(bound) => self.node.recent_view(bound, deadline).await.map(drop),
+            None => Ok(()),
         }
     }
 

@@ -1,6 +1,7 @@
 //! The Watch service. Each client stream has one session, which handles the client's requests and produces responses
 //! only as the client reads them. A slow client therefore never blocks other clients.
 
+mod active;
 mod lagging;
 mod responses;
 
@@ -10,14 +11,14 @@ use super::Api;
 use super::call::{CallContext, CallFailure};
 use super::error::ApiError;
 use super::limits;
-use super::owner::Owner;
 use super::token_validity::TokenValidity;
-use crate::audit::{AuditedRequestResources, CallAuditRecorder, CallOutcome};
+use crate::audit::{AuditedRequestResources, CallOutcome};
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
-use crate::platform::{Share, wait_for_reads};
+use crate::platform::wait_for_reads;
 use crate::state::{ApplyError, KeyAndRangeEnd};
+use active::ActiveWatch;
 use bytes::Bytes;
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{Stream, StreamExt as _};
@@ -73,6 +74,8 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     /// Whether a watch has ended because auth was enabled. The stream then ends too, once its other watches have
     /// delivered their earlier events.
     needs_login: bool,
+    /// The failure of a watch that the member could not decide on. It ends the stream, so that the client tries again.
+    unavailable: Option<CallFailure>,
 }
 
 struct LaggingWatch {
@@ -82,39 +85,6 @@ struct LaggingWatch {
     from: i64,
     /// Whether the watch has missed more than [`crate::tuning::watch_indexed_changes`] changes.
     scans_rows: bool,
-}
-
-struct ActiveWatch {
-    number: u64,
-    /// Whether the watch has an item in `lagging`.
-    is_lagging: bool,
-    range: KeyAndRangeEnd,
-    options: WatchOptions,
-    /// Start revision that the client requested, or 0 to start at the current revision.
-    start_revision: i64,
-    /// Revision of the last event sent, or at which the watch started. A client that resumes the watch may ask for it.
-    sent_revision: i64,
-    /// Whether the client wants periodic progress notifications while the watch is idle.
-    progress_notify: bool,
-    /// Whether this watch has received any events during the current progress notification interval.
-    has_sent_events: bool,
-    /// The server's decision to cancel this watch, or `None` while the watch may continue. The first value is the last
-    /// revision whose events may still be sent to the client. The second value is the reason for the cancellation.
-    pending_cancellation: Option<(i64, ApplyError)>,
-    /// Audit recorder of the request that created the watch. It is kept so that a second audit record can be written if
-    /// the watch ends because the client has lost its permission or its token.
-    audit: CallAuditRecorder,
-    memory: Share<Owner>,
-}
-
-impl ActiveWatch {
-    fn note_sent(&mut self, responses: &[WatchResponseWithCancelReason]) {
-        self.has_sent_events |= !responses.is_empty();
-        let last = responses
-            .last()
-            .and_then(|it| it.message.events.last()?.kv.as_ref());
-        self.sent_revision = last.map_or(self.sent_revision, |kv| kv.mod_revision);
-    }
 }
 
 impl<M, B> WatchStreamHandler<M, B>
@@ -145,6 +115,7 @@ where
             next_progress,
             token_validity: TokenValidity::default(),
             needs_login: false,
+            unavailable: None,
         }
     }
 
@@ -161,11 +132,15 @@ where
     /// - The member no longer trusts the key that signed the stream's JWT.
     /// - The stream's JWT is from an identity provider and has expired.
     /// - The stream is anonymous, and auth has been enabled.
+    /// - The member needs a quorum to create a watch, and has none.
     pub(in crate::api) async fn next(
         &mut self,
     ) -> Result<Option<WatchResponseWithCancelReason>, CallFailure> {
         let response = self.next_response().await;
         response.or_else(|error| {
+            if let Some(failure) = self.unavailable.take().filter(|_| self.watches.is_empty()) {
+                return Err(failure);
+            }
             let call = (self.begin_call)(&self.api);
             if self.watches.is_empty() && !self.needs_login {
                 return self.api.finish(&call, Err(error));
@@ -194,6 +169,9 @@ where
             self.token_validity.check()?;
             if let Some(response) = self.ready.pop_front() {
                 return Ok(Some(response));
+            }
+            if let Some(failure) = &self.unavailable {
+                return Err(failure.error.clone());
             }
             if self.needs_login && self.lagging.is_empty() && self.stream.progress().is_some() {
                 return Err(ApiError::WatchNeedsLogin);
@@ -295,13 +273,19 @@ where
                 let opened = self.create(&call, create).await;
                 let response = match self.api.finish(&call, opened) {
                     Ok(response) => response,
+                    Err(failure) if failure.error.is_unavailable() => {
+                        self.unavailable = Some(failure);
+                        return;
+                    }
                     Err(failure) => self.reject_create(WatchCancelReason::Error(Box::new(failure))),
                 };
                 self.ready.push_back(response);
             }
             Some(RequestUnion::CancelRequest(cancel)) => self.cancel(cancel.watch_id),
             // A progress request on a stream without watches is ignored.
-            Some(RequestUnion::ProgressRequest(_)) => self.progress_wanted = !self.ids.is_empty(),
+            Some(RequestUnion::ProgressRequest(_)) => {
+                self.progress_wanted = !self.ids.is_empty() && !planted(Bug::ProgressRequestIgnored)
+            }
             None => {}
         }
     }
@@ -362,6 +346,7 @@ where
             } else {
                 start
             },
+            is_at_creation: start == 0,
             progress_notify: message.progress_notify,
             has_sent_events: false,
             pending_cancellation: None,
@@ -496,13 +481,12 @@ where
     /// method.
     fn cancel_if_pending(&mut self, id: i64, view: &ReadView) {
         let ended = self.watches.get_mut(&id).and_then(|watch| {
-            Some((
-                watch.pending_cancellation.take()?,
-                watch.audit.clone(),
-                watch.sent_revision,
-            ))
+            let (last, reason) = watch.pending_cancellation.take()?;
+            let needs_progress =
+                reason == ApplyError::UserEmpty && watch.needs_progress(last, view);
+            Some((last, reason, watch.audit.clone(), needs_progress))
         });
-        if let Some(((last, reason), audit, sent)) = ended {
+        if let Some((last, reason, audit, needs_progress)) = ended {
             self.end(id);
             let is_anonymous = reason == ApplyError::UserEmpty;
             let failure = CallFailure {
@@ -514,8 +498,7 @@ where
             // etcd's clients give up a cancelled watch. If the stream fails instead, they log in and resume it.
             if is_anonymous && !planted(Bug::AuthEnableCancelsWatch) {
                 self.needs_login = true;
-                // The client of a quiet watch would otherwise resume it at a compacted revision.
-                if sent < view.state.meta().compact_revision.min(last) {
+                if needs_progress {
                     let header = self.api.header(last, view.term);
                     self.ready.push_back(responses::progress(header, id));
                 }

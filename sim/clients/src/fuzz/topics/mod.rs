@@ -22,6 +22,7 @@ pub(super) mod membership;
 pub(super) mod pollers;
 pub(super) mod provider_expiry;
 pub(super) mod revisions;
+pub(super) mod revocations;
 pub(super) mod running_backups;
 pub(super) mod stale_reads;
 pub(super) mod sweeps;

@@ -2,7 +2,7 @@
 //! one client forges tokens.
 //!
 //! The checker allows a margin of 2 s on every deadline, so the lifetime is many times that. A long heartbeat interval
-//! keeps the run cheap nevertheless. The faults fall in the period in which the first tokens expire, and the cluster is
+//! keeps the run cheap nevertheless. Most faults fall in the period in which the first tokens expire, and the cluster is
 //! stable for long enough before and after them that the deadlines apply.
 
 use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
@@ -68,16 +68,27 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
     let forger = new_client("forger", builder.random_member(rng), forgeries(rng));
     let plan = &mut builder.plan;
     plan.clients.extend([idle, forger]);
+    for member in 1..=3 {
+        let steps = vec![
+            login_step("alice"),
+            after(9 * TTL_MS / 4, DURATION_MS, serializable_get("a")),
+        ];
+        plan.clients.push(new_client(
+            &format!("late-{member}"),
+            MemberSelector::One(member),
+            steps,
+        ));
+    }
     for step in plan.steps_mut() {
         step.when.timeout_ms = Some(CALL_TIMEOUT_MS);
     }
 }
 
-/// Adds a leader change, a fault that loses reports of token uses, or no fault.
+/// Adds a leader change, a fault that loses reports of token uses, faults throughout the run, or no fault.
 fn add_faults(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let at_ms = rng.between(5 * TTL_MS / 4, 7 * TTL_MS / 4);
     let for_ms = rng.between(TTL_MS / 4, TTL_MS / 2);
-    match rng.between(1, 8) {
+    match rng.between(1, 12) {
         1 => {}
         2 => {
             let mut steps = vec![after(at_ms, at_ms, login_as("root"))];
@@ -94,6 +105,7 @@ fn add_faults(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
             let (member, direction) = (MemberSelector::One(member), LinkDirection::Both);
             builder.add_fault(FaultKind::CutOff { member, direction }, at_ms, for_ms);
         }
+        8..=11 => add_lasting_faults(builder, rng),
         _ => {
             let fates = MessageFaultRates {
                 lost: 0.5,
@@ -102,6 +114,41 @@ fn add_faults(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
                 ms: RandomRange { low: 0, high: 0 },
             };
             builder.add_fault(FaultKind::Messages { fates }, at_ms, for_ms);
+        }
+    }
+}
+
+/// Leaves no member a whole lifetime as the leader, or without a restart, or cuts a member off for several lifetimes.
+fn add_lasting_faults(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
+    let interval_ms = TTL_MS / 3;
+    let turns = (1..DURATION_MS / interval_ms).map(|turn| (turn * interval_ms, turn % 3 + 1));
+    match rng.between(1, 3) {
+        1 => {
+            let moves = turns.map(|(_, to)| after(interval_ms, interval_ms, Op::MoveLeader { to }));
+            builder
+                .add_client("root", LEADER, Vec::new())
+                .steps
+                .extend(moves);
+        }
+        2 => {
+            // The writes show the checker when a member is back.
+            builder.add_client("root", LEADER, vec![plain_put("b", "steady"); 80]);
+            for (at_ms, member) in turns {
+                let member = MemberSelector::One(member);
+                builder.add_fault(
+                    FaultKind::Kill { member },
+                    at_ms,
+                    rng.between(10, HEARTBEAT_MS),
+                );
+            }
+        }
+        _ => {
+            let (member, direction) = (MemberSelector::One(rng.between(1, 3)), LinkDirection::Both);
+            builder.add_fault(
+                FaultKind::CutOff { member, direction },
+                rng.between(TTL_MS / 8, TTL_MS),
+                DURATION_MS,
+            );
         }
     }
 }

@@ -33,6 +33,7 @@ use gatehouse::window::ServerDelayPoint;
 use gatehouse_judge::marks::CoveragePoint;
 use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
+pub(crate) use value::TIME_MS_MAX;
 use value::{CheckResult, invalid, latency, name, rate, span, time};
 
 /// Maximum number of members. etcd advises against more than 7.
@@ -123,6 +124,16 @@ impl Plan {
             );
         }
         time("cluster.compare_ms", cluster.compare_ms.max(1))?;
+        time(
+            "cluster.max_staleness_ms",
+            cluster.max_staleness_ms.unwrap_or(0).max(1),
+        )?;
+        if cluster.quota_bytes.is_some() && cluster.spares > 0 {
+            return invalid(
+                "cluster.quota_bytes",
+                "cannot be combined with cluster.spares".to_owned(),
+            );
+        }
         latency("network.latency_ms", self.network.latency_ms)?;
         rate("network.loss", self.network.loss, 0.5)?;
         self.check_costs()?;

@@ -4,7 +4,7 @@ use crate::plan::RandomRange;
 
 /// Maximum value of every duration and every point in time in a plan, in milliseconds of virtual time. The limit also
 /// applies to the length of the whole run.
-const TIME_MS_MAX: u64 = 3_600_000;
+pub(crate) const TIME_MS_MAX: u64 = 3_600_000;
 /// Maximum length of a name or label, in bytes.
 const NAME_BYTES_MAX: usize = 100;
 

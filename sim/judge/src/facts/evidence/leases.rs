@@ -10,7 +10,6 @@ use std::collections::BTreeMap;
 pub(crate) struct LeasePeriod<'e> {
     pub(crate) id: i64,
     pub(crate) grant: &'e ClientCall<'e>,
-    pub(crate) requested_ttl: i64,
     /// The TTL in seconds. Unless `is_ttl_known`, the member may have granted more.
     pub(crate) ttl: i64,
     pub(crate) is_ttl_known: bool,
@@ -45,7 +44,7 @@ impl<'e> LeasePeriod<'e> {
                     let period = LeasePeriod {
                         id,
                         grant,
-                        requested_ttl: ttl,
+
                         ttl: known.unwrap_or(ttl),
                         is_ttl_known: known.is_some(),
                         start,

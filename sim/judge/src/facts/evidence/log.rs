@@ -9,7 +9,7 @@ use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{
     EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_KIND, History, HistoryEventKind, Op,
-    SnapshotInstalledEvent, words,
+    QUOTA_ALARM_KIND, SnapshotInstalledEvent, words,
 };
 use crate::report::findings::CheckFindings;
 use crate::support::dense_map::DenseMap;
@@ -211,7 +211,10 @@ impl<'h> AgreedLog<'h> {
             kind,
             ..
         } = applied;
-        if (*request_id == 0 && kind.is_empty()) || INTERNAL_KINDS.contains(&kind.as_str()) {
+        if (*request_id == 0 && kind.is_empty())
+            || INTERNAL_KINDS.contains(&kind.as_str())
+            || kind.starts_with(QUOTA_ALARM_KIND)
+        {
             return None;
         }
         let proposal = run.proposals.get(request_id);

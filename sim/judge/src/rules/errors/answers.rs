@@ -11,6 +11,9 @@ use crate::record::{History, HistoryEventKind, Op, Outcome, TimeLimits, V2Ask, V
 use crate::report::coverage::{Rule, RuleCoverage};
 use std::collections::BTreeMap;
 
+/// A member gives up a call after this time plus two election timeouts.
+const REQUEST_TIMEOUT_MS: u64 = 5_000;
+
 /// Returns the first violation. A history without time limits has none.
 pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Option<RunFinding> {
     let mut checker = AnswerChecker {
@@ -20,6 +23,8 @@ pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Option<Ru
         has_old_versions: !history.header.versions.is_empty(),
 has_alarms: history.events.iter().any(|it| matches!(&it.what, HistoryEventKind::Applied(entry) if entry.kind.contains("alarm"))),
         last_sent_us: BTreeMap::new(),
+        token_ttl_us: history.header.tokens.ttl_ms.saturating_mul(1_000),
+        token_uses_us: BTreeMap::new(),
     };
     for call in calls::in_order(history).filter(|call| !call.is_lock_step()) {
         let end_us = call.ended_us.min(checker.deadlines.end_us);
@@ -42,6 +47,11 @@ has_alarms: history.events.iter().any(|it| matches!(&it.what, HistoryEventKind::
                 );
             }
         };
+        if let Some(login) = call.reply().map(|_| call.token.unwrap_or(call.number)) {
+            checker
+                .token_uses_us
+                .insert((login, call.member), call.sent_us);
+        }
         (checker.last_sent_us).insert((call.client, call.member), call.sent_us);
     }
     None
@@ -55,6 +65,9 @@ struct AnswerChecker<'h> {
     has_alarms: bool,
     /// The time of each client's previous call to each member.
     last_sent_us: BTreeMap<(&'h str, u64), u64>,
+    token_ttl_us: u64,
+    /// The time of the last successful use of each token at each member.
+    token_uses_us: BTreeMap<(u64, u64), u64>,
 }
 
 impl<'h> AnswerChecker<'h> {
@@ -77,6 +90,11 @@ impl<'h> AnswerChecker<'h> {
                     .saturating_mul(1_000 * others.count() as u64),
             );
         }
+        // `docs/design.md`: a call with an overdue token "waits for the token's expiry or for a report".
+        if self.may_have_idle_token(call) {
+            let calm_from_us = response.unstable.last_until(call.sent_us);
+            due_us = due_us.max(response.due_after(calm_from_us, self.deadlines.token_grace_us));
+        }
         let is_calm = response.is_calm(call.sent_us, end_us.min(due_us));
         let is_late = is_calm && due_us < end_us && !may_wait(call);
         let Some((code, message)) = self.failure(call) else {
@@ -94,9 +112,13 @@ impl<'h> AnswerChecker<'h> {
         };
         let is_timeout = matches!(code, "DeadlineExceeded" | "Cancelled")
             || message.contains("request timed out");
-        let is_wrong = if is_timeout
-            && end_us.saturating_sub(call.sent_us) / 1_000 >= self.limits.timeout_ms
-        {
+        let timeout_ms = match code {
+            "Unavailable" => {
+                REQUEST_TIMEOUT_MS.saturating_add(self.limits.election_ms.saturating_mul(2))
+            }
+            _ => self.limits.timeout_ms,
+        };
+        let is_wrong = if is_timeout && end_us.saturating_sub(call.sent_us) / 1_000 >= timeout_ms {
             is_late
         } else if is_timeout || code != "Internal" && message.starts_with("etcdserver: ") {
             // `login_timeouts` checks a login that its member gives up.
@@ -121,6 +143,13 @@ impl<'h> AnswerChecker<'h> {
         }
     }
 
+    fn may_have_idle_token(&self, call: &Call<'h>) -> bool {
+        let used_us = call
+            .token
+            .map(|login| self.token_uses_us.get(&(login, call.member)).unwrap_or(&0));
+        used_us.is_some_and(|it| call.sent_us.saturating_sub(*it) > self.token_ttl_us)
+    }
+
     /// Returns the code and the message of an error that no other rule checks against the state.
     fn failure(&self, call: &Call<'h>) -> Option<(&'h str, &'h str)> {
         let (Outcome::Refused { code, message } | Outcome::Unknown { code, message }) =
@@ -136,7 +165,9 @@ impl<'h> AnswerChecker<'h> {
             (notes::EARLIER_RENEWAL_FAILED, _) => true,
             ("etcdserver: unhealthy cluster", _) => is_about_members,
             (text, _) if text.contains("etcdserver: not capable") => self.has_old_versions,
-            (_, Some(Refusal::NoSpace)) => self.has_alarms && !call.op.is_get(),
+            (_, Some(Refusal::NoSpace)) => {
+                (self.has_alarms || self.limits.has_quota) && !call.op.is_get()
+            }
             (_, Some(error)) if error.is_about_members() => is_about_members,
             (_, Some(error)) => call.is_refused() || error == Refusal::TooManyTokens,
             (_, None) => call.is_refused() && !TRANSIENT_CODES.contains(&code.as_str()),

@@ -74,6 +74,7 @@ pub(crate) fn check(
     watches.finish(&pass, &mut findings);
     observers.finish(&pass, &mut findings);
     backups.finish(&pass, &mut findings);
+    members::removals::check(&evidence, &mut findings);
     members::member_status::check(&evidence, &mut findings);
     let uses = pass.uses.iter().chain(&view_reads.uses);
     tokens::lifetimes::check(&pass, uses.clone(), &mut findings);

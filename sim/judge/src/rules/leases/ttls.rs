@@ -1,7 +1,7 @@
 //! Checks the TTLs and the remaining times in responses (P17).
 
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
-use crate::facts::evidence::leases::{LeasePeriod, shortest_ttl};
+use crate::facts::evidence::leases::LeasePeriod;
 use crate::facts::evidence::{ClientCall, IndexedHistory};
 use crate::property::Property;
 use crate::record::{Op, Reply};
@@ -14,9 +14,9 @@ pub(super) fn check(
     findings: &mut CheckFindings,
 ) {
     // Without its limits, a history has neither the shortest TTL nor the remaining times.
-    let Some(limits) = evidence.history.header.limits else {
+    if evidence.history.header.limits.is_none() {
         return;
-    };
+    }
     for call in evidence.run.calls.values() {
         let (
             Op::LeaseGrant { lease, .. }
@@ -39,9 +39,7 @@ pub(super) fn check(
         else {
             continue;
         };
-        let ttl = of_id[at]
-            .requested_ttl
-            .max(shortest_ttl(limits.election_ms));
+        let ttl = of_id[at].ttl;
         findings.coverage.count(Rule::LeaseTtl, true);
         let problem = match (reply.ttl.unwrap_or_default(), call.op) {
             (reported, _) if reported != ttl => {
@@ -96,7 +94,8 @@ fn wrong_remaining(
     let shortest_us = on_clock(call.sent_us.saturating_sub(known_us)).0;
     // A large deletion can postpone the expiry by an election timeout.
     let postponed = i64::try_from(evidence.history.header.limits?.election_ms / 1_000).ok()?;
-    let most = left(shortest_us).max(postponed);
+    let has_deletion = evidence.deadlines.deletions.overlaps(0, call.ended_us);
+    let most = left(shortest_us).max(postponed * i64::from(has_deletion));
     coverage.count(
         Rule::LeaseRemaining,
         response.is_calm(renewed_us, call.ended_us),

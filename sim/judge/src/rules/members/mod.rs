@@ -5,6 +5,7 @@ pub(crate) mod decision_records;
 pub(crate) mod member_status;
 pub(crate) mod probes;
 pub(crate) mod recovery;
+pub(crate) mod removals;
 pub(crate) mod response_headers;
 pub(crate) mod snapshots;
 pub(crate) mod stalls;

@@ -1,13 +1,14 @@
 //! Replays the log entries that the cluster proposes by itself, without a client call: token refreshes and expiries,
-//! lease expiries and automatic compactions.
+//! lease expiries, alarms and automatic compactions.
 
+use super::quota_alarms;
 use super::step::{ModelDivergence, ReplayResult};
 use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::facts::evidence::{AgreedLogEntry, INTERNAL_KINDS};
 use crate::finding::Subjects;
 use crate::model::Refusal;
 use crate::property::Property;
-use crate::record::{FORCE_NEW_CLUSTER_KIND, Op};
+use crate::record::{FORCE_NEW_CLUSTER_KIND, Op, QUOTA_ALARM_KIND};
 use crate::report::findings::CheckFindings;
 use crate::rules::tokens::lifetimes;
 
@@ -20,6 +21,12 @@ pub(super) fn apply(
 ) -> ReplayResult {
     let applied = entry.applied;
     let (kind, index) = (applied.kind.as_str(), applied.index);
+    if let Some(Ok(of)) = kind.strip_prefix(QUOTA_ALARM_KIND).map(str::parse)
+        && entry.is_ok()
+    {
+        quota_alarms::check(pass, entry, of, findings);
+        pass.model.perform(index, &Op::AlarmRaise { of });
+    }
     if !INTERNAL_KINDS.contains(&kind) {
         return Ok(()); // An entry of raft itself.
     }

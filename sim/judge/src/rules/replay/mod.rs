@@ -6,6 +6,7 @@
 
 mod internal_entries;
 mod logins;
+mod quota_alarms;
 mod state_after;
 mod step;
 

@@ -1,9 +1,10 @@
 //! Checks the lifetimes of simple tokens in virtual time.
 //!
-//! A token must not expire too early after its last refresh, its last use or a leader change (P7). Each use of it must
+//! A token must not expire too early after its last refresh or its last use (P7). Each use of it must
 //! be followed in time by a `token-refresh` log entry (P7), and an unused token must expire (P17). All limits allow for
-//! clock drift. The deadlines do not apply while the cluster is unstable, for example during a fault.
+//! clock drift. Only the [`IdleLimit`] applies while the cluster is unstable, for example during a fault.
 
+use super::idle_limit::IdleLimit;
 use super::traffic;
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
 use crate::facts::evidence::pass::{RaftLogReplayState, TokenUse};
@@ -12,7 +13,7 @@ use crate::facts::evidence::{
 };
 use crate::model::{IssuedToken, TokenInvalidationCause};
 use crate::property::Property;
-use crate::record::{HistoryEventKind, RefreshedOrExpiredToken, SimpleTokenSettings};
+use crate::record::{RefreshedOrExpiredToken, SimpleTokenSettings};
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use std::collections::BTreeMap;
@@ -53,41 +54,17 @@ pub(crate) fn expired_early(
 ) -> Option<PropertyViolation> {
     let last = pass.model.token(login)?.refreshed_at;
     let reported = pass.evidence.log.entry(last)?.first_applied;
-    let start = || format!("its last refresh at index {last}");
-    expired_too_soon_after(pass, entry, login, reported.at_us, start)
-}
-
-/// Returns a violation if the token from the call `login` expired too soon after the election of the leader that
-/// appended the expiry.
-fn expired_early_in_term(pass: &RaftLogReplayState<'_>, login: u64) -> Option<PropertyViolation> {
-    let entry = expiry_entry(pass, login)?;
-    let term = entry.applied.term;
-    let elected_us = pass.evidence.elections.get(&term)?.1.at_us;
-    let start = || format!("the leader of term {term} was elected");
-    expired_too_soon_after(pass, entry, login, elected_us, start)
-}
-
-/// Returns a violation if `entry` made the token from the call `login` expire too soon after its lifetime restarted at
-/// `start_us`. `start` describes that moment.
-fn expired_too_soon_after(
-    pass: &RaftLogReplayState<'_>,
-    entry: &AgreedLogEntry<'_>,
-    login: u64,
-    start_us: u64,
-    start: impl FnOnce() -> String,
-) -> Option<PropertyViolation> {
-    let idle_us = entry.first_applied.at_us.saturating_sub(start_us);
+    let idle_us = entry.first_applied.at_us.saturating_sub(reported.at_us);
     let least_us = TokenTimeLimits::of(pass.evidence.token_rules()).min_idle_us;
     if idle_us.saturating_add(ROUNDING_US) >= least_us {
         return None;
     }
     let sentence = format!(
-        "the token from login call {login} expired too early: it expired at index {} (time {}), only {} ms after {}; \
-         expected at least {} ms (1¼ TTLs)",
+        "the token from login call {login} expired too early: it expired at index {} (time {}), only {} ms after its \
+         last refresh at index {last}; expected at least {} ms (1¼ TTLs)",
         entry.applied.index,
         describe::time(entry.first_applied),
         idle_us / 1000,
-        start(),
         least_us / 1000
     );
     Some(PropertyViolation {
@@ -99,7 +76,7 @@ fn expired_too_soon_after(
 }
 
 /// Checks each use of a simple token in `uses`. The token must not have been overdue for expiry when it was used, and a
-/// log entry must refresh the token soon after the use. Also checks that every new leader restarts the tokens' lifetimes.
+/// log entry must refresh the token soon after the use.
 pub(crate) fn check<'u>(
     pass: &RaftLogReplayState<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,
@@ -109,13 +86,8 @@ pub(crate) fn check<'u>(
         limits: TokenTimeLimits::of(pass.evidence.token_rules()),
         refreshes: refresh_times(pass),
         presented: presentation_times(pass.evidence),
-        starts: start_times(pass.evidence),
+        idle: IdleLimit::of(pass.evidence),
     };
-    for login in timeline.refreshes.keys() {
-        if let Some(violation) = expired_early_in_term(pass, *login) {
-            findings.record(violation);
-        }
-    }
     traffic::check(pass, &timeline.refreshes, findings);
     for TokenUse { call, index } in uses {
         let call = pass.evidence.run.call(*call);
@@ -129,7 +101,7 @@ pub(crate) fn check<'u>(
 }
 
 /// Records when each simple token was refreshed, and when calls presented it.
-struct TokenTimeline {
+struct TokenTimeline<'e> {
     limits: TokenTimeLimits,
     /// Times at which each simple token was issued and refreshed, in microseconds and in ascending order. The map's key
     /// is the call number of the login that issued the token. Each time is the moment at which the first member applied
@@ -140,11 +112,10 @@ struct TokenTimeline {
     /// The value holds the send time and the return time of every call that presented the token, sorted by send time.
     /// The return time is `u64::MAX` if the call never returned.
     presented: BTreeMap<u64, Vec<(u64, u64)>>,
-    /// Every start of a member, as `(member, time in microseconds)`.
-    starts: Vec<(u64, u64)>,
+    idle: IdleLimit<'e>,
 }
 
-impl TokenTimeline {
+impl TokenTimeline<'_> {
     /// Returns a violation if the call used a simple token and no log entry refreshed that token in time.
     fn check_refreshed(
         &self,
@@ -160,8 +131,7 @@ impl TokenTimeline {
         );
         // A member must repeat a report that a fault has lost, unless it has restarted and no longer knows of the use.
         let due_us = response.due_after(end.at_us, quarter_us);
-        let has_restarted = (self.starts.iter())
-            .any(|(member, at)| *member == call.member && (call.sent_us..=due_us).contains(at));
+        let has_restarted = self.idle.has_started(call.member, call.sent_us, due_us);
         if !findings.coverage.count(
             Rule::TokenRefresh,
             due_us <= deadlines.end_us && !has_restarted,
@@ -228,6 +198,44 @@ impl TokenTimeline {
         Some(violation_at(expired, Property::P7, sentence, call, login))
     }
 
+    /// Whether `call` came too late for a token that was last used at `used_us`, and last refreshed at `reported_us`.
+    fn exceeds_idle_limit(
+        &self,
+        pass: &RaftLogReplayState<'_>,
+        call: &ClientCall<'_>,
+        (used_us, reported_us): (u64, u64),
+        ended_us: Option<u64>,
+        findings: &mut CheckFindings,
+    ) -> bool {
+        let (evidence, sent_us) = (pass.evidence, pass.evidence.token_presented_at(call).at_us);
+        let is_late = sent_us > self.idle.after_use(used_us);
+        let is_known = is_late && {
+            // A report that a fault has delayed can arrive while the call waits.
+            let refreshes = call
+                .token
+                .and_then(|login| self.refreshes.get(&login))
+                .into_iter()
+                .flatten();
+            let accepted = evidence
+                .log
+                .deciding_entry(call.number)
+                .and_then(|it| evidence.run.proposals.get(&it.applied.request_id));
+            let waiting = sent_us..=accepted.map_or(call.last_served_us, |(_, at)| at.at_us);
+            let reports = evidence
+                .log
+                .entries()
+                .take_while(|it| it.first_applied.at_us <= reported_us);
+            !refreshes.into_iter().any(|at_us| waiting.contains(at_us))
+                && reports
+                    .last()
+                    .is_some_and(|report| sent_us > self.idle.known_us(call, report, ended_us))
+        };
+        findings
+            .coverage
+            .count(Rule::TokenIdleLimit, is_known || !is_late);
+        is_known
+    }
+
     /// Returns a violation if the call was accepted with a token that should have expired.
     fn check_not_overdue(
         &self,
@@ -250,28 +258,38 @@ impl TokenTimeline {
             Rule::TokenExpiry,
             since_us == last_us || sent_us.saturating_sub(last_us) <= self.limits.max_idle_us,
         );
-        let unused_us = sent_us.checked_sub(since_us)?;
-        // `docs/design.md`: "plus the time to commit the entries".
-        if sent_us <= commit.due_after(last_us, self.limits.max_idle_us) {
-            return None;
-        }
-        // A serializable read may be served from a stale state in which the token has not ended yet.
         let invalidation = pass.model.token(login).and_then(|token| token.invalidation);
         let ended = invalidation.and_then(|end| pass.evidence.log.entry(end.index));
-        if call.is_serializable() && ended.is_some_and(|ended| ended.first_applied.at_us <= sent_us)
+        let ended_us = ended.map(|it| it.first_applied.at_us);
+        let limit = if self.exceeds_idle_limit(pass, call, (last_us, *reported), ended_us, findings)
         {
-            return None;
-        }
+            "no member may accept it after two TTLs".to_owned()
+        } else {
+            // `docs/design.md`: "plus the time to commit the entries".
+            let wait_us = self
+                .limits
+                .max_idle_us
+                .max(pass.evidence.deadlines.token_grace_us);
+            // A serializable read may be served from a stale state in which the token has not ended yet.
+            if sent_us <= commit.due_after(last_us, wait_us)
+                || call.is_serializable() && ended_us.is_some_and(|it| it <= sent_us)
+            {
+                return None;
+            }
+            format!(
+                "the cluster had been stable for {} ms, and the idle limit is {} ms (1½ TTLs)",
+                sent_us.saturating_sub(since_us) / 1000,
+                self.limits.max_idle_us / 1000
+            )
+        };
         let entry = pass.evidence.log.deciding_entry(call.number);
         let detected_at = entry.map(|entry| entry.first_applied);
         let detected_at = detected_at.or(call.known_outcome().map(|(end, _)| end))?;
         let sentence = format!(
             "{} was allowed at index {index}, but the token from login call {login} should have expired. The token \
-             had not been used for {} ms, and the cluster had been stable for {} ms; the idle limit is {} ms (1½ TTLs)",
+             had not been used for {} ms; {limit}",
             describe::call(call),
             sent_us.saturating_sub(last_us) / 1000,
-            unused_us / 1000,
-            self.limits.max_idle_us / 1000
         );
         Some(violation_at(
             detected_at,
@@ -332,7 +350,11 @@ fn presentation_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, Vec<(u64, 
     let mut presented: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
     for call in evidence.run.calls.values() {
         if let Some(login) = call.token {
-            let answered = call.returned().map_or(u64::MAX, |(end, _)| end.at_us);
+            // A request can reach a member after its client has given up.
+            let answered = match call.known_outcome() {
+                Some(_) => call.ended_us,
+                None => evidence.deadlines.delivery(call.member).due(call.ended_us),
+            };
             let times = (call.sent_us, answered);
             presented.entry(login).or_default().push(times);
         }
@@ -348,14 +370,4 @@ fn expiry_entry<'e>(pass: &RaftLogReplayState<'e>, login: u64) -> Option<&'e Agr
     let invalidation = pass.model.token(login)?.invalidation?;
     let entry = pass.evidence.log.entry(invalidation.index)?;
     (invalidation.cause == TokenInvalidationCause::Expired).then_some(entry)
-}
-
-/// Returns every start of a member, as `(member, time in microseconds)`.
-fn start_times(evidence: &IndexedHistory<'_>) -> Vec<(u64, u64)> {
-    let events = evidence.history.events.iter();
-    let starts = events.filter_map(|event| match event.what {
-        HistoryEventKind::Started { member, .. } => Some((member, event.at_us)),
-        _ => None,
-    });
-    starts.collect()
 }

@@ -1,12 +1,14 @@
 //! Rules for the validity of tokens over time. They apply to simulated Gatehouse, whose log records the refreshes and the
 //! expiry of each simple token. [`replay`](super::replay) checks the logins.
 //!
-//! [`lifetimes`] and [`traffic`] check simple tokens. [`jwt_expiry`], [`key_rotation`] and [`provider_expiry`] check JWTs.
+//! [`lifetimes`], [`idle_limit`] and [`traffic`] check simple tokens.
+//! [`jwt_expiry`], [`key_rotation`] and [`provider_expiry`] check JWTs.
 //! [`ignored_tokens`] says when a call with a token may count as anonymous.
 //!
 //! Histories of real clusters and of etcd record no expiries. For them, [`crate::facts::live::tokens`] bounds the time in
 //! which a token is valid, and [`live_decisions`](super::access::live_decisions) checks each call against these bounds.
 
+mod idle_limit;
 pub(crate) mod ignored_tokens;
 pub(crate) mod jwt_expiry;
 pub(crate) mod key_rotation;

@@ -71,9 +71,9 @@ pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
             HistoryEventKind::Invoke {
                 call, op, member, ..
             } if is_v2_call(op) => members.insert(*call, *member).is_none(),
-            HistoryEventKind::Return { call, .. } | HistoryEventKind::Received { call, .. } => {
-                members.contains_key(call)
-            }
+            HistoryEventKind::Return { call, .. }
+            | HistoryEventKind::Received { call, .. }
+            | HistoryEventKind::Served { call, .. } => members.contains_key(call),
             _ => false,
         };
         if !is_v2_event {

@@ -348,6 +348,20 @@ fn check_stream(
     {
         return Some(problem);
     }
+    // The client opens an anonymous watch again after auth is enabled. Without a response, it starts at the creation's revision.
+    let created = call.reply()?.revision;
+    if call.stream_error().and_then(Refusal::from_message) == Some(Refusal::UserEmpty)
+        && watch.start_revision == 0
+        && responses.iter().all(|it| it.created || it.watch_id > 0)
+        && let Some(earlier) = events::expected(keys, &watch, created)
+            .first()
+            .filter(|it| it.revision == created)
+    {
+        return Some(format!(
+            "ended without a progress notification, so its client would resume it with {}",
+            words::change(earlier)
+        ));
+    }
     // A watch that waits for a future revision gets no response.
     if is_due
         && watch.options.progress

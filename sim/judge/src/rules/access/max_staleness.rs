@@ -1,0 +1,48 @@
+//! Checks `--max-staleness` (P37): the state that decides a call has every entry that any member had applied that long before
+//! the call was sent. The rule covers the v2 API too, and no fault suspends it.
+
+use crate::facts::clocks::drift_bounds;
+use crate::finding::{RunFinding, Subjects};
+use crate::property::Property;
+use crate::record::calls::{self, Call};
+use crate::record::{History, HistoryEventKind, Op, Outcome};
+use crate::report::coverage::{Rule, RuleCoverage};
+use std::collections::BTreeMap;
+
+/// Returns the first violation.
+pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Option<RunFinding> {
+    let bound_ms = history.header.limits?.max_staleness_ms?;
+    let bound_us = drift_bounds(u128::from(bound_ms) * 1_000, history.header.tokens).1;
+    let (mut commits_us, mut served) = (BTreeMap::new(), BTreeMap::new());
+    for event in &history.events {
+        match &event.what {
+            HistoryEventKind::Applied(entry) => {
+                _ = commits_us.entry(entry.index).or_insert(event.at_us)
+            }
+            HistoryEventKind::Served { call, index, .. } => {
+                _ = served.entry(*call).or_insert(*index)
+            }
+            _ => {}
+        }
+    }
+    calls::in_order(history).filter(is_decided_alone).find_map(|call| {
+        let index = *served.get(&call.number)?;
+        coverage.count(Rule::Staleness, true);
+        let (missed, committed_us) = commits_us.range(index.checked_add(1)?..).next()?;
+        let stale_us = call.sent_us.checked_sub(*committed_us).filter(|it| *it > bound_us)?;
+        let sentence = format!(
+            "{call} was decided at index {index}, but index {missed} had been committed {} ms before the call; \
+             the limit is {bound_ms} ms [P37]",
+            stale_us / 1_000
+        );
+        let subjects = Subjects::at(&[call.member], Some(*missed)).with_calls([call.number]);
+        Some(RunFinding::violation(Property::P37, sentence).about(subjects))
+    })
+}
+
+/// Other calls must be linearizable, which is stricter.
+fn is_decided_alone(call: &Call<'_>) -> bool {
+    matches!(call.outcome, Some(Outcome::Ok(_) | Outcome::Refused { .. }))
+        && (call.op.is_local()
+            || matches!(call.op, Op::Snapshot {} | Op::V2 { .. } | Op::V2Extended(_)))
+}
