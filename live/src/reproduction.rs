@@ -10,7 +10,6 @@ use gatehouse_clients::findings::{PlanFailure, Reproduction, Severity, ShrunkPla
 use gatehouse_clients::plan::{self, Plan};
 use gatehouse_judge::history_file::save_history;
 use gatehouse_judge::record::History;
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -49,6 +48,7 @@ impl ShrinkCandidateRunner for FindingReproducer<'_> {
         Ok(same.map(|failure| FailedRun {
             history: run.result.history,
             verdict: failure.verdict,
+            headline: failure.verdict_headline,
         }))
     }
 
@@ -72,7 +72,7 @@ pub(crate) async fn prepare(
     let mut reproduction = Reproduction {
         plan: failed.scenario.map_or_else(|| file("toml"), Path::to_owned),
         history: results.history_file(header),
-        headline: headline_of(&failed.failure.verdict),
+        headline: failed.failure.verdict_headline.clone(),
         ..Reproduction::default()
     };
     if failed.scenario.is_none() {
@@ -88,6 +88,7 @@ pub(crate) async fn prepare(
         let run = FailedRun {
             history: failed.history.clone(),
             verdict: failed.failure.verdict.clone(),
+            headline: failed.failure.verdict_headline.clone(),
         };
         let mut tester = FindingReproducer {
             cluster,
@@ -132,7 +133,7 @@ fn save_shrunk_plan(
         plan: file("toml"),
         history: file("jsonl"),
         shrunk_plan: Some(figures),
-        headline: headline_of(&shrunk.run.verdict),
+        headline: shrunk.run.headline.clone(),
         own_files: vec![file("toml"), file("jsonl")],
         ..Reproduction::default()
     };
@@ -160,12 +161,6 @@ fn save_shrunk_plan(
     }
     results.add_details("", &text)?;
     Ok(reproduction)
-}
-
-/// Returns the headline with which the sentence of a violation begins. It names the cause and the kind of call.
-fn headline_of(verdict: &Verdict) -> Option<String> {
-    let (headline, _) = verdict.sentence.split_once(": ")?;
-    (verdict.kind == VerdictKind::Violation).then(|| headline.to_owned())
 }
 
 /// Returns `path` as a quoted shell word that no program mistakes for a flag.

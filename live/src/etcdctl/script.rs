@@ -176,6 +176,7 @@ mod tests {
 
     fn failure(impact: ViolationImpact) -> PlanFailure {
         PlanFailure {
+            verdict_headline: None,
             signature: "kv/permission".to_owned(),
             severity: Severity::Violation(impact),
             headline: "first line\necho second line".to_owned(),
@@ -224,6 +225,7 @@ mod tests {
         }
         let events = events.into_iter().map(|what| Event { at_us: 0, what });
         FailedRun {
+            headline: None,
             history: History {
                 header: Header::new("test", 1),
                 events: events.collect(),

@@ -31,6 +31,7 @@ pub(crate) struct FailedRun {
     pub(crate) history: History,
     /// Description of the finding in this run, with the calls that show it.
     pub(crate) verdict: Verdict,
+    pub(crate) headline: Option<String>,
 }
 
 /// Runs candidate plans for the shrinker, and reports whether they reproduce the failure of the original plan.
@@ -168,7 +169,9 @@ impl<T: ShrinkCandidateRunner> ShrinkSearch<'_, T> {
         &mut self,
         acceptance: ShrunkPlanAcceptanceRule,
     ) -> Result<bool, LiveError> {
-        let FailedRun { history, verdict } = &self.run;
+        let FailedRun {
+            history, verdict, ..
+        } = &self.run;
         let variants = sequential_variants(&self.plan, history, &verdict.calls);
         self.adopt_first(variants, acceptance).await
     }

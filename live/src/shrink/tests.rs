@@ -50,6 +50,7 @@ impl ShrinkCandidateRunner for FakeCluster {
         };
         let blamed = deleted.map(|position| position as u64 + 1);
         let run = FailedRun {
+            headline: None,
             history: History {
                 header: Header::new("fake", 3),
                 events: (1..).zip(ops).map(invoke).collect(),

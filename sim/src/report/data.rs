@@ -1,10 +1,11 @@
 //! Extracts the data for the HTML report from the events of a run.
 
 use gatehouse_clients::findings::{PlanFailure, Triage};
+use gatehouse_judge::live::Report;
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{
     AnnotationKind, EntryAppliedEvent, FaultEvent, History, HistoryEventKind, Op, Outcome,
-    RaftMessageGroup, RuleSet,
+    RaftMessageGroup,
 };
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
@@ -97,7 +98,12 @@ struct HtmlReportLogEntry {
 }
 
 impl HtmlReportData {
-    pub(super) fn of(history: &History, verdict: &Verdict, again: &[String]) -> HtmlReportData {
+    pub(super) fn of(
+        history: &History,
+        verdict: &Verdict,
+        report: Option<&Report>,
+        again: &[String],
+    ) -> HtmlReportData {
         let header = &history.header;
         let mut builder = HtmlReportDataBuilder::default();
         builder.members.resize_with(
@@ -117,13 +123,8 @@ impl HtmlReportData {
         } = builder;
         let mut summary = VerdictSummary::new(verdict, history);
         let mut explanation = verdict.explanation.clone();
-        if let Some(etcd) = header
-            .etcd
-            .as_ref()
-            .filter(|_| verdict.kind != VerdictKind::Ok)
-        {
-            let report = gatehouse_judge::live::check(history, RuleSet::Etcd);
-            for failure in PlanFailure::of_simulated_etcd(history, &report).0 {
+        if let (Some(etcd), Some(report)) = (&header.etcd, report) {
+            for failure in PlanFailure::of_simulated_etcd(history, report).0 {
                 let advice = Triage::of(&failure.signature, &etcd.version).advice;
                 let text = format!("{}: {advice}", failure.signature);
                 summary.details.push(("triage".to_owned(), text));

@@ -6,7 +6,9 @@ mod race;
 mod story;
 
 use data::HtmlReportData;
+use gatehouse_judge::Diagnosis;
 use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::live::Report;
 use gatehouse_judge::record::History;
 use gatehouse_judge::words::seconds;
 use race::RaceStep;
@@ -21,6 +23,42 @@ const TERMINAL_STEPS_MAX: usize = 9;
 pub trait Reported {
     /// Returns the result as a finding.
     fn finding(&self) -> RunFinding;
+
+    /// Returns all findings of a run on etcd, for their triage.
+    fn report(&self) -> Option<&Report> {
+        None
+    }
+}
+
+/// A finding, with the report that it is part of.
+#[non_exhaustive]
+pub struct CheckedRun {
+    /// The finding to show.
+    pub finding: RunFinding,
+    report: Option<Report>,
+}
+
+impl CheckedRun {
+    /// Combines the results of an earlier check.
+    pub fn new(finding: RunFinding, report: Option<Report>) -> CheckedRun {
+        CheckedRun { finding, report }
+    }
+
+    /// Checks a stored history.
+    pub fn of(history: &History) -> CheckedRun {
+        let found = Diagnosis::of(history);
+        CheckedRun::new(found.finding, found.report)
+    }
+}
+
+impl Reported for CheckedRun {
+    fn finding(&self) -> RunFinding {
+        self.finding.clone()
+    }
+
+    fn report(&self) -> Option<&Report> {
+        self.report.as_ref()
+    }
 }
 
 impl<T: Clone + Into<RunFinding>> Reported for T {
@@ -53,7 +91,7 @@ impl<'p> HtmlReportContent<'p> {
         plan: Option<&'p str>,
     ) -> HtmlReportContent<'p> {
         let finding = verdict.finding();
-        let data = HtmlReportData::of(history, &finding.verdict, again);
+        let data = HtmlReportData::of(history, &finding.verdict, verdict.report(), again);
         let member = race::subjects_of(&finding).members.first().copied();
         let story = story::summary_events(&data, &finding.verdict.calls, member);
         HtmlReportContent {

@@ -4,6 +4,7 @@ use super::recorder::RunDiagnostics;
 use gatehouse_clients::plan::ExpectedOutcome;
 use gatehouse_judge::RevokedAccessStats;
 use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::live::Report;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{History, Op, Outcome};
@@ -60,10 +61,15 @@ impl FinishedRun {
         finding
     }
 
+    /// Returns the checker's report, if this is a failed run on etcd.
+    pub fn report(&self) -> Option<&Report> {
+        self.notes.report.as_ref()
+    }
+
     /// Returns the finding for each of the failures of a run on etcd.
     pub fn findings_on_etcd(&self) -> Vec<RunFinding> {
         let failures = self.notes.failures.iter();
-        let report = self.notes.report.as_ref();
+        let report = self.report();
         failures
             .filter_map(|it| Some(report?.with_subjects(&it.verdict, &self.history)))
             .collect()

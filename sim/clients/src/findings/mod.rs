@@ -60,6 +60,8 @@ pub struct PlanFailure {
     pub headline: String,
     /// Description of the failure in this plan, with the calls that show it.
     pub verdict: Verdict,
+    /// The headline of `verdict`, if that is a violation.
+    pub verdict_headline: Option<String>,
 }
 
 impl PlanFailure {
@@ -75,12 +77,14 @@ impl PlanFailure {
             severity: Severity::Violation(finding.impact),
             headline: finding.headline.clone(),
             verdict: finding.verdict.clone(),
+            verdict_headline: finding.verdict_headline.clone(),
         });
         let no_progress = |signature: &str, headline: &str, verdict: &Verdict| PlanFailure {
             signature: signature.to_owned(),
             severity: Severity::NoProgress,
             headline: headline.to_owned(),
             verdict: verdict.clone(),
+            verdict_headline: None,
         };
         let stuck = match crash {
             Some(crash) => {
@@ -382,6 +386,7 @@ mod tests {
     #[test]
     fn finding_keeps_the_smallest_of_a_limited_number_of_shrunk_plans() {
         let failure = PlanFailure {
+            verdict_headline: None,
             signature: "a".to_owned(),
             severity: Severity::NoProgress,
             headline: String::new(),
@@ -420,6 +425,7 @@ mod tests {
         );
         for (seed, impact, calls) in [(1, write, 2), (2, read, 20), (3, write, 1)] {
             let failure = PlanFailure {
+                verdict_headline: None,
                 signature: "a".to_owned(),
                 severity: Severity::Violation(impact),
                 headline: String::new(),
@@ -461,6 +467,7 @@ mod tests {
         let mut is_first = Vec::new();
         for (seed, (signature, severity)) in (1..).zip(failures) {
             let failure = PlanFailure {
+                verdict_headline: None,
                 signature: signature.to_owned(),
                 severity,
                 headline: String::new(),
@@ -486,6 +493,7 @@ mod tests {
     #[test]
     fn findings_on_etcd_are_triaged_in_the_table_and_in_json() {
         let failure = PlanFailure {
+            verdict_headline: None,
             signature: "txn/nested".to_owned(),
             severity: Severity::Violation(ViolationImpact::DataDisclosed),
             headline: String::new(),

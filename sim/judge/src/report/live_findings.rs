@@ -1,7 +1,7 @@
-//! Collects the results of the checks, and decides by the rule set which deviations are tolerated.
+//! Adds findings with their causes to the list, and builds the report on etcd or a real cluster from it.
 
 use super::causes::{self, DetailedCause, ViolationCause, covers};
-use super::coverage::RuleCoverage;
+use super::findings::{CheckFindings, ListedFinding};
 use super::live_report::{Finding, Report, ViolationImpact};
 use super::tolerances::ToleratedServerBehaviour;
 use crate::finding::RunFinding;
@@ -10,44 +10,32 @@ use crate::record::{Failure, History, HistoryEventKind, RuleSet};
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Collects the results of checking one history. These are the violations, and a count for each questionable server
-/// behaviour that the selected rules (etcd's or Gatehouse's) tolerate.
-pub(crate) struct FindingCollector {
-    pub(crate) rules: RuleSet,
-    pub(crate) coverage: RuleCoverage,
-    by_signature: BTreeMap<String, Finding>,
-    tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
-    /// The verdict of the first check that could not decide.
-    undecided: Option<Verdict>,
-}
-
-impl FindingCollector {
-    pub(crate) fn new(rules: RuleSet) -> FindingCollector {
-        FindingCollector {
-            rules,
-            by_signature: BTreeMap::new(),
-            tolerated: BTreeMap::new(),
-            undecided: None,
-            coverage: RuleCoverage::default(),
+impl CheckFindings {
+    pub(crate) fn new(rules: RuleSet) -> CheckFindings {
+        CheckFindings {
+            rules: Some(rules),
+            ..CheckFindings::default()
         }
+    }
+
+    pub(crate) fn tolerates(&self, behaviour: ToleratedServerBehaviour) -> bool {
+        self.rules.is_some_and(|rules| rules.tolerates(behaviour))
     }
 
     /// Returns whether the rule set tolerates `behaviour`, and counts one occurrence if it does.
     pub(crate) fn tolerate(&mut self, behaviour: ToleratedServerBehaviour) -> bool {
-        let is_tolerated = self.rules.tolerates(behaviour);
+        let is_tolerated = self.tolerates(behaviour);
         if is_tolerated {
             *self.tolerated.entry(behaviour).or_default() += 1;
         }
         is_tolerated
     }
 
-    /// Records a violation. Only one violation is kept for each cause: the one with the most severe impact, or the
-    /// first of them if several are equally severe.
     pub(crate) fn add(&mut self, cause: ViolationCause, verdict: Verdict) {
         self.add_with_headline(cause, cause.headline, verdict, None);
     }
 
-    /// Records a violation like [`FindingCollector::add`]. `headline` is put before the verdict's sentence, and becomes
+    /// Records a violation like [`CheckFindings::add`]. `headline` is put before the verdict's sentence, and becomes
     /// the first line of the verdict's summary. It must not contain a colon.
     pub(crate) fn add_with_headline(
         &mut self,
@@ -56,19 +44,12 @@ impl FindingCollector {
         mut verdict: Verdict,
         wrong_call: Option<u64>,
     ) {
-        let DetailedCause { cause, signature } = cause.into();
         verdict.sentence = format!("{headline}: {}", verdict.sentence);
-        let known = self.by_signature.get(&signature);
-        if known.is_none_or(|known| cause.impact < known.impact) {
-            let finding = Finding::new(&signature, cause.impact, cause.headline, verdict);
-            self.by_signature.insert(
-                signature,
-                Finding {
-                    wrong_call,
-                    ..finding
-                },
-            );
-        }
+        self.list.push(ListedFinding {
+            finding: RunFinding::revealed_by(verdict, wrong_call),
+            event: None,
+            cause: Some((cause.into(), headline.to_owned())),
+        });
     }
 
     /// Records a violation that concerns no call.
@@ -118,7 +99,7 @@ impl FindingCollector {
     }
 
     pub(crate) fn add_undecided(&mut self, verdict: Verdict) {
-        self.undecided.get_or_insert(verdict);
+        self.push(None, verdict.into());
     }
 
     /// Records that `call` cannot be checked. The verdict's message is a description of the call followed by `reason`.
@@ -139,16 +120,21 @@ impl FindingCollector {
                 self.add(cause, std::mem::take(&mut ending).verdict);
             }
         }
+        let undecided = self
+            .list
+            .iter()
+            .find(|it| it.cause.is_none())
+            .map(|it| it.finding.verdict.clone());
+        let mut by_signature = worst_by_signature(self.list);
         // An inconsistent store also causes wrong watch events, lease keys and lock holders. Only the root cause is
         // reported, and what went wrong before it showed.
         let mut root_causes = [causes::MEMBERS_DISAGREE, causes::NO_ORDER].into_iter();
         let is_found = |root: &ViolationCause| {
-            let mut signatures = self.by_signature.keys();
+            let mut signatures = by_signature.keys();
             signatures.any(|signature| covers(root.signature, signature))
         };
         if let Some(root) = root_causes.find(is_found) {
-            let roots = self
-                .by_signature
+            let roots = by_signature
                 .values()
                 .filter(|it| covers(root.signature, &it.signature));
             let first = roots
@@ -160,28 +146,48 @@ impl FindingCollector {
             let earlier = first
                 .map(|call| returned_before(history, *call))
                 .unwrap_or_default();
-            self.by_signature.retain(|signature, finding| {
+            by_signature.retain(|signature, finding| {
                 let calls = &finding.verdict.calls;
                 covers(root.signature, signature)
                     || finding.impact != ViolationImpact::StaleRead
                     || !calls.is_empty() && calls.iter().all(|call| earlier.contains(call))
             });
         }
-        let mut findings: Vec<Finding> = self.by_signature.into_values().collect();
+        let mut findings: Vec<Finding> = by_signature.into_values().collect();
         for ignored in history.header.etcd.iter().flat_map(|etcd| etcd.ignored()) {
             findings.retain(|finding| !covers(ignored, &finding.signature));
         }
         findings.sort_by_key(|finding| finding.impact);
         let worst = findings.first().map(|finding| finding.verdict.clone());
-        let of_calls = worst.or(self.undecided.clone()).map(RunFinding::from);
+        let of_calls = worst.or(undecided.clone()).map(RunFinding::from);
         Report {
             verdict: of_calls.unwrap_or_default().or(ending).verdict,
             findings,
             tolerated: self.tolerated,
-            undecided: self.undecided,
+            undecided,
             coverage: self.coverage,
         }
     }
+}
+
+/// Keeps the violation with the most severe impact for each signature, or the first of several such.
+fn worst_by_signature(list: Vec<ListedFinding>) -> BTreeMap<String, Finding> {
+    let mut worst: BTreeMap<String, Finding> = BTreeMap::new();
+    for ListedFinding { finding, cause, .. } in list {
+        if let Some((DetailedCause { cause, signature }, headline)) = cause
+            && worst
+                .get(&signature)
+                .is_none_or(|known| cause.impact < known.impact)
+        {
+            let finding = Finding {
+                wrong_call: finding.subjects.and_then(|it| it.calls.first().copied()),
+                verdict_headline: Some(headline),
+                ..Finding::new(&signature, cause.impact, cause.headline, finding.verdict)
+            };
+            worst.insert(signature, finding);
+        }
+    }
+    worst
 }
 
 /// Returns the calls that had returned when the call `number` was sent.

@@ -55,6 +55,9 @@ pub struct Finding {
     /// The verdict on one occurrence of this violation in the history. It holds the violated property, a description,
     /// and the calls that show the violation.
     pub verdict: Verdict,
+    /// The headline of that occurrence, which also names the kind of call and the member.
+    #[serde(skip)]
+    pub verdict_headline: Option<String>,
     /// The call whose response is wrong, unless several calls only contradict each other.
     #[serde(skip)]
     pub(super) wrong_call: Option<u64>,
@@ -73,6 +76,7 @@ impl Finding {
             impact,
             headline: headline.to_owned(),
             wrong_call: None,
+            verdict_headline: None,
             verdict,
         }
     }

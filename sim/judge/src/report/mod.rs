@@ -1,6 +1,6 @@
 //! Collects what the rules find, and presents it.
 //!
-//! For a simulated Gatehouse, [`findings`] keeps only the first violation, because any violation fails the run. Other
+//! All rules add to the list in [`findings`]. On a simulated Gatehouse, the first violation decides the run. Other
 //! servers have known bugs, which must not hide new ones. For them, [`live_findings`] keeps one violation for each of the
 //! [`causes`], applies the [`tolerances`], and builds the [`live_report`]. [`summary`] formats any verdict.
 

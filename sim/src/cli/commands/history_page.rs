@@ -6,10 +6,9 @@ use crate::cli::etcd;
 use crate::cli::quoting::quoted;
 use crate::cli::run_name;
 use gatehouse_check::file_error::with_path;
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::History;
 use gatehouse_sim::plan::{self, scenarios};
-use gatehouse_sim::report;
+use gatehouse_sim::report::{self, CheckedRun};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -17,7 +16,7 @@ use std::path::{Path, PathBuf};
 pub(super) fn write_page(
     file: &Path,
     history: &History,
-    finding: &RunFinding,
+    checked: &CheckedRun,
     args: &ValidatedArgs,
 ) -> io::Result<PathBuf> {
     let page = file.with_extension("html");
@@ -28,7 +27,7 @@ pub(super) fn write_page(
     });
     let text = report::page_with_plan(
         history,
-        finding,
+        checked,
         &replay_commands(file, history, args),
         plan.as_deref(),
     );

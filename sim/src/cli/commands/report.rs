@@ -13,12 +13,12 @@ use crate::cli::run_log;
 use gatehouse_check::check::{AnyHistory, find_histories, read_history};
 use gatehouse_check::report::report_jepsen;
 use gatehouse_clients::abbreviate::abbreviated;
+use gatehouse_judge::assess;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_judge::{assess, diagnose};
-use gatehouse_sim::report;
+use gatehouse_sim::report::{self, CheckedRun};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -54,7 +54,7 @@ pub(crate) fn execute(
     }
     match read_history(path, jepsen, &|_| None)? {
         AnyHistory::Native(history) => {
-            report_history(path, &history, &diagnose(&history).0, args, out)?
+            report_history(path, &history, &CheckedRun::of(&history), args, out)?
         }
         AnyHistory::Jepsen(history) => {
             drop(report_jepsen(path, &history, jepsen, args.format, out)?)
@@ -68,12 +68,12 @@ pub(crate) fn execute(
 fn report_history(
     file: &Path,
     history: &History,
-    finding: &RunFinding,
+    checked: &CheckedRun,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
-    let verdict = &finding.verdict;
-    let page = write_page(file, history, finding, args)?;
+    let finding @ RunFinding { verdict, .. } = &checked.finding;
+    let page = write_page(file, history, checked, args)?;
     let (header, story) = (&history.header, report::story(history, finding));
     let race = report::race(history, finding);
     match args.format {
@@ -150,15 +150,15 @@ fn add_histories(
         }
         let mut run = match read_history(&file, jepsen, &|_| None) {
             Ok(AnyHistory::Native(history)) => {
-                let (finding, _) = diagnose(&history);
-                if finding.is_ok() && args.format == OutputFormat::Text {
+                let checked = CheckedRun::of(&history);
+                if checked.finding.is_ok() && args.format == OutputFormat::Text {
                     // The details of a passing run are only shown on its page.
-                    let page = write_page(&file, &history, &finding, args)?;
+                    let page = write_page(&file, &history, &checked, args)?;
                     writeln!(out, "page: {}", page.display())?;
                 } else {
-                    report_history(&file, &history, &finding, args, out)?;
+                    report_history(&file, &history, &checked, args, out)?;
                 }
-                StoredRunResult::from_history(&history, finding.verdict, Some(file))
+                StoredRunResult::from_history(&history, checked.finding.verdict, Some(file))
             }
             Ok(AnyHistory::Jepsen(history)) => {
                 let verdict = report_jepsen(&file, &history, jepsen, args.format, out)?;
@@ -222,10 +222,10 @@ fn report_failures(
         if let Some(StoredFailure {
             file,
             history,
-            finding,
+            checked,
         }) = campaign.first_stored(&group)?
         {
-            report_history(&file, &history, &finding, args, out)?;
+            report_history(&file, &history, &checked, args, out)?;
         }
     }
     Ok(())

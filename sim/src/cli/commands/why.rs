@@ -86,7 +86,7 @@ pub(crate) fn execute(
     let page = plan_file.with_extension("why.html");
     let html = report::page_with_explanation(
         &run.history,
-        &run.finding(),
+        &report::CheckedRun::new(run.finding(), run.report().cloned()),
         &replay,
         &plan::text(&spec.plan),
         &explanation,

@@ -6,13 +6,13 @@ use crate::facts::live::log::ReplayedLog;
 use crate::record::Reply;
 use crate::record::calls::Call;
 use crate::report::causes;
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 use crate::rules::keys::etcd_responses::{deciding_indices, expected, fits};
 
 pub(crate) fn check(
     indexed: &IndexedHistory<'_>,
     log: &ReplayedLog<'_>,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     for call in indexed.calls.values().filter(|call| call.op.is_data()) {
         let user = indexed.token(call).map_or("", |token| token.user);

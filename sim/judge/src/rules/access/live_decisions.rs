@@ -15,7 +15,7 @@ use crate::record::calls::Call;
 use crate::record::operations::key_accesses;
 use crate::record::{Op, Outcome, words};
 use crate::report::causes::{self, DetailedCause, ViolationCause};
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 use crate::report::tolerances::ToleratedServerBehaviour;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +41,7 @@ pub(crate) struct AuthorisationCheckResults {
 /// Checks, for every call, whether the server was right to allow or to deny it.
 pub(crate) fn check(
     indexed: &IndexedHistory<'_>,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) -> AuthorisationCheckResults {
     let mut decisions = AuthorisationCheckResults::default();
     for call in indexed.calls.values() {
@@ -111,7 +111,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
 
     /// Checks whether the server was right to allow or to deny the call. Returns `true` if the server's decision was
     /// reported as a violation, or was counted as a deviation that the rule set tolerates.
-    fn run(&self, findings: &mut FindingCollector) -> bool {
+    fn run(&self, findings: &mut CheckFindings) -> bool {
         let call = self.call;
         let is_in_search = matches!(
             self.category,
@@ -164,7 +164,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
         }
     }
 
-    fn check_old_revision(&self, findings: &mut FindingCollector) {
+    fn check_old_revision(&self, findings: &mut CheckFindings) {
         let (indexed, call) = (self.indexed, self.call);
         let (cause, objection) = match (indexed.has_current_revision(call), indexed.jwt(call)) {
             (true, Some(_)) => (
@@ -250,7 +250,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
     }
 
     /// Returns whether authentication was off in every state that the member can have had, and if so reports the call.
-    fn check_token_rejected_while_off(&self, findings: &mut FindingCollector) -> bool {
+    fn check_token_rejected_while_off(&self, findings: &mut CheckFindings) -> bool {
         let is_off = self.indexed.states.cover(self.lagging)
             && self.states(self.lagging).all(|state| !state.is_enabled());
         if is_off && !findings.tolerate(ToleratedServerBehaviour::TokenRejectedWhileOff) {
@@ -262,7 +262,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
 
     /// Checks whether the server was right to deny the call with `error`. Returns `true` if the denial was reported as
     /// a violation, or was counted as a deviation that the rule set tolerates.
-    fn check_denied(&self, error: Refusal, findings: &mut FindingCollector) -> bool {
+    fn check_denied(&self, error: Refusal, findings: &mut CheckFindings) -> bool {
         let (indexed, call) = (self.indexed, self.call);
         if let Some(objection) = self.wrong_kind_of_denial(error) {
             let cause = self.in_context(causes::WRONG_ERROR.of_call(call));
@@ -333,14 +333,12 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
 
     /// Checks whether the server was right to let the call pass its auth checks. Returns `true` if allowing the call
     /// was reported as a violation, or was counted as a deviation that the rule set tolerates.
-    fn check_allowed(&self, findings: &mut FindingCollector) -> bool {
+    fn check_allowed(&self, findings: &mut CheckFindings) -> bool {
         if self.certain_denial(self.interval).is_none() {
             return false;
         }
         let mut interval = self.interval;
-        if findings
-            .rules
-            .tolerates(ToleratedServerBehaviour::CheckOnLaggingMember)
+        if findings.tolerates(ToleratedServerBehaviour::CheckOnLaggingMember)
             && !self.needs_current_state()
         {
             interval = self.lagging;
@@ -438,7 +436,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
     /// Returns whether the linearization search must skip the check of this call's token and permissions. The search
     /// implements only Gatehouse's auth rules. When a history is checked by etcd's rules, the search could therefore
     /// reject a response that is correct for etcd.
-    fn is_exempt_from_search(&self, findings: &mut FindingCollector) -> bool {
+    fn is_exempt_from_search(&self, findings: &mut CheckFindings) -> bool {
         let (indexed, call) = (self.indexed, self.call);
         let is_token_in_doubt = indexed.may_have_invalid_token(call)
             || call.token.is_some()
@@ -459,10 +457,7 @@ impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
             && call.reply().is_some()
             && requirements::of(call.op, &[]).is_empty()
             && self.may_deny(call.interval());
-        is_token_in_doubt
-            && findings
-                .rules
-                .tolerates(ToleratedServerBehaviour::CheckOnLaggingMember)
+        is_token_in_doubt && findings.tolerates(ToleratedServerBehaviour::CheckOnLaggingMember)
             || self.category != CallAuthorisationCategory::Unauthenticated
                 && additive_grants.any(|grant| grant.sent < call.interval().to)
             || lists_root_role

@@ -10,7 +10,7 @@ use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
 use crate::record::{Op, Outcome};
 use crate::report::causes;
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 use crate::rules::keys::etcd_responses::is_denial;
 
 /// Number of unapplied entries from which a member of etcd rejects proposals with `too many requests`.
@@ -19,7 +19,7 @@ const BACKLOG_MAX: usize = 5_000;
 pub(crate) fn check(
     indexed: &IndexedHistory<'_>,
     log: &ReplayedLog<'_>,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     for call in indexed.calls.values() {
         check_code(call, findings);
@@ -77,7 +77,7 @@ fn is_possible(indexed: &IndexedHistory<'_>, log: &ReplayedLog<'_>, call: &Call<
 }
 
 /// Checks that an error is one of etcd's, with the gRPC code by which clients recognise it.
-fn check_code(call: &Call<'_>, findings: &mut FindingCollector) {
+fn check_code(call: &Call<'_>, findings: &mut CheckFindings) {
     let Some(Outcome::Refused { code, message } | Outcome::Unknown { code, message }) =
         call.outcome
     else {

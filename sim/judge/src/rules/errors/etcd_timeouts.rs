@@ -9,12 +9,12 @@ use crate::record::calls::Call;
 use crate::record::{Op, Outcome, place_key};
 use crate::report::causes;
 use crate::report::coverage::Rule;
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 
 pub(crate) fn check(
     indexed: &IndexedHistory<'_>,
     log: &ReplayedLog<'_>,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     let stability = &log.stability;
     // The members need a moment after a change of the cluster. The first call is sent when they are ready.

@@ -9,7 +9,7 @@ use crate::record::calls::Call;
 use crate::record::operations::may_write;
 use crate::record::words;
 use crate::report::causes::{self, DetailedCause};
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 
 /// Number of the latest writes that are tried as the cause. Each try replays the log from that write on.
 const SUSPECTS_MAX: usize = 100;
@@ -22,7 +22,7 @@ pub(crate) fn report(
     indexed: &IndexedHistory<'_>,
     log: &ReplayedLog<'_>,
     call: &Call<'_>,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     let (first, last) = deciding_indices(log, call).into_inner();
     let expected = match expected(&log.states[last], call) {

@@ -9,7 +9,7 @@ use crate::record::calls::Call;
 use crate::record::operations::{is_membership_change, key_accesses, leaf_ops, may_write};
 use crate::record::{Op, Reply, words};
 use crate::report::causes;
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 use crate::report::tolerances::ToleratedServerBehaviour;
 use crate::rules::members::response_headers::has_inner_revisions;
 use std::ops::RangeInclusive;
@@ -18,7 +18,7 @@ use std::ops::RangeInclusive;
 pub(crate) fn check(
     indexed: &IndexedHistory<'_>,
     log: &ReplayedLog<'_>,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     for call in indexed.calls.values() {
         check_login(log, call, findings);
@@ -186,7 +186,7 @@ fn lists_stored_grants_of_root(log: &ReplayedLog<'_>, call: &Call<'_>) -> bool {
         })
 }
 
-fn check_login(log: &ReplayedLog<'_>, call: &Call<'_>, findings: &mut FindingCollector) {
+fn check_login(log: &ReplayedLog<'_>, call: &Call<'_>, findings: &mut CheckFindings) {
     let Op::Login { user, password } = call.op else {
         return;
     };

@@ -13,7 +13,7 @@ use crate::record::calls::Call;
 use crate::record::{Op, Reply, words};
 use crate::report::causes::{self, DetailedCause};
 use crate::report::coverage::Rule;
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 use crate::text::Text;
 use std::ops::RangeInclusive;
 
@@ -28,7 +28,7 @@ const EXPIRY_MARGIN_US_MIN: u64 = 2_000_000;
 pub(crate) fn check(
     indexed: &IndexedHistory<'_>,
     log: &ReplayedLog<'_>,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     let leases: Vec<Lease<'_, '_>> = Lease::all(indexed, log).collect();
     for lease in &leases {
@@ -303,7 +303,7 @@ impl<'l, 'h> Lease<'l, 'h> {
         })
     }
 
-    fn check_not_early(&self, findings: &mut FindingCollector) {
+    fn check_not_early(&self, findings: &mut CheckFindings) {
         let Some(expiry) = self.end.filter(|end| end.call.is_none()) else {
             return;
         };
@@ -327,7 +327,7 @@ impl<'l, 'h> Lease<'l, 'h> {
     }
 
     /// Checks that the lease expired in time. It may have had to wait for `others`.
-    fn check_not_overdue(&self, others: u64, findings: &mut FindingCollector) {
+    fn check_not_overdue(&self, others: u64, findings: &mut CheckFindings) {
         let stability = &self.log.stability;
         let end_us = self.end.map_or(self.indexed.end_us(), |end| end.at_us);
         let margin_us = stability.election_us.saturating_add(

@@ -6,7 +6,7 @@ use crate::facts::live::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutatio
 use crate::record::calls::Call;
 use crate::record::{Op, Reply, ReturnedKeyValue, words};
 use crate::report::causes;
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 use crate::text::Text;
 
 /// Looks for a call that makes the history impossible to check from the clients' responses alone. Returns the call and
@@ -42,7 +42,7 @@ pub(crate) fn find_uncheckable<'h>(
 }
 
 /// Checks every response that shows the keys of a lease.
-pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
     for call in indexed.calls.values() {
         let Some(reply) = call.reply() else { continue };
         match call.op {
@@ -77,7 +77,7 @@ fn has_lease(write: &DefiniteOrIndeterminateWrite<'_>, wanted: i64) -> bool {
 }
 
 /// Checks that no response to LeaseTimeToLive lists a key that the caller could not read.
-pub(crate) fn check_disclosure(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+pub(crate) fn check_disclosure(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
     for call in indexed.calls.values() {
         if let (Op::LeaseTimeToLive { lease, .. }, Some(reply)) = (call.op, call.reply()) {
             check_listed_keys(indexed, call, *lease, reply, findings);
@@ -90,7 +90,7 @@ fn check_listed_keys(
     call: &Call<'_>,
     lease: i64,
     reply: &Reply,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     let leased = indexed.possibly_leased(call);
     let interval = indexed.lagging_interval(call);
@@ -124,7 +124,7 @@ fn check_not_revoked(
     indexed: &IndexedHistory<'_>,
     call: &Call<'_>,
     pair: &ReturnedKeyValue,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     let [put] = indexed.writes.sources(&pair.key, Some(&pair.value))[..] else {
         return;

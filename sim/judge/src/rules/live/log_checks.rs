@@ -3,13 +3,13 @@
 
 use crate::facts::live::indexed_history::IndexedHistory;
 use crate::facts::live::log::ReplayedLog;
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 use crate::rules::{access, errors, keys, leases, locks, watches};
 
 pub(super) fn check(
     indexed: &IndexedHistory<'_>,
     log: &ReplayedLog<'_>,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     keys::etcd_responses::check(indexed, log, findings);
     if let Some(call) = keys::etcd_responses::first_wrong(indexed, log) {

@@ -32,8 +32,8 @@ pub use crate::report::tolerances::ToleratedServerBehaviour;
 use crate::facts::live::indexed_history::IndexedHistory;
 use crate::record::validation::ensure_checkable;
 use crate::record::{History, HistoryEventKind};
+use crate::report::findings::CheckFindings;
 use crate::report::live_findings;
-use crate::report::live_findings::FindingCollector;
 use crate::rules::{access, leases, locks, watches};
 use crate::verdict::{Verdict, VerdictKind};
 
@@ -43,7 +43,7 @@ use crate::verdict::{Verdict, VerdictKind};
 /// The verdict is `Undecided` if the history is malformed, or depends on something that it does not record, such as the
 /// claims of a JWT or the expiry of a lease.
 pub fn check(history: &History, rules: RuleSet) -> Report {
-    let mut findings = FindingCollector::new(rules);
+    let mut findings = CheckFindings::new(rules);
     // Only a simulation records the claims of JWTs and the members' clocks.
     let is_other_credential = |what: &HistoryEventKind| match what {
         HistoryEventKind::Signed(_) => history.header.etcd.is_none(),
@@ -74,7 +74,7 @@ pub fn check(history: &History, rules: RuleSet) -> Report {
     findings.into_report(history)
 }
 
-fn check_calls(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+fn check_calls(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
     if let Some(log) = &indexed.log {
         // The simulator gives up the log if it cannot read it. The calls after that would all look wrong.
         if (indexed.history.end()).is_some_and(|end| end.is_err_and(|it| it.property == "history"))

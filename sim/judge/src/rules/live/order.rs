@@ -10,7 +10,7 @@ use crate::facts::live::writes::KeyOrLeaseMutation;
 use crate::record::calls::Call;
 use crate::record::{Compare, CompareTargetValue, Event, History, HistoryEventKind, Op, Outcome};
 use crate::report::causes::{self, ViolationCause};
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 use crate::rules::access::live_decisions::AuthorisationCheckResults;
 use crate::search::{self, CallFactsFromOtherCheckers};
 use crate::text::Text;
@@ -27,7 +27,7 @@ const HEADLINE_CALLS_MAX: usize = 3;
 pub(super) fn check(
     indexed: &IndexedHistory<'_>,
     decisions: &AuthorisationCheckResults,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     let mut assumptions = CallFactsFromOtherCheckers {
         authorised: decisions.settled.clone(),

@@ -8,12 +8,12 @@ use crate::model::inconclusive_errors::SESSION_EXPIRED;
 use crate::record::calls::Call;
 use crate::record::{Op, Outcome, Reply, place_key, words};
 use crate::report::causes;
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 
 pub(crate) fn check(
     indexed: &IndexedHistory<'_>,
     log: &ReplayedLog<'_>,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     for call in indexed.calls.values() {
         let states = log.states_during(call.interval());

@@ -5,10 +5,10 @@ use crate::model::call_outcomes::HistoryEventInterval;
 use crate::record::calls::Call;
 use crate::record::{Op, ReturnedKeyValue, place_key, words};
 use crate::report::causes;
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 use crate::text::Text;
 
-pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
     for call in indexed.calls.values() {
         let Some(reply) = call.reply() else { continue };
         match call.op {
@@ -35,11 +35,7 @@ pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollecto
 
 /// Checks mutual exclusion for the successful Lock or Campaign call `call`. It is a violation if, when the call
 /// returned, an earlier caller still held the same lock or led the same election.
-fn check_sole_holder(
-    indexed: &IndexedHistory<'_>,
-    call: &Call<'_>,
-    findings: &mut FindingCollector,
-) {
+fn check_sole_holder(indexed: &IndexedHistory<'_>, call: &Call<'_>, findings: &mut CheckFindings) {
     // Returns the name and the lease of a successful Lock or Campaign whose key still existed when `call` returned.
     let held = |holder: &Call<'_>| -> Option<(Text, i64)> {
         let (Op::Lock { name, lease } | Op::Campaign { name, lease, .. }) = holder.op else {

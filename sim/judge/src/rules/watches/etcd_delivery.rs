@@ -12,7 +12,7 @@ use crate::record::{
 };
 use crate::report::causes::{self, DetailedCause};
 use crate::report::coverage::Rule;
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 use crate::rules::watches::events::{self, WrongEvent};
 use crate::rules::watches::options::{self, WrongOption};
 
@@ -25,7 +25,7 @@ type WrongWatch = (DetailedCause, String, Option<i64>);
 pub(crate) fn check(
     indexed: &IndexedHistory<'_>,
     log: &ReplayedLog<'_>,
-    findings: &mut FindingCollector,
+    findings: &mut CheckFindings,
 ) {
     let streams = streams::by_call(indexed.history);
     for call in indexed.calls.values() {

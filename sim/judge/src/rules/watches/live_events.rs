@@ -10,12 +10,12 @@ use crate::model::call_outcomes::HistoryEventInterval;
 use crate::record::calls::Call;
 use crate::record::{ReceivedWatchEvent, words};
 use crate::report::causes;
-use crate::report::live_findings::FindingCollector;
+use crate::report::findings::CheckFindings;
 use crate::report::tolerances::ToleratedServerBehaviour;
 use std::collections::BTreeSet;
 
 /// Checks the events of every watch.
-pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
     for watch in indexed
         .calls
         .values()
@@ -27,7 +27,7 @@ pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollecto
 }
 
 /// Checks that every watch delivered only what its user could read.
-pub(crate) fn check_permissions(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+pub(crate) fn check_permissions(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
     let calls = indexed.calls.values();
     for watch in calls.filter_map(|call| Watch::of(indexed, call)) {
         watch.check_permission(findings);
@@ -75,7 +75,7 @@ impl<'e, 'h> Watch<'e, 'h> {
         sources
     }
 
-    fn check_events(&self, findings: &mut FindingCollector) {
+    fn check_events(&self, findings: &mut CheckFindings) {
         let mut seen = BTreeSet::new();
         let mut revision = self.start_revision;
         for event in self.events {
@@ -97,7 +97,7 @@ impl<'e, 'h> Watch<'e, 'h> {
     }
 
     /// Checks that the watch delivered every acknowledged put in its range, up to the revision of its last event.
-    fn check_gaps(&self, findings: &mut FindingCollector) {
+    fn check_gaps(&self, findings: &mut CheckFindings) {
         let request = self.call.op.as_watch().filter(|it| !it.options.no_put);
         let Some((request, last)) = request.zip(self.events.last()) else {
             return;
@@ -131,7 +131,7 @@ impl<'e, 'h> Watch<'e, 'h> {
     ///
     /// Two kinds of event are skipped: those from before the watch was created, and those for keys that the user could
     /// not read at any time during the watch. The permission check for creating the watch already covers them.
-    fn check_permission(&self, findings: &mut FindingCollector) {
+    fn check_permission(&self, findings: &mut CheckFindings) {
         let (indexed, call) = (self.indexed, self.call);
         let lifetime = indexed.lagging_interval(call);
         if !indexed.states.cover(lifetime) {

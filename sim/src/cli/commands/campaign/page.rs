@@ -66,12 +66,12 @@ impl Campaign {
         if let Some(StoredFailure {
             file,
             history,
-            finding,
+            checked,
         }) = self.first_stored(group)?
         {
-            example.headline = VerdictSummary::new(&finding.verdict, &history).headline;
-            example.race = gatehouse_sim::report::race(&history, &finding);
-            example.page = Some(write_page(&file, &history, &finding, args)?);
+            example.headline = VerdictSummary::new(&checked.finding.verdict, &history).headline;
+            example.race = gatehouse_sim::report::race(&history, &checked);
+            example.page = Some(write_page(&file, &history, &checked, args)?);
             example.replay = Some(replay_commands(&file, &history, args).join("\n"));
         }
         if let Some(signature) = group.finding {

@@ -6,11 +6,11 @@ use crate::cli::commands::batch_status::BatchStatus;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult, deduplicate};
 use gatehouse_judge::Diagnosis;
 use gatehouse_judge::coverage::{CaseCounts, Rule, RuleCoverage};
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::report::CheckedRun;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -45,7 +45,7 @@ pub(crate) struct FailureGroup<'c> {
 pub(crate) struct StoredFailure {
     pub(crate) file: PathBuf,
     pub(crate) history: History,
-    pub(crate) finding: RunFinding,
+    pub(crate) checked: CheckedRun,
 }
 
 impl Campaign {
@@ -214,17 +214,16 @@ impl Campaign {
                 if run.findings.is_empty() && finding.verdict.kind != run.verdict {
                     continue;
                 }
-                let finding = report.map_or(finding, |report| {
-                    let named = report
-                        .findings
-                        .into_iter()
-                        .find(|it| it.signature == group.name);
-                    named.map_or_else(|| run.verdict(), |it| it.verdict).into()
+                let finding = report.as_ref().map_or(finding, |report| {
+                    let named = report.findings.iter().find(|it| it.signature == group.name);
+                    named
+                        .map_or_else(|| run.verdict(), |it| it.verdict.clone())
+                        .into()
                 });
                 return Ok(Some(StoredFailure {
                     file,
                     history,
-                    finding,
+                    checked: CheckedRun::new(finding, report),
                 }));
             }
         }
