@@ -202,7 +202,7 @@ pub(crate) struct Args {
     watch_auth: WatchAuthMode,
 
     /// Decide no call from a state that is more than this far out of date, such as 1s, so that a revocation holds at this
-    /// member within that time; serializable reads then fail without a quorum. By default, there is no limit.
+    /// member within that time; serializable reads then fail without a quorum. 0s is the strictest limit; by default, there is none.
     #[arg(long, env = "ETCD_MAX_STALENESS", value_name = "DURATION", value_parser = duration::duration)]
     max_staleness: Option<Duration>,
 

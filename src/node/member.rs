@@ -170,7 +170,6 @@ impl RunningMember {
         let first = first_view(&state, raft.raft.term, &storage)?;
         let (view, views) = watched(Arc::clone(&first));
         let (defragments, defragmenting) = watched(false);
-        let first = (first, loaded.last_index);
         let common =
             SharedNodeState::new(&config, own, first, boot_nonce, &clock, defragmenting, tls);
         let mut peers =

@@ -41,12 +41,11 @@ pub(super) struct SharedNodeState {
 
 impl SharedNodeState {
     /// Creates the state that the request handlers share with the event loop. `first` is a snapshot of the member's
-    /// state at startup, and `log_end` the last index of its log.
-    /// `boot_nonce` is a random number that is chosen each time the member starts.
+    /// state at startup. `boot_nonce` is a random number that is chosen each time the member starts.
     pub(super) fn new(
         config: &Config,
         version: Version,
-        (first, log_end): (Arc<ReadView>, u64),
+        first: Arc<ReadView>,
         boot_nonce: u64,
         clock: &Clock,
         defragments: WatchChannelReceiver<bool>,
@@ -56,7 +55,7 @@ impl SharedNodeState {
         SharedNodeState {
             request_ids: Arc::new(RequestIdGenerator::from(boot_nonce)),
             token_uses: Arc::default(),
-            entry_ages: Arc::new(EntryAges::new(clock.clone(), config.token_ttl, log_end)),
+            entry_ages: Arc::new(EntryAges::new(clock.clone(), config.token_ttl)),
             last_barrier: Arc::new(LastBarrier::new(clock.clone())),
             clock: clock.clone(),
             lease_clock: Arc::new(SharedLeaseDeadlines::new(clock.clone(), state)),

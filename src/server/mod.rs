@@ -77,6 +77,12 @@ pub async fn run_with_wait_callback(
     let opened = extras.audit.as_ref().map(open).transpose();
     let (audit, _writer) = opened.map_err(MemberError::Disk)?.unzip();
     let audit = audit.unwrap_or_default();
+    if let Some(limit) = extras.max_staleness {
+        tracing::info!(
+            ?limit,
+            "--max-staleness is set: all calls need a recent quorum"
+        );
+    }
     let ended = run_member(config, extras, parts, stop, ready, on_wait, &audit).await;
     audit.close().await;
     ended

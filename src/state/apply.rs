@@ -77,7 +77,9 @@ impl State {
             caller,
             op,
         } = command;
-        self.auth.begin_incarnation(request_id);
+        if self.is_newly_restored() {
+            self.auth.begin_incarnation(request_id);
+        }
         // Check permissions before the operation's own validation.
         if !planted_skips_check(&op, &caller) {
             self.permit(&caller, &op)?;

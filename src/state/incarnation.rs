@@ -17,8 +17,8 @@ pub(super) fn after_restore(revision: u64) -> u64 {
     (revision / RESTORE_STEP + 2).saturating_mul(RESTORE_STEP)
 }
 
-/// Whether a state with this minimum epoch has been restored, and has not applied a command since.
-pub(super) fn is_pending(epoch_floor: u64) -> bool {
+/// Whether a restore has set this minimum epoch.
+pub(super) fn is_from_restore(epoch_floor: u64) -> bool {
     epoch_floor != 0 && epoch_floor.is_multiple_of(RESTORE_STEP)
 }
 

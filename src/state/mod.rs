@@ -546,7 +546,10 @@ impl State {
 
     /// Whether the next command is the first since a restore, and so changes the auth revision.
     pub(crate) fn is_newly_restored(&self) -> bool {
-        incarnation::is_pending(self.meta().epoch_floor)
+        // A release up to 0.6.0 may have run the restored cluster. It keeps the epoch, but sets the version and the URLs.
+        incarnation::is_from_restore(self.meta().epoch_floor)
+            && (self.version == Version::OLDEST
+                || self.members().all(|(_, it)| it.client_urls.is_empty()))
     }
 
     /// Returns the simple tokens whose last refresh was at or before log index `index`. These tokens are candidates for

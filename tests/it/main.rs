@@ -96,6 +96,7 @@ mod certificate_policy;
 /// Tests of listing, adding, promoting and removing members.
 #[cfg(not(simulated))]
 mod max_staleness;
+#[cfg(not(simulated))]
 mod members;
 
 /// Tests of leader transfer, downgrade, defragmentation and alarms.

@@ -31,6 +31,13 @@ impl Api {
     /// Returns [`ApiError::Learner`] if a learner cannot serve the RPC, [`NodeError::NoLeader`] if the call requires a
     /// leader and there is none, or an error from [`Api::hold_until_caught_up`].
     pub(in crate::api) async fn admit(&self, call: &CallContext) -> Result<(), ApiError> {
+        // A client that keeps trying during an outage keeps its token, although its calls fail before the token is read.
+        if let Some(token) = call.token()
+            && !self.has_leader()
+            && let Some(key) = simple_token::parse(token)
+        {
+            self.node.use_recent_token(key);
+        }
         if call.needs_leader() && !self.has_leader() {
             return Err(NodeError::NoLeader.into());
         }

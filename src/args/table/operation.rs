@@ -43,7 +43,6 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("watch-progress-notify-interval", SINCE_6, Duration).with_zero_as_default(),
     renamed("experimental-watch-progress-notify-interval", ALL, "watch-progress-notify-interval"),
     supported("watch-auth", GATEHOUSE_ONLY, Text),
-    supported("max-staleness", GATEHOUSE_ONLY, Text),
     supported("auto-compaction-mode", ALL, Text),
     supported("auto-compaction-retention", ALL, Text),
     ignored("compaction-batch-limit", SINCE_6, Count, &["1000"], COMPACTION_REASON),

@@ -4,6 +4,7 @@
 //! of (time, applied index) identify the idle ones. Every member takes samples, so they survive a leader change. A member
 //! sends them to each peer that connects to it, so they also survive a restart.
 
+use crate::node::freshness::LastBarrier;
 use crate::platform::Clock;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,18 +20,15 @@ const AGES_KEY: &str = "gatehouse-entry-ages";
 pub(in crate::node) struct EntryAges {
     clock: Clock,
     lifetime: Duration,
-    /// The last index of the log at the start.
-    log_end: u64,
     samples: Mutex<Samples>,
 }
 
 impl EntryAges {
-    pub(in crate::node) fn new(clock: Clock, lifetime: Duration, log_end: u64) -> EntryAges {
+    pub(in crate::node) fn new(clock: Clock, lifetime: Duration) -> EntryAges {
         let samples = Mutex::new(Samples::new(lifetime));
         EntryAges {
             clock,
             lifetime,
-            log_end,
             samples,
         }
     }
@@ -70,7 +68,20 @@ impl EntryAges {
     /// Adds the samples in a peer's response.
     pub(in crate::node) fn merge(&self, metadata: &MetadataMap) {
         if let Some(Ok(text)) = metadata.get(AGES_KEY).map(|value| value.to_str()) {
-            self.samples().merge(self.now(), text, self.log_end);
+            self.samples().merge(self.now(), text);
+        }
+    }
+
+    /// Limits the peers' samples to `applied_index` once a later barrier has passed. A sample beyond it comes from a former
+    /// cluster with the same id, and would expire all future tokens.
+    pub(super) fn confirm(&self, last_barrier: &LastBarrier, applied_index: u64) {
+        let mut samples = self.samples();
+        if samples
+            .merged_at
+            .take_if(|at| last_barrier.is_within(self.now().saturating_sub(*at)))
+            .is_some()
+        {
+            samples.rebuild(applied_index);
         }
     }
 
@@ -90,6 +101,8 @@ struct Samples {
     age_max: Duration,
     /// Pairs of a time and an index that was committed by then. Both increase.
     samples: VecDeque<(Duration, u64)>,
+    /// When a peer's samples were last added, unless they have been confirmed since.
+    merged_at: Option<Duration>,
 }
 
 impl Samples {
@@ -98,6 +111,7 @@ impl Samples {
             spacing: lifetime / SAMPLES_PER_LIFETIME,
             age_max: lifetime.saturating_add(lifetime / 2),
             samples: VecDeque::new(),
+            merged_at: None,
         }
     }
 
@@ -132,22 +146,24 @@ impl Samples {
         Vec::from_iter(texts).join(",")
     }
 
-    fn merge(&mut self, now: Duration, text: &str, log_end: u64) {
-        // A sample counts only for entries that this member has, so that a wrong one cannot expire future tokens.
-        let last_index = log_end.max(self.samples.back().map_or(0, |(_, index)| *index));
+    fn merge(&mut self, now: Duration, text: &str) {
         let decode = |sample: &str| {
             let (ms, index) = sample.split_once(':')?;
-            let time = now.saturating_sub(Duration::from_millis(ms.parse().ok()?));
-            Some((time, last_index.min(index.parse().ok()?)))
+            Some((
+                now.saturating_sub(Duration::from_millis(ms.parse().ok()?)),
+                index.parse().ok()?,
+            ))
         };
-        let mut all = Vec::from_iter(
-            text.split(',')
-                .filter_map(decode)
-                .chain(self.samples.drain(..)),
-        );
+        self.samples.extend(text.split(',').filter_map(decode));
+        self.merged_at = Some(now);
+        self.rebuild(u64::MAX);
+    }
+
+    fn rebuild(&mut self, last_index: u64) {
+        let mut all = Vec::from_iter(self.samples.drain(..));
         all.sort_unstable();
         for (time, index) in all {
-            self.push(time, index);
+            self.push(time, index.min(last_index));
         }
     }
 }
@@ -181,7 +197,9 @@ mod tests {
         own.push(ms(20_000), 7);
         peer.push(ms(1_000), 7);
         peer.push(ms(3_000), 99);
-        own.merge(ms(20_000), &(peer.encode(ms(4_000)) + ",x:1,,-1:2"), 9);
+        own.merge(ms(20_000), &(peer.encode(ms(4_000)) + ",x:1,,-1:2"));
+        assert_eq!(own.index_at(ms(19_000)), 99);
+        own.rebuild(9);
         assert_eq!(
             own.samples,
             [(ms(15_000), 3), (ms(17_000), 7), (ms(19_000), 9)]

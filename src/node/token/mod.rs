@@ -133,6 +133,9 @@ impl TokenLifetimeManager {
     ) -> impl Iterator<Item = Proposal> + use<> {
         let now = self.clock.mono();
         self.planted_login_queue.drain();
+        self.shared
+            .ages
+            .confirm(&self.shared.last_barrier, state.meta().applied_index);
         self.applied(state);
         self.renew_barrier(now, state, barriers);
         let report = self.report(now, state);

@@ -16,12 +16,10 @@ impl AuthStore {
         self.revision
     }
 
-    /// Moves to a random auth revision if the command with `request_id` is the first since a restore.
+    /// Moves to a random auth revision, before the first command of a restored cluster.
     pub(in crate::state) fn begin_incarnation(&mut self, request_id: u64) {
-        if incarnation::is_pending(self.epoch_floor) {
-            self.revision = incarnation::first_revision(self.revision, request_id);
-            self.epoch_floor = self.revision;
-        }
+        self.revision = incarnation::first_revision(self.revision, request_id);
+        self.epoch_floor = self.revision;
     }
 
     /// Enables auth, or does nothing if it is already enabled. As in etcd, the auth revision does not change. The
