@@ -11,7 +11,7 @@ const EXIT_CODES: &str = "Exit codes of `check`: 0 ok, 1 violation, 2 wrong usag
 pub enum CheckCommand {
     /// Checks histories, and prints a verdict for each
     Check {
-        /// History files, or directories that contain them
+        /// History files, or directories that contain them; - is standard input
         #[arg(required = true, value_name = "HISTORY")]
         histories: Vec<PathBuf>,
         #[command(flatten)]
@@ -19,10 +19,11 @@ pub enum CheckCommand {
         #[command(flatten)]
         output: OutputOptions,
     },
-    /// Checks one history, and draws the verdict in HISTORY.html
+    /// Checks one history, and draws the verdict and the delays in HISTORY.html
     Report {
-        /// History file in one of Jepsen's formats, or the directory of one run
-        history: PathBuf,
+        /// History file, or the directory of one run; several need --merge
+        #[arg(required = true, value_name = "HISTORY")]
+        histories: Vec<PathBuf>,
         #[command(flatten)]
         jepsen: JepsenOptions,
         #[command(flatten)]

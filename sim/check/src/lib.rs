@@ -7,13 +7,17 @@
 pub mod args;
 pub mod check;
 pub mod closed_stdout;
+mod delay_plot;
+mod delay_text;
 mod error;
 mod exit_status;
 pub mod file_error;
+mod jepsen_result;
 pub mod options;
 pub mod output;
 pub mod report;
 pub mod static_page;
+mod time_axis;
 mod timeline;
 
 pub use error::CheckError;

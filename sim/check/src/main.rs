@@ -2,9 +2,7 @@
 
 use clap::Parser as _;
 use gatehouse_check::args::CheckCommand;
-use gatehouse_check::check::{self, AnyHistory, find_histories, read_history};
-use gatehouse_check::report::report_jepsen;
-use gatehouse_check::{CheckError, ExitStatus, closed_stdout};
+use gatehouse_check::{CheckError, ExitStatus, check, closed_stdout, report};
 use gatehouse_judge::abbreviate::abbreviated;
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -39,20 +37,11 @@ fn execute(command: CheckCommand, out: &mut impl Write) -> Result<ExitStatus, Ch
             output,
         } => check::execute(PROGRAM, &histories, &jepsen, &|_| None, output.format, out),
         CheckCommand::Report {
-            history: path,
+            histories,
             jepsen,
             output,
         } => {
-            let usage = |problem| CheckError::Usage(format!("{}: {problem}", path.display()));
-            let [file] = &find_histories(std::slice::from_ref(&path))?[..] else {
-                return Err(usage("the directory has several histories; name one"));
-            };
-            let AnyHistory::Jepsen(history) = read_history(file, &jepsen, &|_| None)? else {
-                return Err(usage(
-                    "use `gatehouse-sim report` for a history in Gatehouse's own format",
-                ));
-            };
-            report_jepsen(file, &history, &jepsen, output.format, out)?;
+            report::execute(&histories, &jepsen, output.format, out)?;
             Ok(ExitStatus::Success)
         }
     }

@@ -1,7 +1,8 @@
 //! Command-line options that `gatehouse-check` and `gatehouse-sim` share.
 
 use clap::ValueEnum;
-use gatehouse_judge::jepsen::{CheckOptions, DataModel};
+use gatehouse_judge::jepsen::{CheckOptions, DataModel, TimeUnit};
+use humantime::format_duration;
 use std::time::Duration;
 
 /// Option for the output format.
@@ -34,19 +35,54 @@ pub struct JepsenOptions {
     /// what was written after its reader's access had ended
     #[arg(long, value_name = "BOUND", num_args = 0..=1, require_equals = true, default_missing_value = UNBOUNDED, value_parser = parse_bound)]
     pub(crate) allow_stale: Option<Duration>,
+    /// Checks only that each decision of the model auth is at most BOUND out of date, such as a cache's lifetime of 10s
+    #[arg(long, value_name = "BOUND", value_parser = humantime::parse_duration, conflicts_with = "allow_stale")]
+    max_staleness: Option<Duration>,
+    /// Reads all files as one history of the model auth, in the order of their times
+    #[arg(long)]
+    pub(crate) merge: bool,
+    /// Largest difference between the clocks that recorded the history, such as 5ms [default: 0s]
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    clock_tolerance: Option<Duration>,
+    /// Unit of numeric times, by default detected: s, ms, us, ns
+    #[arg(long, value_name = "UNIT", value_parser = parse_time_unit)]
+    time_unit: Option<TimeUnit>,
 }
 
 impl JepsenOptions {
     /// Returns the words that follow the name of the model if the check is weaker than the default.
     pub(crate) fn level(&self) -> String {
-        match self.allow_stale {
-            None => String::new(),
-            Some(Duration::MAX) => " with stale decisions".to_owned(),
-            Some(bound) => format!(
-                " with decisions up to {} stale",
-                humantime::format_duration(bound)
+        let level = match (self.allow_stale, self.max_staleness) {
+            (None, None) => String::new(),
+            (Some(Duration::MAX), _) => " with stale decisions".to_owned(),
+            (Some(bound), _) => format!(" with decisions up to {} stale", format_duration(bound)),
+            (_, Some(bound)) => format!(
+                " with decisions cached for up to {}",
+                format_duration(bound)
             ),
+        };
+        match self
+            .clock_tolerance
+            .or(self.merge.then_some(Duration::ZERO))
+        {
+            Some(tolerance) => format!("{level}, clocks within {}", format_duration(tolerance)),
+            None => level,
         }
+    }
+
+    /// Returns the first flag other than `--model` that was given.
+    pub(crate) fn first_flag(&self) -> Option<&'static str> {
+        let flags = [
+            (self.initial_value.is_some(), "--initial-value"),
+            (self.allow_stale.is_some(), "--allow-stale"),
+            (self.max_staleness.is_some(), "--max-staleness"),
+            (self.merge, "--merge"),
+            (self.clock_tolerance.is_some(), "--clock-tolerance"),
+            (self.time_unit.is_some(), "--time-unit"),
+        ];
+        flags
+            .into_iter()
+            .find_map(|(is_given, flag)| is_given.then_some(flag))
     }
 
     pub(crate) fn check_options(&self) -> CheckOptions {
@@ -54,6 +90,9 @@ impl JepsenOptions {
         options.model = self.model;
         options.initial_value.clone_from(&self.initial_value);
         options.staleness = self.allow_stale;
+        options.max_staleness = self.max_staleness;
+        options.clock_tolerance = self.clock_tolerance;
+        options.time_unit = self.time_unit;
         options
     }
 }
@@ -64,6 +103,16 @@ fn parse_bound(text: &str) -> Result<Duration, humantime::DurationError> {
     match text {
         UNBOUNDED => Ok(Duration::MAX),
         _ => humantime::parse_duration(text),
+    }
+}
+
+fn parse_time_unit(name: &str) -> Result<TimeUnit, &'static str> {
+    match name {
+        "s" => Ok(TimeUnit::Seconds),
+        "ms" => Ok(TimeUnit::Milliseconds),
+        "us" => Ok(TimeUnit::Microseconds),
+        "ns" => Ok(TimeUnit::Nanoseconds),
+        _ => Err("unknown unit; expected one of s, ms, us, ns"),
     }
 }
 

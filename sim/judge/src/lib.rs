@@ -78,6 +78,9 @@ mod rules;
 #[doc(hidden)]
 pub mod search;
 
+// The delays of revocations and grants.
+pub mod delays;
+
 // Coverage points and generated histories.
 #[doc(hidden)]
 pub mod marks;

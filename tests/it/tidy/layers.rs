@@ -21,6 +21,7 @@ const JUDGE: &ModuleLayerTable = &[
     ),
     ("generic", &["record", "support", "text", "verdict"]),
     ("model", &["record", "text"]),
+    ("delays", &["generic", "model", "record", "text"]),
     ("synthetic", &["model", "record", "support", "text"]),
     (
         "search",

@@ -1,15 +1,13 @@
 //! Finds the history files for the path arguments of `check`.
 
+use super::input::Input;
 use super::jepsen;
 use crate::CheckError;
 use crate::file_error::with_path;
 use gatehouse_judge::history_file::HistoryError;
-use std::fs::File;
-use std::io::{self, Read as _};
+use gatehouse_judge::jepsen::HistoryFormat;
+use std::io;
 use std::path::{Path, PathBuf};
-
-/// Number of leading bytes that are read to detect a history's format.
-pub(super) const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 
 /// End of the names of the files with the results of `gatehouse-sim fuzz`, which are not histories.
 pub const RESULTS_SUFFIX: &str = ".runs.jsonl";
@@ -44,13 +42,18 @@ pub fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CheckError> {
             return Err(CheckError::Usage(format!(
                 "{}: no history in this directory (looked for files ending in .{})",
                 path.display(),
-                EXTENSIONS.join(", .") + ", .json"
+                EXTENSIONS.join(", .") + ", .json, .csv, .gz"
             )));
         }
         found.sort();
         files.append(&mut found);
     }
     Ok(files)
+}
+
+/// Returns the name of the history that consists of `files`.
+pub(crate) fn names(files: &[PathBuf]) -> String {
+    Vec::from_iter(files.iter().map(|file| file.to_string_lossy())).join(" + ")
 }
 
 fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CheckError> {
@@ -98,22 +101,42 @@ pub(super) fn robustness_error(path: &Path) -> HistoryError {
 /// Returns the history file in `folder` if `folder` is the output directory of one Jepsen run, and `None` otherwise.
 /// Only one file is returned, because the directory's other files are copies of the same history, results or logs.
 fn jepsen_history_in(folder: &Path) -> Option<PathBuf> {
-    let exists = |name: &&str| folder.join(name).is_file();
+    let find = |name: &str| {
+        let paths = [folder.join(name), folder.join(format!("{name}.gz"))];
+        paths.into_iter().find(|path| path.is_file())
+    };
+    let exists = |name: &&str| find(name).is_some();
     let history = JEPSEN_HISTORIES.into_iter().find(exists)?;
     // A run that was interrupted has no results, but it has the history and the log.
     let is_run =
         JEPSEN_MARKERS.iter().any(exists) || (history != "jepsen.log" && exists(&"jepsen.log"));
-    is_run.then(|| folder.join(history))
+    find(history).filter(|_| is_run)
 }
 
 fn is_history(path: &Path) -> bool {
     let extension = path.extension().and_then(|extension| extension.to_str());
-    if extension == Some("json") {
-        // Most JSON files are not histories. One that cannot be read is included, so that the error is reported.
-        let mut prefix = Vec::new();
-        let read = File::open(path)
-            .and_then(|file| file.take(FORMAT_PREFIX_BYTES).read_to_end(&mut prefix));
-        return read.is_err() || jepsen::is_json(&prefix);
+    // Most files with these extensions are not histories. One that cannot be read is included, so that the error is
+    // reported.
+    let begins_like = |is_history: fn(&[u8]) -> bool| {
+        Input::open(path).map_or(true, |input| is_history(&input.prefix))
+    };
+    let has_events = |prefix: &[u8]| match HistoryFormat::of(
+        String::from_utf8_lossy(prefix).trim_start_matches('\u{feff}'),
+    ) {
+        Some(HistoryFormat::Json) => jepsen::is_json(prefix),
+        format => format.is_some(),
+    };
+    match extension {
+        Some("json") => return begins_like(jepsen::is_json),
+        Some("csv") => return begins_like(has_events),
+        Some("gz") => {
+            let plain = path.with_extension("");
+            let mut known = EXTENSIONS.iter().chain(&["json", "csv"]);
+            return known.any(|it| plain.extension() == Some(it.as_ref()))
+                && !plain.exists()
+                && begins_like(has_events);
+        }
+        _ => {}
     }
     let is_result = path.to_string_lossy().ends_with(RESULTS_SUFFIX);
     !is_result && extension.is_some_and(|extension| EXTENSIONS.contains(&extension))

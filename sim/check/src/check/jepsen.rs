@@ -1,16 +1,13 @@
 //! Checks histories of other systems that were recorded by Jepsen.
 
+use crate::jepsen_result::JepsenResult;
 use crate::options::{JepsenOptions, OutputFormat};
-use crate::output::{json_line, print_explanation};
+use crate::output::json_line;
 use crate::{CheckError, ExitStatus};
-use gatehouse_judge::abbreviate::abbreviated;
-use gatehouse_judge::jepsen::JepsenHistory;
-use gatehouse_judge::record::{Header, History};
-use gatehouse_judge::summary::VerdictSummary;
-use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use gatehouse_judge::jepsen::{AuthReport, JepsenHistory};
+use gatehouse_judge::verdict::VerdictKind;
 use serde::Serialize;
 use std::io::Write;
-use std::path::Path;
 
 #[derive(Serialize)]
 struct JepsenVerdictJsonLine<'l> {
@@ -23,42 +20,36 @@ struct JepsenVerdictJsonLine<'l> {
     sentence: &'l str,
     calls: &'l [u64],
     explanation: &'l [String],
+    #[serde(flatten)]
+    auth: Option<&'l AuthReport>,
 }
 
-/// Whether a file that begins with `prefix` holds Jepsen's events as JSON.
+/// Whether a file that begins with `prefix` holds Jepsen's events, or one line for each call, as JSON.
 pub(super) fn is_json(prefix: &[u8]) -> bool {
     let prefix = String::from_utf8_lossy(prefix);
     let first_line = prefix.trim_start().lines().next().unwrap_or_default();
+    let has = |field: &str| prefix.contains(&format!("\"{field}\""));
     !first_line.contains("gatehouse-history")
-        && prefix.contains("\"process\"")
-        && prefix.contains("\"type\"")
-}
-
-/// Returns the summary of a verdict. Its explanation lists the calls, so the summary needs no history to describe them.
-pub(crate) fn summary(verdict: &Verdict) -> String {
-    let no_calls = History {
-        header: Header::new("", 0),
-        events: Vec::new(),
-    };
-    abbreviated(&VerdictSummary::new(verdict, &no_calls).to_string())
+        && (has("process") && has("type") || has("f") && has("start"))
 }
 
 /// Checks `recording`, which was read from `file`, and prints the verdict.
 pub(super) fn check(
-    file: &Path,
+    file: &str,
     recording: &JepsenHistory,
     options: &JepsenOptions,
     output: OutputFormat,
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CheckError> {
-    let verdict = recording.judge();
+    let result = JepsenResult::of(recording);
+    let verdict = &result.verdict;
     let (format, model) = (recording.format.name(), recording.model.name());
-    let (file, ops) = (file.display().to_string(), recording.len());
+    let ops = recording.len();
     match output {
         OutputFormat::Json => json_line(
             out,
             &JepsenVerdictJsonLine {
-                history: &file,
+                history: file,
                 format,
                 model,
                 verdict: verdict.kind,
@@ -67,6 +58,7 @@ pub(super) fn check(
                 sentence: &verdict.sentence,
                 calls: &verdict.calls,
                 explanation: &verdict.explanation,
+                auth: result.auth.as_ref(),
             },
         )?,
         OutputFormat::Text => {
@@ -75,12 +67,12 @@ pub(super) fn check(
             } else {
                 "as"
             };
-            let (level, summary) = (options.level(), summary(&verdict));
-            writeln!(
+            let level = options.level();
+            write!(
                 out,
-                "{file}: {format}, {guessed} {model}{level}, {ops} calls: {summary}"
+                "{file}: {format}, {guessed} {model}{level}, {ops} calls: "
             )?;
-            print_explanation(out, &verdict)?;
+            result.print(out)?;
         }
     }
     Ok((ExitStatus::of(verdict.kind), verdict.kind))

@@ -1,21 +1,23 @@
 //! The `check` command: checks stored histories, recorded by the simulator or by Jepsen.
 
 mod files;
-pub(super) mod jepsen;
+mod input;
+mod jepsen;
 mod native;
 mod real_cluster;
 
 use crate::options::{JepsenOptions, OutputFormat};
 use crate::{CheckError, ExitStatus};
-use files::FORMAT_PREFIX_BYTES;
+pub(crate) use files::names;
 pub use files::{RESULTS_SUFFIX, find_histories};
-use gatehouse_judge::history_file::{HeaderCheck, HistoryError, load_history_from};
-use gatehouse_judge::input_file;
+use gatehouse_judge::history_file::{HeaderCheck, load_history_from};
 use gatehouse_judge::jepsen::JepsenHistory;
-use gatehouse_judge::record::History;
+use gatehouse_judge::record::{FORMAT, History};
 use gatehouse_judge::verdict::VerdictKind;
+use input::Input;
+pub(crate) use input::is_stdin;
 use std::collections::BTreeMap;
-use std::io::{self, BufReader, Read as _, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 /// Runs the `check` command on the histories in `paths`. Each path is a history file or a directory of such files.
@@ -33,6 +35,10 @@ pub fn execute(
     out: &mut impl Write,
 ) -> Result<ExitStatus, CheckError> {
     let files = find_histories(paths)?;
+    if jepsen.merge {
+        let history = read_merged(&files, jepsen)?;
+        return Ok(jepsen::check(&names(&files), &history, jepsen, output, out)?.0);
+    }
     if files == paths && files.len() == 1 {
         let (exit, _) = check_file(&files[0], jepsen, check_header, true, output, out)?;
         return Ok(exit);
@@ -80,7 +86,9 @@ fn check_file(
 ) -> Result<(ExitStatus, VerdictKind), CheckError> {
     match read_history(file, jepsen, check_header)? {
         AnyHistory::Native(history) => native::check(file, &history, is_only_file, output, out),
-        AnyHistory::Jepsen(history) => jepsen::check(file, &history, jepsen, output, out),
+        AnyHistory::Jepsen(history) => {
+            jepsen::check(&file.to_string_lossy(), &history, jepsen, output, out)
+        }
     }
 }
 
@@ -92,37 +100,47 @@ pub enum AnyHistory {
     Jepsen(JepsenHistory),
 }
 
+pub(crate) fn read_merged(
+    files: &[PathBuf],
+    options: &JepsenOptions,
+) -> Result<JepsenHistory, CheckError> {
+    let mut inputs = Vec::new();
+    for file in files {
+        inputs.push((file.as_path(), Input::open(file)?.reader));
+    }
+    Ok(JepsenHistory::read_merged(
+        inputs,
+        &options.check_options(),
+    )?)
+}
+
 /// Reads `file` in whichever format it has.
 pub fn read_history(
     file: &Path,
     options: &JepsenOptions,
     check_header: HeaderCheck<'_>,
 ) -> Result<AnyHistory, CheckError> {
-    let io_error = |cause| HistoryError::Io {
-        file: file.to_owned(),
-        cause,
-    };
-    let input = input_file::open(file).map_err(io_error)?;
-    // The input may be a pipe, which can be read only once, so the prefix is chained back in front of the rest.
-    let mut prefix = Vec::new();
-    let mut limited = (&input).take(FORMAT_PREFIX_BYTES);
-    limited.read_to_end(&mut prefix).map_err(io_error)?;
+    if options.merge {
+        let what = "--merge works with `check` and with `gatehouse-check report`";
+        return Err(CheckError::Usage(what.to_owned()));
+    }
+    let Input {
+        prefix,
+        reader: input,
+    } = Input::open(file)?;
     let is_native = native::matches_prefix(&prefix) && !jepsen::is_json(&prefix);
     if is_native && files::is_robustness_file(file) {
         return Err(files::robustness_error(file).into());
     }
-    let input = prefix.as_slice().chain(BufReader::new(input));
-    let flag = options.initial_value.as_ref().map(|_| "--initial-value");
-    match (
-        options.model,
-        flag.or(options.allow_stale.map(|_| "--allow-stale")),
-    ) {
+    // With --model, JSON that lacks a required field gets an error that names the field.
+    let has_header = String::from_utf8_lossy(&prefix).contains(FORMAT);
+    match (options.model, options.first_flag()) {
         (None, None) if is_native => Ok(AnyHistory::Native(Box::new(load_history_from(
             file,
             input,
             check_header,
         )?))),
-        (Some(_), _) if is_native && !prefix.is_empty() => {
+        (Some(_), _) if is_native && has_header => {
             Err(native::model_not_allowed_error(file).into())
         }
         (None, Some(flag)) if is_native && !prefix.is_empty() => Err(CheckError::Usage(format!(

@@ -3,7 +3,8 @@
 use super::real_cluster;
 use crate::options::OutputFormat;
 use crate::output::{json_line, print_explanation, print_wrapped};
-use crate::{CheckError, ExitStatus};
+use crate::{CheckError, ExitStatus, delay_text};
+use gatehouse_judge::delays::{self, Delays};
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::History;
@@ -28,6 +29,7 @@ struct HistoryVerdictJsonLine<'c> {
     sentence: &'c str,
     calls: &'c [u64],
     explanation: &'c [String],
+    delays: Delays,
 }
 
 /// Whether a file appears to be a history in Gatehouse's own format, judging by its first bytes, `bytes`. This is true
@@ -81,6 +83,7 @@ pub(super) fn check(
                 sentence: &verdict.sentence,
                 calls: &verdict.calls,
                 explanation: &verdict.explanation,
+                delays: delays::measure(history),
             },
         )?,
         OutputFormat::Text => {
@@ -112,6 +115,9 @@ pub(super) fn check(
                      at most {} ms and {} log entries after the revocation",
                     staleness.calls, staleness.max_ms, staleness.max_entries
                 )?;
+            }
+            if is_only_file {
+                delay_text::print(out, &delays::measure(history))?;
             }
             if let Some(commit) = &header.commit {
                 writeln!(out, "commit: {commit}")?;

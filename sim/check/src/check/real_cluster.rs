@@ -2,7 +2,8 @@
 
 use crate::options::OutputFormat;
 use crate::output::{json_line, print_explanation, print_wrapped};
-use crate::{CheckError, ExitStatus};
+use crate::{CheckError, ExitStatus, delay_text};
+use gatehouse_judge::delays;
 use gatehouse_judge::live::{self, Report, RuleSet};
 use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::summary::VerdictSummary;
@@ -46,6 +47,7 @@ pub(super) fn check(
                 "rules": rules,
                 "findings": report.findings,
                 "tolerated": report.tolerated,
+                "delays": delays::measure(history),
             }),
         )?,
         OutputFormat::Text => {
@@ -58,6 +60,9 @@ pub(super) fn check(
                 header.scenario, header.seed
             )?;
             print_report(&report, history, rules, out)?;
+            if file.is_none() {
+                delay_text::print(out, &delays::measure(history))?;
+            }
         }
     }
     Ok((ExitStatus::of(verdict.kind), verdict.kind))

@@ -1,288 +1,222 @@
-//! Translates the calls of the model `auth` into conditions on variables and assignments to them, for the search.
+//! Translates a history of the model `auth` into the input of the search.
 
-use super::call::{
-    AccessKind, AuthOperation, AuthResponse, Caller, Credentials, Grantee, Permission, Phase,
-};
-use super::model::Auth;
+use super::bounds::{Bounds, ValueBounds};
+use super::call::{AuthOperation, AuthResponse, Phase};
+use super::conditions::{AccessGroup, Conditions, permitted};
+use super::effects::{Assignment, Variable, current_value, set};
+use super::model::{Auth, Level};
 use crate::generic::linearizability::{
-    Condition, Constraint, History, NEVER, RecordedCall, Variables,
+    BUDGET, Condition, Constraint, ConstraintOutcome, History, Interval, RecordedCall,
+    search_constraints,
 };
 use crate::text::Text;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-/// A part of the state. `Password` and `Value` hold a text; the others are flags, which are empty while unset.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Variable<'h> {
-    Granted(&'h Grantee, &'h Permission),
-    HasRole(&'h Text, &'h Text),
-    Deleted(&'h Text),
-    Password(&'h Text),
-    ValidToken(&'h Text),
-    Value(&'h Text),
-    WasWritten(&'h Text, &'h Text),
-    Allowed(usize),
+/// Number of paths up to which the condition of every access includes all of them.
+const FEW_PATHS: usize = 4;
+
+/// Maximum number of paths that are selected for one access. Beyond it, sharing the whole condition saves memory.
+const SELECTED_PATHS_MAX: usize = 256;
+
+pub(super) struct Problem<'h> {
+    pub(super) model: &'h Auth,
+    pub(super) history: &'h History<Auth>,
+    pub(super) variables: Vec<Variable<'h>>,
+    pub(super) requirements: Vec<Requirements>,
+    intervals: Vec<Interval>,
+    writes: Vec<Vec<(usize, Text)>>,
 }
 
-/// Returns the constraint of each call, and the variables to which they refer by index.
-pub(super) fn translate<'h>(
-    model: &'h Auth,
-    history: &'h History<Auth>,
-) -> (Vec<Constraint>, Vec<Variable<'h>>) {
-    let mut translator = Translator {
-        model,
-        variables: Variables::new(),
-        grants: BTreeMap::new(),
-        rights: BTreeMap::new(),
-        logins: BTreeMap::new(),
-        permitted: BTreeMap::new(),
-    };
-    history.calls.iter().for_each(|call| translator.index(call));
-    let mut constraints =
-        Vec::from_iter(history.calls.iter().map(|call| translator.constraint(call)));
-    for (change, token) in invalidations(history) {
-        let token = translator.variables.number(Variable::ValidToken(token));
-        constraints[change].writes.push((token, Text::default()));
-    }
-    (constraints, translator.variables.names)
+/// The conditions under which a call succeeds. Those that are `None` are not checked.
+#[derive(Clone, Default)]
+pub(super) struct Requirements {
+    pub(super) credential: Option<Condition>,
+    pub(super) permission: Option<Condition>,
+    pub(super) value: Option<Condition>,
+    pub(super) defect: Option<Defect>,
 }
 
-/// Returns the token that `call` issued, with the credentials of the login.
-pub(super) fn issued_token(call: &RecordedCall<Auth>) -> Option<(&Text, &Credentials)> {
-    match (&call.call.operation, call.call.phase) {
-        (AuthOperation::Login(credentials), Phase::Whole | Phase::Effect(_)) => {
-            Some((call.answer()?.result()?, credentials))
-        }
-        _ => None,
-    }
+/// The reason why a response is wrong in every order of the calls.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Defect {
+    NeverIssued,
+    Invalidated,
+    NeverGranted,
+    Revoked,
+    WronglyDenied,
 }
 
-/// Pairs each token with the calls that can be the first to invalidate it. Pairing it with all password changes of its
-/// user would take quadratic memory.
-fn invalidations(history: &History<Auth>) -> BTreeSet<(usize, &Text)> {
-    let mut changes: BTreeMap<&Text, Vec<_>> = BTreeMap::new();
-    for (id, call) in history.calls.iter().enumerate() {
-        if let Some((user, _)) = call.call.operation.password_change()
-            && !call.is_withdrawn()
-        {
-            changes.entry(user).or_default().push((id, call.interval()));
-        }
-    }
-    let mut pairs = BTreeSet::new();
-    for login in &history.calls {
-        let Some((token, credentials)) = issued_token(login) else {
-            continue;
-        };
-        let (login, mut invalid_from) = (login.interval(), NEVER);
-        for &(id, change) in changes.get(&credentials.user).into_iter().flatten() {
-            if change.sent > invalid_from {
-                break;
-            }
-            if login.precedes(change) {
-                invalid_from = invalid_from.min(change.returned);
-            }
-            if !change.precedes(login) {
-                pairs.insert((id, token));
-            }
-        }
-    }
-    pairs
-}
-
-type Grants<'h> = BTreeSet<(&'h Grantee, &'h Permission)>;
-
-struct Translator<'h> {
-    model: &'h Auth,
-    variables: Variables<Variable<'h>>,
-    /// All grants of the history, by resource or prefix and by user. Grants to roles have no user.
-    grants: BTreeMap<(&'h str, Option<&'h Text>), Grants<'h>>,
-    /// All roles and direct grants that each user gets in the history.
-    rights: BTreeMap<&'h Text, BTreeSet<Variable<'h>>>,
-    logins: BTreeMap<&'h Text, &'h Credentials>,
-    /// Cached results of `permits`.
-    permitted: BTreeMap<(&'h Text, &'h Permission), Condition>,
-}
-
-impl<'h> Translator<'h> {
-    fn index(&mut self, call: &'h RecordedCall<Auth>) {
-        self.logins.extend(issued_token(call));
-        match &call.call.operation {
-            AuthOperation::Grant(grantee, permission) => {
-                let user = match grantee {
-                    Grantee::User(user) => Some(user),
-                    Grantee::Role(_) => None,
-                };
-                let grants = self.grants.entry((&permission.resource, user)).or_default();
-                grants.insert((grantee, permission));
-                if let Some(user) = user {
-                    let rights = self.rights.entry(user).or_default();
-                    rights.insert(Variable::Granted(grantee, permission));
+impl<'h> Problem<'h> {
+    /// `history` is `recorded` with the wider intervals that the level allows. Returns `None` if there are too many chains
+    /// of roles.
+    pub(super) fn new(
+        model: &'h Auth,
+        history: &'h History<Auth>,
+        recorded: &History<Auth>,
+    ) -> Option<Self> {
+        let mut conditions = Conditions::new(model, history);
+        let requirements = history.calls.iter().map(|call| Requirements {
+            credential: match (&call.call.operation, call.call.phase) {
+                (_, Phase::Effect(id)) => Some(conditions.equals(set(Variable::Allowed(id)))),
+                (AuthOperation::Login { credentials, .. }, _) => {
+                    Some(conditions.accepts(credentials))
                 }
-            }
-            AuthOperation::GiveRole { user, role } => {
-                let rights = self.rights.entry(user).or_default();
-                rights.insert(Variable::HasRole(user, role));
-            }
-            _ => {}
+                _ => None,
+            },
+            value: required_value(model, call).map(|value| conditions.equals(value)),
+            ..Requirements::default()
+        });
+        let mut problem = Problem {
+            model,
+            history,
+            variables: Vec::new(),
+            requirements: requirements.collect(),
+            intervals: history.calls.iter().map(RecordedCall::interval).collect(),
+            writes: Vec::new(),
+        };
+        for group in conditions.access_groups() {
+            problem.add_accesses(&group, &mut conditions, recorded)?;
+        }
+        (problem.variables, problem.writes) = (conditions.variables.names, conditions.writes);
+        Some(problem)
+    }
+
+    /// Returns the index of the recorded call of which the call `id` is a phase.
+    pub(super) fn whole(&self, id: usize) -> usize {
+        match self.history.calls[id].call.phase {
+            Phase::Decision(whole) | Phase::Authorisation(whole) => whole,
+            Phase::Whole | Phase::Effect(_) | Phase::Authentication => id,
         }
     }
 
-    fn constraint(&mut self, call: &'h RecordedCall<Auth>) -> Constraint {
-        if call.is_withdrawn() {
-            return Constraint::default();
-        }
-        let answer = call.answer().unwrap_or(&AuthResponse::Allowed(None));
-        let condition = match call.call.phase {
-            Phase::Effect(id) => Some(self.is_set(Variable::Allowed(id))),
-            Phase::Whole | Phase::Decision(_) => self.condition(&call.call.operation, answer),
-        };
-        let writes = match call.call.phase {
-            Phase::Decision(id) => vec![set(Variable::Allowed(id))],
-            _ if answer.is_allowed() => self.writes(&call.call.operation, answer.result()),
-            _ => Vec::new(),
-        };
-        let numbered = |(variable, value)| (self.variables.number(variable), value);
-        let writes = writes.into_iter().map(numbered).collect();
-        Constraint { condition, writes }
-    }
-
-    fn writes(
+    pub(super) fn search(
         &self,
-        operation: &'h AuthOperation,
-        token: Option<&'h Text>,
-    ) -> Vec<(Variable<'h>, Text)> {
-        let mut writes = match operation {
-            AuthOperation::Grant(to, permission) => vec![set(Variable::Granted(to, permission))],
-            AuthOperation::Revoke(from, permission) => {
-                vec![unset(Variable::Granted(from, permission))]
-            }
-            AuthOperation::GiveRole { user, role } => vec![set(Variable::HasRole(user, role))],
-            AuthOperation::TakeRole { user, role } => vec![unset(Variable::HasRole(user, role))],
-            AuthOperation::CreateUser(new) => vec![unset(Variable::Deleted(&new.user))],
-            AuthOperation::DeleteUser(user) => {
-                let rights = self.rights.get(user).into_iter().flatten().copied();
-                Vec::from_iter(rights.map(unset).chain([set(Variable::Deleted(user))]))
-            }
-            AuthOperation::Login(_) => Vec::from_iter(token.map(Variable::ValidToken).map(set)),
-            AuthOperation::Logout(token) => vec![unset(Variable::ValidToken(token))],
-            AuthOperation::Access(_, permission, AccessKind::Write(value)) => {
-                Vec::from_iter(self.readable(&permission.resource, value))
-            }
-            AuthOperation::SetPassword(_) | AuthOperation::Access(..) => Vec::new(),
-        };
-        if let Some((user, password)) = operation.password_change() {
-            writes.push((
-                Variable::Password(user),
-                password.cloned().unwrap_or_default(),
-            ));
-        }
-        writes
-    }
-
-    /// Returns the assignment under which a read of `resource` may return `value`, or `None` if it always may.
-    fn readable(&self, resource: &'h Text, value: &'h Text) -> Option<(Variable<'h>, Text)> {
-        match (self.model.allows_stale, *value == self.model.initial_value) {
-            _ if !self.model.checks_values => None,
-            (false, true) => Some(unset(Variable::Value(resource))),
-            (false, false) => Some((Variable::Value(resource), value.clone())),
-            (true, false) => Some(set(Variable::WasWritten(resource, value))),
-            (true, true) => None,
-        }
-    }
-
-    fn condition(
-        &mut self,
-        operation: &'h AuthOperation,
-        answer: &'h AuthResponse,
-    ) -> Option<Condition> {
-        let mut parts = Vec::new();
-        match operation {
-            AuthOperation::Login(credentials) => parts.push(self.accepts(credentials)),
-            AuthOperation::Access(caller, permission, _) => {
-                let user = match caller {
-                    Caller::User(user) => {
-                        parts.push(self.equals(unset(Variable::Deleted(user))));
-                        Some(user)
-                    }
-                    Caller::Token(token) => {
-                        let login = self.logins.get(token).copied();
-                        parts.push(self.is_set(Variable::ValidToken(token)));
-                        // Unless a login can be stale, a valid token implies this.
-                        let stale = login.filter(|_| self.model.allows_stale);
-                        parts.extend(stale.map(|login| self.accepts(login)));
-                        login.map(|login| &login.user)
-                    }
-                };
-                let user = user.filter(|_| *answer != AuthResponse::InvalidToken);
-                parts.extend(user.map(|user| self.permits(user, permission)));
-                let value = answer
-                    .result()
-                    .and_then(|value| self.readable(&permission.resource, value));
-                parts.extend(value.map(|value| self.equals(value)));
-            }
-            _ => return None,
-        }
-        let all = Condition::all(parts);
-        Some(if answer.is_allowed() {
-            all
-        } else {
-            all.negated()
-        })
-    }
-
-    fn accepts(&mut self, Credentials { user, password }: &'h Credentials) -> Condition {
-        let password = password
-            .clone()
-            .map(|label| (Variable::Password(user), label));
-        let parts = password.into_iter().chain([unset(Variable::Deleted(user))]);
-        Condition::all(parts.map(|part| self.equals(part)))
-    }
-
-    fn permits(&mut self, user: &'h Text, wanted: &'h Permission) -> Condition {
-        if let Some(known) = self.permitted.get(&(user, wanted)) {
-            return known.clone();
-        }
-        let prefixes = (0..=wanted.resource.len()).filter_map(|end| wanted.resource.get(..end));
-        let grants = prefixes
-            .flat_map(|prefix| [(prefix, Some(user)), (prefix, None)])
-            .filter_map(|key| self.grants.get(&key))
-            .flatten();
-        let covering = grants
-            .filter(|(_, held)| *held == wanted || held.is_prefix && held.action == wanted.action);
-        let mut ways = Vec::new();
-        for (grantee, held) in Vec::from_iter(covering.copied()) {
-            let granted = Variable::Granted(grantee, held);
-            let needed = match grantee {
-                Grantee::User(_) => vec![granted],
-                Grantee::Role(role) => vec![Variable::HasRole(user, role), granted],
+        checks_values: bool,
+        is_valid: &dyn Fn(&[usize]) -> bool,
+    ) -> ConstraintOutcome {
+        let constraints = self.requirements.iter().enumerate().map(|(id, needs)| {
+            let value = if checks_values { &needs.value } else { &None };
+            let parts = [&needs.credential, &needs.permission, value];
+            let parts = Vec::from_iter(parts.into_iter().flatten().cloned());
+            let condition = match self.history.calls[id].may_succeed() {
+                _ if parts.is_empty() => None,
+                true => Some(Condition::all(parts)),
+                false => Some(Condition::all(parts).negated()),
             };
-            if self
-                .rights
-                .get(user)
-                .is_some_and(|rights| rights.contains(&needed[0]))
-            {
-                ways.push(Condition::all(
-                    needed.into_iter().map(|flag| self.is_set(flag)),
-                ));
+            let writes = self.writes[id].clone();
+            Constraint { condition, writes }
+        });
+        let (intervals, constraints) = (self.intervals.clone(), Vec::from_iter(constraints));
+        search_constraints(
+            intervals,
+            &constraints,
+            self.variables.len(),
+            BUDGET,
+            is_valid,
+        )
+    }
+
+    fn add_accesses(
+        &mut self,
+        group: &AccessGroup<'h>,
+        conditions: &mut Conditions<'h>,
+        recorded: &History<Auth>,
+    ) -> Option<()> {
+        let paths = conditions.paths(group)?;
+        let last = conditions.last_moment(group.by_caller.values().flatten());
+        let permission = conditions.bounds.of(&paths.condition(), last);
+        let mut authorised = Vec::new();
+        for (caller, ids) in &group.by_caller {
+            let is_valid = conditions.is_valid(caller);
+            let credential = conditions.bounds.of(&is_valid, conditions.last_moment(ids));
+            let both = credential.and(&permission);
+            let [invalid, denied] = [&credential, &both].map(|it| it.possible.complement());
+            for &id in ids {
+                let call = &self.history.calls[id];
+                let (certain, needs_credential, needs_permission) =
+                    match (call.call.phase, call.answer()) {
+                        (Phase::Authentication, _) => (&credential.certain, true, false),
+                        (Phase::Authorisation(_), _) => (&permission.certain, false, true),
+                        (_, Some(AuthResponse::InvalidToken)) => (&invalid, true, false),
+                        (_, Some(AuthResponse::Denied)) => (&denied, true, true),
+                        _ => (&both.certain, true, true),
+                    };
+                // A stale decision never needs a state before the last one that certainly explains it.
+                let explained = certain.last_until(recorded.calls[self.whole(id)].sent);
+                self.intervals[id].sent = call.sent.max(explained.unwrap_or(0));
+                self.requirements[id].defect = defect(call, &credential, &permission);
+                self.requirements[id].credential = needs_credential.then(|| is_valid.clone());
+                authorised.extend(needs_permission.then_some(id));
             }
         }
-        let condition = Condition::any(ways);
-        self.permitted.insert((user, wanted), condition.clone());
-        condition
-    }
-
-    fn is_set(&mut self, flag: Variable<'h>) -> Condition {
-        self.equals(set(flag))
-    }
-
-    fn equals(&mut self, (variable, value): (Variable<'h>, Text)) -> Condition {
-        Condition::Equals(self.variables.number(variable), value)
+        authorised.sort_by_key(|id| self.intervals[*id].sent);
+        let intervals = Vec::from_iter(authorised.iter().map(|id| self.intervals[*id]));
+        let [allowing, denying] = [paths.allowing, paths.denying]
+            .map(|paths| select_paths(&paths, &intervals, &conditions.bounds, last));
+        for ((id, allowing), denying) in authorised.into_iter().zip(allowing).zip(denying) {
+            self.requirements[id].permission = Some(permitted(allowing, denying));
+        }
+        Some(())
     }
 }
 
-fn set(flag: Variable<'_>) -> (Variable<'_>, Text) {
-    (flag, "set".into())
+/// Returns the assignment under which `call` may reveal its value, or `None` if it always may.
+fn required_value<'h>(model: &Auth, call: &'h RecordedCall<Auth>) -> Option<Assignment<'h>> {
+    let (resource, value) = call.revealed().filter(|_| model.level.checks_values())?;
+    if model.level == Level::Linearizable && !call.call.operation.is_event() {
+        return Some(current_value(model, resource, value));
+    }
+    (*value != model.initial_value).then(|| set(Variable::WasWritten(resource, value)))
 }
 
-fn unset(variable: Variable<'_>) -> (Variable<'_>, Text) {
-    (variable, Text::default())
+fn defect(call: &RecordedCall<Auth>, credential: &Bounds, permission: &Bounds) -> Option<Defect> {
+    let (interval, both) = (call.interval(), [credential, permission]);
+    if !call.may_succeed() {
+        let is_certain = |it: &&Bounds| it.certain.covers_since(interval).is_some();
+        return both.iter().all(is_certain).then_some(Defect::WronglyDenied);
+    }
+    match both.map(|bounds| bounds.possible.excludes_since(interval)) {
+        [Some(0), _] => Some(Defect::NeverIssued),
+        [Some(_), _] => Some(Defect::Invalidated),
+        [None, Some(0)] => Some(Defect::NeverGranted),
+        [None, Some(_)] => Some(Defect::Revoked),
+        [None, None] => None,
+    }
+}
+
+/// Returns, for each of the sorted `intervals`, the condition that one of `paths` exists. It omits the paths that cannot
+/// exist then, except the one that ended last, through which a counterexample names the revocation.
+fn select_paths(
+    paths: &[Condition],
+    intervals: &[Interval],
+    bounds: &ValueBounds,
+    last: usize,
+) -> Vec<Condition> {
+    let all = Condition::any(paths.iter().cloned());
+    if paths.len() <= FEW_PATHS {
+        return vec![all; intervals.len()];
+    }
+    let mut periods = Vec::new();
+    for (path, condition) in paths.iter().enumerate() {
+        let ranges = bounds.of(condition, last).possible.into_ranges();
+        periods.extend(ranges.into_iter().map(|it| (it.start, it.end, path)));
+    }
+    periods.sort_unstable();
+    let (mut begun, mut later) = (BTreeSet::new(), &periods[..]);
+    let select = |interval: &Interval| {
+        let (new, rest) = later.split_at(later.partition_point(|it| it.0 <= interval.sent));
+        begun.extend(new.iter().map(|(_, end, path)| (*end, *path)));
+        later = rest;
+        let now = (interval.sent + 1, 0);
+        let current = begun.range(now..).chain(begun.range(..now).next_back());
+        let upcoming = later.iter().take_while(|it| it.0 <= interval.returned);
+        let selected = current.map(|it| it.1).chain(upcoming.map(|it| it.2));
+        let selected = Vec::from_iter(selected.take(SELECTED_PATHS_MAX + 1));
+        if selected.len() > SELECTED_PATHS_MAX {
+            return all.clone();
+        }
+        let distinct = BTreeSet::from_iter(selected).into_iter();
+        Condition::any(distinct.map(|path| paths[path].clone()))
+    };
+    intervals.iter().map(select).collect()
 }

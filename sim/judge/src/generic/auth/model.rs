@@ -1,28 +1,63 @@
 //! The sequential specification of users, roles, permissions, tokens and the values that they protect.
 
 use super::call::{
-    AccessKind, AuthCall, AuthOperation, AuthResponse, Caller, Credentials, Grantee, Permission,
-    Phase,
+    AuthCall, AuthOperation, AuthResponse, Caller, Credentials, Grantee, Permission, Phase,
 };
-use crate::generic::linearizability::Model;
+use super::relation::{Relation, common};
+use crate::generic::linearizability::{History, Model, RecordedCall};
 use crate::text::Text;
 use imbl::{OrdMap, OrdSet};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The consistency that decisions must have.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Level {
+    Linearizable,
+    /// A decision uses one state, which may be this old. A read may return any value written before its decision.
+    Stale(Duration),
+    /// The token and the permissions may come from different states, each this old. Values are not checked.
+    Cached(Duration),
+}
+
+impl Level {
+    pub(crate) fn bound(self) -> Option<Duration> {
+        match self {
+            Level::Linearizable => None,
+            Level::Stale(bound) | Level::Cached(bound) => Some(bound),
+        }
+    }
+
+    pub(super) fn checks_values(self) -> bool {
+        !matches!(self, Level::Cached(_))
+    }
+}
 
 #[derive(Clone)]
 pub(crate) struct Auth {
     pub(super) initial_value: Text,
-    /// Whether decisions may be stale. A read may then return any value that was written before its decision.
-    pub(super) allows_stale: bool,
-    pub(super) checks_values: bool,
+    pub(super) level: Level,
+    /// Whether any call may return a value that has been overwritten.
+    pub(super) keeps_old_values: bool,
+    /// The credentials with which each token was requested.
+    pub(super) logins: BTreeMap<Text, Credentials>,
+    /// All permissions and deny rules of the history, by resource or prefix.
+    rules: BTreeMap<Text, BTreeSet<Permission>>,
 }
 
 #[derive(Clone, Default, PartialEq, Hash)]
 pub(crate) struct AuthState {
     accounts: OrdMap<Text, Account>,
-    grants: OrdMap<Grantee, OrdSet<Permission>>,
-    /// The login of each token, and the epoch of its account at that time.
-    tokens: OrdMap<Text, (Credentials, u64)>,
-    readable_values: OrdMap<Text, OrdSet<Text>>,
+    grants: Relation<Grantee, Permission>,
+    /// Pairs of a member and its role.
+    roles: Relation<Grantee, Grantee>,
+    /// The roles that have been given a role.
+    member_roles: OrdSet<Grantee>,
+    /// The epoch that the account of each token had at the login.
+    tokens: OrdMap<Text, u64>,
+    expired: OrdSet<Text>,
+    values: OrdMap<Text, Text>,
+    written: OrdSet<(Text, Text)>,
     /// The split calls that have been allowed and have not yet taken effect.
     allowed: OrdSet<usize>,
 }
@@ -33,7 +68,27 @@ struct Account {
     password: Option<Text>,
     /// Number of times that the user's tokens were invalidated.
     epoch: u64,
-    roles: OrdSet<Text>,
+}
+
+impl RecordedCall<Auth> {
+    /// Whether the call succeeded or has an unknown outcome.
+    pub(super) fn may_succeed(&self) -> bool {
+        !self.is_withdrawn() && self.answer().is_none_or(AuthResponse::is_allowed)
+    }
+
+    /// Returns the token that the call may have issued, with the credentials of the login.
+    pub(super) fn issued_token(&self) -> Option<(&Text, &Credentials)> {
+        match &self.call.operation {
+            AuthOperation::Login {
+                credentials, token, ..
+            } if self.may_succeed() => Some((token.as_ref()?, credentials)),
+            _ => None,
+        }
+    }
+
+    pub(super) fn revealed(&self) -> Option<(&Text, &Text)> {
+        self.call.operation.revealed(self.answer())
+    }
 }
 
 impl Model for Auth {
@@ -55,12 +110,12 @@ impl Model for Auth {
         let mut after = state.clone();
         let is_possible = match call.phase {
             Phase::Effect(id) => after.allowed.remove(&id).is_some(),
-            Phase::Whole | Phase::Decision(_) => self.is_correct(state, &call.operation, answer),
+            _ => self.is_correct(state, call, answer),
         };
         if let Phase::Decision(id) = call.phase {
             after.allowed.insert(id);
         } else if answer.is_allowed() {
-            self.apply(&mut after, &call.operation, answer.result());
+            self.apply(&mut after, &call.operation);
         }
         is_possible.then_some(after)
     }
@@ -79,92 +134,165 @@ impl Model for Auth {
     }
 
     fn tell_state(&self, state: &AuthState) -> String {
-        let grants = state.grants.iter().flat_map(|(grantee, held)| {
-            held.iter()
-                .map(move |permission| format!("{grantee} has {permission}"))
-        });
+        let grants = state
+            .grants
+            .pairs()
+            .map(|(grantee, permission)| format!("{grantee} has {permission}"));
         Vec::from_iter(grants).join(", ")
     }
 }
 
 impl Auth {
-    pub(crate) fn new(initial_value: Text, allows_stale: bool) -> Auth {
-        Auth {
+    pub(super) fn new(history: &History<Auth>, initial_value: Text, level: Level) -> Auth {
+        let mut model = Auth {
             initial_value,
-            allows_stale,
-            checks_values: true,
+            level,
+            keeps_old_values: level != Level::Linearizable,
+            logins: BTreeMap::new(),
+            rules: BTreeMap::new(),
+        };
+        for call in &history.calls {
+            model.keeps_old_values |= call.call.operation.is_event();
+            if let Some((token, credentials)) = call.issued_token() {
+                model.logins.insert(token.clone(), credentials.clone());
+            }
+            if let AuthOperation::Grant(_, rule) = &call.call.operation {
+                let rules = model.rules.entry(rule.resource.clone()).or_default();
+                rules.insert(rule.clone());
+            }
+        }
+        model
+    }
+
+    pub(super) fn user_of<'m>(&'m self, caller: &'m Caller) -> Option<&'m Text> {
+        match caller {
+            Caller::User(user) => Some(user),
+            Caller::Token(token) => Some(&self.logins.get(token)?.user),
         }
     }
 
-    fn is_correct(
-        &self,
-        state: &AuthState,
-        operation: &AuthOperation,
-        answer: &AuthResponse,
-    ) -> bool {
-        match operation {
-            AuthOperation::Login(credentials) => state.accepts(credentials) == answer.is_allowed(),
+    /// Returns the permissions that cover all of `wanted`, and the deny rules that cover any of it.
+    pub(super) fn rules_for(&self, wanted: &Permission) -> BTreeSet<&Permission> {
+        let name = &wanted.resource;
+        let prefixes = (0..=name.len()).filter_map(|end| self.rules.get(name.get(..end)?));
+        let covering = prefixes
+            .flatten()
+            .filter(|rule| rule.is_prefix || !wanted.is_prefix && rule.resource == *name);
+        let inside = self
+            .rules
+            .range(name.clone()..)
+            .take_while(|(other, _)| wanted.is_prefix && other.starts_with(name.as_str()));
+        let inside = inside.flat_map(|(_, rules)| rules);
+        let rules = covering.chain(inside.filter(|rule| rule.is_deny_rule));
+        rules
+            .filter(|rule| rule.action.is_none() || rule.action == wanted.action)
+            .collect()
+    }
+
+    fn is_correct(&self, state: &AuthState, call: &AuthCall, answer: &AuthResponse) -> bool {
+        match &call.operation {
+            AuthOperation::Login { credentials, .. } => {
+                state.accepts(credentials) == answer.is_allowed()
+            }
             AuthOperation::Access(caller, permission, _) => {
-                let user = state.user_of(caller);
-                let is_allowed = user.is_some_and(|user| state.permits(user, permission));
-                let is_readable =
-                    |value: &Text| match state.readable_values.get(&permission.resource) {
-                        _ if !self.checks_values => true,
-                        Some(values) => values.contains(value),
-                        None => *value == self.initial_value,
-                    };
+                let is_valid =
+                    matches!(call.phase, Phase::Authorisation(_)) || self.is_valid(state, caller);
+                let permits = |user| {
+                    call.phase == Phase::Authentication || self.permits(state, user, permission)
+                };
+                let is_allowed = is_valid && self.user_of(caller).is_some_and(permits);
                 match answer {
-                    AuthResponse::Allowed(value) => {
-                        is_allowed && value.as_ref().is_none_or(is_readable)
+                    AuthResponse::Allowed(_) => {
+                        is_allowed && self.has_right_value(state, &call.operation, answer)
                     }
                     AuthResponse::Denied => !is_allowed,
-                    AuthResponse::InvalidToken => user.is_none(),
+                    AuthResponse::InvalidToken => !is_valid,
                 }
             }
             _ => true,
         }
     }
 
-    fn apply(&self, state: &mut AuthState, operation: &AuthOperation, token: Option<&Text>) {
+    fn has_right_value(
+        &self,
+        state: &AuthState,
+        operation: &AuthOperation,
+        answer: &AuthResponse,
+    ) -> bool {
+        operation
+            .revealed(Some(answer))
+            .is_none_or(|(resource, value)| match self.level {
+                Level::Cached(_) => true,
+                Level::Linearizable if !operation.is_event() => {
+                    value == state.values.get(resource).unwrap_or(&self.initial_value)
+                }
+                _ => {
+                    *value == self.initial_value
+                        || state.written.contains(&(resource.clone(), value.clone()))
+                }
+            })
+    }
+
+    fn is_valid(&self, state: &AuthState, caller: &Caller) -> bool {
+        match caller {
+            Caller::User(user) => !state.account(user).is_deleted,
+            // A stale login can issue a token in a later epoch than that of its password.
+            Caller::Token(token) => self.logins.get(token).is_some_and(|login| {
+                state.tokens.get(token) == Some(&state.account(&login.user).epoch)
+                    && state.accepts(login)
+                    && !state.expired.contains(token)
+            }),
+        }
+    }
+
+    fn permits(&self, state: &AuthState, user: &Text, wanted: &Permission) -> bool {
+        let mut held = self.rules_for(wanted);
+        held.retain(|rule| state.holds(user, rule));
+        !held.is_empty() && held.iter().all(|rule| !rule.is_deny_rule)
+    }
+
+    fn apply(&self, state: &mut AuthState, operation: &AuthOperation) {
         if let Some((user, password)) = operation.password_change() {
             let account = state.account_mut(user);
             account.password = password.cloned();
             account.epoch += 1;
         }
+        if let Some((resource, value)) = operation.written().filter(|_| self.level.checks_values())
+        {
+            state.values.insert(resource.clone(), value.clone());
+            if self.keeps_old_values {
+                state.written.insert((resource.clone(), value.clone()));
+            }
+        }
         match operation {
-            AuthOperation::Grant(grantee, permission) => {
-                drop(state.grants_mut(grantee).insert(permission.clone()))
+            AuthOperation::Grant(grantee, rule) => state.grants.insert(grantee, rule),
+            AuthOperation::Revoke(grantee, rule) => state.grants.remove(grantee, rule),
+            AuthOperation::GiveRole { member, role } => {
+                state.roles.insert(member, role);
+                if let Grantee::Role(_) = member {
+                    state.member_roles.insert(member.clone());
+                }
             }
-            AuthOperation::Revoke(grantee, permission) => {
-                drop(state.grants_mut(grantee).remove(permission))
-            }
-            AuthOperation::GiveRole { user, role } => {
-                drop(state.account_mut(user).roles.insert(role.clone()))
-            }
-            AuthOperation::TakeRole { user, role } => {
-                drop(state.account_mut(user).roles.remove(role))
-            }
+            AuthOperation::TakeRole { member, role } => state.roles.remove(member, role),
             AuthOperation::CreateUser(new) => state.account_mut(&new.user).is_deleted = false,
-            AuthOperation::DeleteUser(user) => {
-                state.account_mut(user).is_deleted = true;
-                state.account_mut(user).roles.clear();
-                state.grants.remove(&Grantee::User(user.clone()));
+            AuthOperation::Delete(grantee) => {
+                if let Grantee::User(user) = grantee {
+                    state.account_mut(user).is_deleted = true;
+                }
+                state.grants.remove_holder(grantee);
+                state.roles.remove_holder(grantee);
+                for member in &state.roles.holders_of(grantee) {
+                    state.roles.remove(member, grantee);
+                }
             }
-            AuthOperation::Login(credentials) => {
-                let login = (credentials.clone(), state.account(&credentials.user).epoch);
-                state
-                    .tokens
-                    .extend(token.map(|token| (token.clone(), login)));
+            AuthOperation::Login {
+                credentials, token, ..
+            } => {
+                let epoch = state.account(&credentials.user).epoch;
+                state.tokens.extend(token.clone().map(|it| (it, epoch)));
             }
             AuthOperation::Logout(token) => drop(state.tokens.remove(token)),
-            AuthOperation::Access(_, permission, AccessKind::Write(value)) => {
-                let values = state.readable_values.entry(permission.resource.clone());
-                let values = values.or_insert_with(|| OrdSet::unit(self.initial_value.clone()));
-                if !self.allows_stale {
-                    values.clear();
-                }
-                values.insert(value.clone());
-            }
+            AuthOperation::Expire(token) => drop(state.expired.insert(token.clone())),
             AuthOperation::SetPassword(_) | AuthOperation::Access(..) => {}
         }
     }
@@ -179,41 +307,24 @@ impl AuthState {
         self.accounts.entry(user.clone()).or_default()
     }
 
-    fn grants_mut(&mut self, grantee: &Grantee) -> &mut OrdSet<Permission> {
-        self.grants.entry(grantee.clone()).or_default()
-    }
-
     fn accepts(&self, Credentials { user, password }: &Credentials) -> bool {
         let account = self.account(user);
         !account.is_deleted && (password.is_none() || *password == account.password)
     }
 
-    fn user_of<'s>(&'s self, caller: &'s Caller) -> Option<&'s Text> {
-        match caller {
-            Caller::User(user) => (!self.account(user).is_deleted).then_some(user),
-            Caller::Token(token) => {
-                let (login, epoch) = self.tokens.get(token)?;
-                // A stale login can issue a token in a later epoch than that of its password.
-                (self.account(&login.user).epoch == *epoch && self.accepts(login))
-                    .then_some(&login.user)
+    fn holds(&self, user: &Text, rule: &Permission) -> bool {
+        let holders = self.grants.holders_of(rule);
+        let mut queue = vec![Grantee::Everyone, Grantee::User(user.clone())];
+        let mut seen = BTreeSet::new();
+        while let Some(member) = queue.pop() {
+            let roles = self.roles.held_by(&member);
+            if holders.contains(&member) || common(&roles, &holders).next().is_some() {
+                return true;
+            }
+            if seen.insert(member) {
+                queue.extend(common(&roles, &self.member_roles).cloned());
             }
         }
-    }
-
-    fn permits(&self, user: &Text, wanted: &Permission) -> bool {
-        let roles = self.account(user).roles.into_iter().map(Grantee::Role);
-        let grantees = roles.chain([Grantee::User(user.clone())]);
-        let is_covering_prefix = |held: &Permission| {
-            held.action == wanted.action && wanted.resource.starts_with(held.resource.as_str())
-        };
-        let mut held = grantees.filter_map(|grantee| self.grants.get(&grantee));
-        held.any(|held| {
-            held.contains(wanted)
-                || held
-                    .iter()
-                    .rev()
-                    .take_while(|held| held.is_prefix)
-                    .any(is_covering_prefix)
-        })
+        false
     }
 }

@@ -1,94 +1,135 @@
 //! Names the property that a set of conflicting calls violates.
 
-use super::call::{AccessKind, AuthOperation, AuthResponse, Caller, Phase};
-use super::constraints::{Variable, issued_token};
+use super::call::{AuthOperation, AuthResponse, Caller, Phase};
+use super::constraints::Problem;
+use super::effects::Variable;
 use super::model::Auth;
-use crate::generic::linearizability::{
-    Conflict, History, RecordedCall, describe_call, violation_of_calls,
-};
-use crate::verdict::Verdict;
+use crate::generic::linearizability::{Conflict, History, RecordedCall};
 use std::collections::BTreeSet;
 
-/// Returns whether the conflict depends on a value that was read.
-pub(super) fn involves_values(conflict: &Conflict, variables: &[Variable<'_>]) -> bool {
-    conflict
-        .conditions
-        .values()
-        .flatten()
-        .any(|number| is_value(&variables[*number]))
+/// The kinds of violation, the worst first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum RaceKind {
+    Leak,
+    LeakedEvent,
+    DeniedWrite,
+    NoGrant,
+    UnissuedToken,
+    WrongLogin,
+    InvalidatedToken,
+    ExpiredToken,
+    IgnoredDenyRule,
+    RevokedAccess,
+    WrongValue,
+    RejectedLogin,
+    RejectedToken,
+    WrongDenial,
 }
 
-pub(super) fn verdict(
-    model: &Auth,
-    history: &History<Auth>,
-    conflict: &Conflict,
-    variables: &[Variable<'_>],
-) -> Verdict {
-    let conditions = conflict.conditions.iter().map(|(id, numbers)| {
-        (
-            &history.calls[*id],
-            Vec::from_iter(numbers.iter().map(|number| variables[*number])),
-        )
-    });
-    // Of several decisions that contradict each other, the last one is reported.
-    let (culprit, wrong) = conditions
-        .filter(|(call, _)| !matches!(call.call.phase, Phase::Effect(_)))
-        .max_by_key(|(call, wrong)| (!are_only_values(wrong), call.sent_position))
-        .expect("effects alone cannot conflict, because each can follow its decision");
-    let mut ids = conflict.calls.clone();
-    ids.extend(origins(history, culprit, &wrong));
-    let whole = |id: usize| match history.calls[id].call.phase {
-        Phase::Decision(whole) => whole,
-        Phase::Whole | Phase::Effect(_) => id,
-    };
-    let ids = BTreeSet::from_iter(ids.into_iter().map(whole));
-    let listed = Vec::from_iter(ids.iter().map(|id| &history.calls[*id].call.operation));
-    let (property, race) = name(culprit, &wrong, &listed);
-    let sentence = format!("{race}: {}", describe_call(model, history, culprit));
-    let mut verdict = violation_of_calls(model, history, property, sentence, &ids);
-    if ids.len() == 1 {
-        let advice = "the history must include the calls that set up permissions, passwords, tokens and values; names and values must match exactly, so 3 is not \"3\", and a prefix has no `*`";
-        verdict.explanation.push(advice.to_owned());
+impl RaceKind {
+    /// Returns the property and the headline.
+    pub(super) fn words(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Leak => (
+                "P12",
+                "a value leaked, because its reader had no access to it during the read",
+            ),
+            Self::LeakedEvent => ("P13", "a stream delivered an event without access"),
+            Self::DeniedWrite => ("LIN", "a denied write took effect"),
+            Self::NoGrant => ("P14", "access without a grant"),
+            Self::UnissuedToken => ("P6", "a token that no login had issued was accepted"),
+            Self::WrongLogin => ("P5", "a login with invalid credentials succeeded"),
+            Self::InvalidatedToken => ("P6", "a token outlived its password or session"),
+            Self::ExpiredToken => ("P6", "an expired token was accepted"),
+            Self::IgnoredDenyRule => ("P2", "access despite a deny rule"),
+            Self::RevokedAccess => ("P2", "access after a revocation"),
+            Self::WrongValue => ("LIN", "a read returned a wrong value"),
+            Self::RejectedLogin => ("P5", "the right password was rejected"),
+            Self::RejectedToken => ("P7", "a valid token was rejected"),
+            Self::WrongDenial => ("P3", "a denial after a grant"),
+        }
     }
-    verdict
+
+    pub(super) fn rule(self) -> &'static str {
+        match self {
+            Self::Leak | Self::LeakedEvent => "a caller gets only values that it may read",
+            Self::DeniedWrite => "a denied call has no effect",
+            Self::NoGrant => "a call needs a grant of its action on its resource",
+            Self::WrongLogin | Self::RejectedLogin => {
+                "a login succeeds exactly with the user's current password"
+            }
+            Self::UnissuedToken
+            | Self::InvalidatedToken
+            | Self::ExpiredToken
+            | Self::RejectedToken => {
+                "a token works from its login until it expires or is invalidated"
+            }
+            Self::IgnoredDenyRule => "a deny rule overrides every grant",
+            Self::RevokedAccess => "a call cannot use access that was removed before it began",
+            Self::WrongValue => "a read returns a value that the resource held",
+            Self::WrongDenial => "a call can use access that was granted before it began",
+        }
+    }
 }
 
-fn name(
-    call: &RecordedCall<Auth>,
-    wrong: &[Variable<'_>],
-    listed: &[&AuthOperation],
-) -> (&'static str, &'static str) {
-    let is_login = matches!(call.call.operation, AuthOperation::Login(_));
-    let has_wrong_value = wrong.iter().any(is_value);
-    let has_wrong_token = wrong.iter().any(is_credential);
-    let has_revocation = listed.iter().any(|it| {
-        matches!(
-            it,
-            AuthOperation::Revoke(..) | AuthOperation::TakeRole { .. }
-        )
-    });
-    let has_invalidation = listed
-        .iter()
-        .any(|it| it.password_change().is_some() || matches!(it, AuthOperation::Logout(_)));
-    let has_removal = has_revocation || has_invalidation;
+pub(super) struct Race {
+    pub(super) kind: RaceKind,
+    /// The recorded call that has the wrong response.
+    pub(super) culprit: usize,
+    pub(super) calls: BTreeSet<usize>,
+}
+
+impl Race {
+    pub(super) fn of(problem: &Problem<'_>, conflict: &Conflict) -> Race {
+        let history = problem.history;
+        let conditions = conflict.conditions.iter().map(|(id, numbers)| {
+            let variables = numbers.iter().map(|number| problem.variables[*number]);
+            (*id, Vec::from_iter(variables))
+        });
+        // Of several decisions that contradict each other, the last one is reported.
+        let (id, wrong) = conditions
+            .filter(|(id, _)| !matches!(history.calls[*id].call.phase, Phase::Effect(_)))
+            .max_by_key(|(id, wrong)| (!are_only_values(wrong), problem.whole(*id)))
+            .expect("effects alone cannot conflict, because each can follow its decision");
+        let call = &history.calls[id];
+        let ids = conflict
+            .calls
+            .iter()
+            .copied()
+            .chain(origins(history, call, &wrong));
+        let calls = BTreeSet::from_iter(ids.map(|id| problem.whole(id)));
+        let listed = Vec::from_iter(calls.iter().map(|id| &history.calls[*id].call.operation));
+        Race {
+            kind: kind(call, &wrong, &listed),
+            culprit: problem.whole(id),
+            calls,
+        }
+    }
+}
+
+fn kind(call: &RecordedCall<Auth>, wrong: &[Variable<'_>], listed: &[&AuthOperation]) -> RaceKind {
+    let is_login = call.call.operation.is_login();
+    let has_wrong_token = wrong.iter().any(Variable::is_credential);
+    let has = |is_wanted: fn(&AuthOperation) -> bool| listed.iter().copied().any(is_wanted);
+    let has_invalidation =
+        has(|it| it.password_change().is_some() || matches!(it, AuthOperation::Logout(_)));
+    let has_removal = has(AuthOperation::is_revocation) || has_invalidation;
+    let is_deny_rule =
+        |it: &Variable<'_>| matches!(it, Variable::Granted(_, rule) if rule.is_deny_rule);
     match call.answer() {
-        Some(AuthResponse::InvalidToken) => ("P7", "a valid token was rejected"),
-        Some(AuthResponse::Denied) if is_login => ("P5", "the right password was rejected"),
-        Some(AuthResponse::Denied) => ("P3", "a denial after a grant"),
-        _ if is_login => ("P5", "a login with invalid credentials succeeded"),
-        _ if are_only_values(wrong) => ("LIN", "a read returned a wrong value"),
-        _ if has_wrong_value => (
-            "P12",
-            "a value leaked, because its reader had no access to it during the read",
-        ),
-        _ if has_wrong_token && !has_removal => {
-            ("P6", "a token that no login had issued was accepted")
-        }
-        _ if has_wrong_token && has_invalidation => {
-            ("P6", "a token outlived its password or session")
-        }
-        _ if has_removal => ("P2", "access after a revocation"),
-        _ => ("P14", "access without a grant"),
+        Some(AuthResponse::InvalidToken) => RaceKind::RejectedToken,
+        Some(AuthResponse::Denied) if is_login => RaceKind::RejectedLogin,
+        Some(AuthResponse::Denied) => RaceKind::WrongDenial,
+        _ if is_login => RaceKind::WrongLogin,
+        _ if are_only_values(wrong) => RaceKind::WrongValue,
+        _ if call.call.operation.is_event() => RaceKind::LeakedEvent,
+        _ if wrong.iter().any(Variable::is_value) => RaceKind::Leak,
+        _ if wrong.iter().any(|it| matches!(it, Variable::Expired(_))) => RaceKind::ExpiredToken,
+        _ if has_wrong_token && !has_removal => RaceKind::UnissuedToken,
+        _ if has_wrong_token && has_invalidation => RaceKind::InvalidatedToken,
+        _ if wrong.iter().any(is_deny_rule) => RaceKind::IgnoredDenyRule,
+        _ if has_removal => RaceKind::RevokedAccess,
+        _ => RaceKind::NoGrant,
     }
 }
 
@@ -99,40 +140,26 @@ fn origins(
     culprit: &RecordedCall<Auth>,
     wrong: &[Variable<'_>],
 ) -> Vec<usize> {
-    let AuthOperation::Access(caller, read, _) = &culprit.call.operation else {
+    let AuthOperation::Access(caller, ..) = &culprit.call.operation else {
         return Vec::new();
     };
     let last = |is_origin: &dyn Fn(&RecordedCall<Auth>) -> bool| {
         history.calls.iter().rposition(|call| {
-            let has_effect = !call.is_withdrawn()
-                && call.answer().is_none_or(AuthResponse::is_allowed)
-                && !matches!(call.call.phase, Phase::Decision(_));
+            let has_effect = call.may_succeed() && !matches!(call.call.phase, Phase::Decision(_));
             has_effect && !culprit.interval().precedes(call.interval()) && is_origin(call)
         })
     };
-    let value = culprit.answer().and_then(AuthResponse::result);
-    let write = last(&|call| match &call.call.operation {
-        AuthOperation::Access(_, target, AccessKind::Write(written)) => {
-            target.resource == read.resource && value == Some(written)
-        }
-        _ => false,
-    });
+    let write = last(&|call| call.call.operation.written() == culprit.revealed());
     let login = last(&|call| {
-        issued_token(call).is_some_and(|(token, _)| *caller == Caller::Token(token.clone()))
+        call.issued_token()
+            .is_some_and(|(token, _)| *caller == Caller::Token(token.clone()))
     });
-    let write = write.filter(|_| wrong.iter().any(is_value));
-    let login = login.filter(|_| wrong.iter().any(is_credential));
+    let write =
+        write.filter(|_| culprit.call.operation.is_event() || wrong.iter().any(Variable::is_value));
+    let login = login.filter(|_| wrong.iter().any(Variable::is_credential));
     write.into_iter().chain(login).collect()
 }
 
 fn are_only_values(variables: &[Variable<'_>]) -> bool {
-    !variables.is_empty() && variables.iter().all(is_value)
-}
-
-fn is_value(variable: &Variable<'_>) -> bool {
-    matches!(variable, Variable::Value(_) | Variable::WasWritten(..))
-}
-
-fn is_credential(variable: &Variable<'_>) -> bool {
-    matches!(variable, Variable::ValidToken(_) | Variable::Password(_))
+    !variables.is_empty() && variables.iter().all(Variable::is_value)
 }

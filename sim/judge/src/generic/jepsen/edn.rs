@@ -11,13 +11,13 @@ use std::borrow::Cow;
 const DEPTH_MAX: usize = 100;
 
 /// An EDN value and the byte offset at which it starts.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct EdnValueWithOffset<'t> {
     pub(super) at: usize,
     pub(super) kind: EdnValue<'t>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum EdnValue<'t> {
     /// A number, keyword, symbol, character or `nil`.
     Word(&'t str),

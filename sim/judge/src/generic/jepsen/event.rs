@@ -22,8 +22,11 @@ pub(super) struct JepsenEvent<'t> {
     pub(super) version: Option<u64>,
     /// The event's `:index` field, which is the event's position in the history that Jepsen recorded.
     pub(super) index: Option<u64>,
-    /// The event's `:time` field, in nanoseconds.
-    pub(super) time: Option<u64>,
+    pub(super) time: Option<Cow<'t, str>>,
+    pub(super) node: Option<Cow<'t, str>>,
+    /// The event's `:allowed` field, if it is a Boolean.
+    pub(super) is_allowed: Option<bool>,
+    pub(super) has_error: bool,
     /// Keyword or number at the start of the event's `:error` field, such as `:net-timeout`.
     pub(super) error_code: Option<&'t str>,
 }
@@ -97,8 +100,8 @@ impl<'t> JepsenEvent<'t> {
             );
             return Err(JepsenParseError::new(at, what));
         };
-        const NAMES: [&str; 8] = [
-            "process", "type", "f", "key", "value", "index", "time", "error",
+        const NAMES: [&str; 10] = [
+            "process", "type", "f", "key", "value", "index", "time", "error", "node", "allowed",
         ];
         let mut fields = [const { None }; NAMES.len()];
         for (key, value) in pairs {
@@ -112,7 +115,18 @@ impl<'t> JepsenEvent<'t> {
                 ));
             }
         }
-        let [process, stage, f, key, value, index, time, error] = fields;
+        let [
+            process,
+            stage,
+            f,
+            key,
+            value,
+            index,
+            time,
+            error,
+            node,
+            allowed,
+        ] = fields;
         let missing = |name: &str| JepsenParseError::new(at, format!("the event has no `:{name}`"));
         let process = name(process.ok_or_else(|| missing("process"))?, "`:process`")?;
         if process == "nemesis" {
@@ -131,20 +145,61 @@ impl<'t> JepsenEvent<'t> {
             value,
             version: None,
             index,
-            time: time.and_then(|time| time.canonical().parse().ok()),
-            error_code: error.and_then(|error| {
-                let first = match &error.kind {
-                    EdnValue::List(forms) => forms.first()?,
-                    _ => &error,
-                };
-                match &first.kind {
-                    EdnValue::Word(word) => as_denial(word).or_else(|| as_error_code(word)),
-                    EdnValue::Text(text) => as_denial(text),
-                    _ => None,
-                }
-            }),
+            time: time.and_then(optional_name),
+            node: node.and_then(optional_name),
+            is_allowed: allowed.and_then(|form| boolean(&form, "allowed").ok()?),
+            has_error: error.as_ref().is_some_and(|error| !error.is_nil()),
+            error_code: error.as_ref().and_then(error_code),
         }))
     }
+}
+
+pub(super) fn optional_name(form: EdnValueWithOffset<'_>) -> Option<Cow<'_, str>> {
+    name(Some(form).filter(|form| !form.is_nil())?, "").ok()
+}
+
+/// Parses the field `name` as a Boolean, as programs, databases and spreadsheets spell it.
+pub(super) fn boolean(
+    form: &EdnValueWithOffset<'_>,
+    name: &str,
+) -> Result<Option<bool>, JepsenParseError> {
+    match form.canonical().to_lowercase().trim_matches('"') {
+        "nil" => Ok(None),
+        "true" | "t" | "yes" | "1" => Ok(Some(true)),
+        "false" | "f" | "no" | "0" => Ok(Some(false)),
+        _ => Err(JepsenParseError::new(
+            form.at,
+            format!("`:{name}` must be true or false"),
+        )),
+    }
+}
+
+pub(super) fn error_code<'t>(error: &EdnValueWithOffset<'t>) -> Option<&'t str> {
+    let first = match &error.kind {
+        EdnValue::List(forms) => forms.first()?,
+        _ => error,
+    };
+    match &first.kind {
+        EdnValue::Word(word) => as_denial(word)
+            .or_else(|| as_error_code(word))
+            .or_else(|| as_likely_denial(word)),
+        EdnValue::Text(text) => as_denial(text).or_else(|| as_likely_denial(text)),
+        _ => None,
+    }
+}
+
+/// Returns the word that makes the error `text` look like a denial. "Unauthorized" is not one, because it also reports
+/// an expired token, which a history without lifetimes must ignore.
+pub(super) fn as_likely_denial(text: &str) -> Option<&'static str> {
+    let text = text.to_lowercase();
+    let status = text
+        .split_whitespace()
+        .any(|word| word == "403")
+        .then_some("403");
+    ["forbidden", "denied"]
+        .into_iter()
+        .find(|word| text.contains(word))
+        .or(status)
 }
 
 /// Returns `word` if it is a keyword or a number, and so can be an error code. Free text is never used as a code,

@@ -2,8 +2,9 @@
 
 use super::edn::EdnReader;
 use super::event::JepsenEvent;
-use super::lines;
 use super::parse_error::JepsenParseError;
+use super::{csv_rows, lines, rows};
+use std::collections::BTreeSet;
 
 /// File format of a Jepsen history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,6 +18,8 @@ pub enum HistoryFormat {
     Text,
     /// The file contains one JSON object for each event, with keys such as `process`, `type`, `f` and `value`.
     Json,
+    /// The file is a table with a header, and one row for each call of the model `auth`.
+    Csv,
 }
 
 impl HistoryFormat {
@@ -30,6 +33,7 @@ impl HistoryFormat {
             [Some('{'), Some(':' | '}'), _]
             | [Some('[' | '('), Some('{' | '#' | ';' | ']' | ')'), _] => HistoryFormat::Edn,
             _ if rest.lines().next().is_some_and(lines::is_event) => HistoryFormat::Text,
+            _ if csv_rows::find_header(text).is_some() => HistoryFormat::Csv,
             // A tagged map, such as `#jepsen.history.Op{`.
             [Some('#'), Some('a'..='z' | 'A'..='Z'), _] => HistoryFormat::Edn,
             _ if lines::LOGGERS.iter().any(|logger| text.contains(logger)) => HistoryFormat::Log,
@@ -44,14 +48,21 @@ impl HistoryFormat {
             HistoryFormat::Log => "Jepsen's log",
             HistoryFormat::Text => "Jepsen's text",
             HistoryFormat::Json => "JSON",
+            HistoryFormat::Csv => "CSV",
         }
     }
 
-    /// Parses `text`, which must be in this format, and returns the Jepsen events that it contains.
-    pub(super) fn events(self, text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
+    /// Parses `text`, which must be in this format, and returns the Jepsen events that it contains. Adds the names of
+    /// the unknown fields of rows to `ignored`.
+    pub(super) fn events<'t>(
+        self,
+        text: &'t str,
+        ignored: &mut BTreeSet<String>,
+    ) -> Result<Vec<JepsenEvent<'t>>, JepsenParseError> {
         match self {
-            HistoryFormat::Edn => map_events(EdnReader::new(text, 0)),
-            HistoryFormat::Json => map_events(EdnReader::for_json(text)),
+            HistoryFormat::Edn => map_events(EdnReader::new(text, 0), ignored),
+            HistoryFormat::Json => map_events(EdnReader::for_json(text), ignored),
+            HistoryFormat::Csv => csv_rows::events(text, ignored),
             HistoryFormat::Log => lines::log_events(text),
             HistoryFormat::Text => lines::text_events(text),
         }
@@ -60,8 +71,12 @@ impl HistoryFormat {
 
 /// Reads Jepsen events that are written as EDN maps or JSON objects. The events either follow one another or are
 /// enclosed in a vector or list.
-fn map_events(mut reader: EdnReader<'_>) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
+fn map_events<'t>(
+    mut reader: EdnReader<'t>,
+    ignored: &mut BTreeSet<String>,
+) -> Result<Vec<JepsenEvent<'t>>, JepsenParseError> {
     let mut events = Vec::new();
+    let mut has_rows = None;
     // Start offset and closing bracket of the list that holds the events, if there is one.
     let mut list: Option<(usize, u8)> = None;
     while let Some((at, byte)) = reader.peek()? {
@@ -70,7 +85,12 @@ fn map_events(mut reader: EdnReader<'_>) -> Result<Vec<JepsenEvent<'_>>, JepsenP
             (b'(', None) => list = Some((at, b')')),
             (close, Some((_, end))) if close == end => list = None,
             _ => {
-                events.extend(JepsenEvent::of(reader.form()?)?);
+                let form = reader.form()?;
+                if *has_rows.get_or_insert_with(|| rows::is_row(&form)) {
+                    events.extend(rows::events(form, ignored)?);
+                } else {
+                    events.extend(JepsenEvent::of(form)?);
+                }
                 continue;
             }
         }

@@ -1,20 +1,23 @@
 //! Loads and checks a history recorded by another system.
 
+use super::auth::AuthReader;
 use super::calls::build_history;
 use super::data_model::DataModel;
 use super::error_codes::summarise_errors;
-use super::event::{JepsenEvent, JepsenEventType, abbreviate};
+use super::event::abbreviate;
 use super::format::HistoryFormat;
 use super::key_value::KeyValueEventDecoder;
 use super::keys::split_keys;
 use super::multi_register::MultiRegisterEventDecoder;
 use super::mutex::MutexEventDecoder;
+use super::options::CheckOptions;
 use super::parse_error::JepsenParseError;
 use super::register::{RegisterEventDecoder, canonical_value, initial_value_hint};
+use super::source::{Source, read_text};
 use super::versions::{self, VersionedRegisterEventDecoder};
-use crate::generic::auth::{self, Auth};
+use crate::generic::auth::{AuthCheck, AuthReport};
 use crate::generic::linearizability::{
-    BUDGET, CallOutcome, History, Model, NO_RESPONSES, check, check_briefly, describe_call,
+    BUDGET, CallSpan, History, Model, NO_RESPONSES, check, check_briefly,
 };
 use crate::generic::objects::{KeyValue, MultiRegister, Mutex, Register, VersionedRegister};
 use crate::record::files::history_file::HistoryError;
@@ -22,10 +25,6 @@ use crate::verdict::{Verdict, VerdictKind};
 use std::io::Read;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::Path;
-use std::time::Duration;
-
-/// Maximum size of a Jepsen history file, in bytes. This is enough for about five million calls.
-const BYTES_MAX: u64 = 1 << 30;
 
 /// A parsed Jepsen history that is ready to be checked.
 #[non_exhaustive]
@@ -42,37 +41,33 @@ pub struct JepsenHistory {
     initial_value_hint: Option<String>,
 }
 
-/// Options that select how a Jepsen history is checked.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct CheckOptions {
-    /// The model, or `None` to infer it from the calls.
-    pub model: Option<DataModel>,
-    /// Initial value of every register or resource, in EDN. The default is `nil`.
-    pub initial_value: Option<String>,
-    /// Time by which a decision of the model `auth` may be stale. `Duration::MAX` sets no bound, and `None` requires
-    /// linearizable decisions.
-    pub staleness: Option<Duration>,
-}
-
-/// A call and its extent in a history.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct CallSpan {
-    /// The client, the request and the response, as a verdict lists them.
-    pub description: String,
-    /// Line of the request, or its event number if events share lines.
-    pub sent: u64,
-    /// Line or event number of the response, if there is one.
-    pub returned: Option<u64>,
-}
-
 /// A history paired with the model that it is checked against. The trait hides the model's type, so that
 /// `JepsenHistory` needs no type parameter.
 trait TypeErasedHistoryAndModel: Send + Sync + UnwindSafe + RefUnwindSafe {
     fn check(&self) -> Verdict;
     fn check_briefly(&self) -> VerdictKind;
     fn span(&self, sent: u64) -> Option<CallSpan>;
+    fn auth_report(&self) -> Option<AuthReport> {
+        None
+    }
+}
+
+impl TypeErasedHistoryAndModel for AuthCheck {
+    fn check(&self) -> Verdict {
+        self.report().verdict
+    }
+
+    fn check_briefly(&self) -> VerdictKind {
+        self.check().kind
+    }
+
+    fn span(&self, sent: u64) -> Option<CallSpan> {
+        self.span_at(sent)
+    }
+
+    fn auth_report(&self) -> Option<AuthReport> {
+        Some(self.report())
+    }
 }
 
 struct HistoryAndModel<M: Model> {
@@ -120,14 +115,7 @@ where
             .calls
             .iter()
             .find(|call| call.sent_position == sent)?;
-        Some(CallSpan {
-            description: describe_call(&self.model, &self.history, call),
-            sent,
-            returned: match call.end {
-                CallOutcome::Answered { position, .. } => Some(position),
-                CallOutcome::Unknown | CallOutcome::Withdrawn => None,
-            },
-        })
+        Some(CallSpan::of(&self.model, &self.history, call))
     }
 }
 
@@ -160,7 +148,7 @@ impl JepsenHistory {
         let options = CheckOptions {
             model,
             initial_value: initial.map(str::to_owned),
-            staleness: None,
+            ..CheckOptions::default()
         };
         JepsenHistory::read_with_options(file, input, &options)
     }
@@ -174,25 +162,56 @@ impl JepsenHistory {
         input: impl Read,
         options: &CheckOptions,
     ) -> Result<JepsenHistory, HistoryError> {
-        let mut bytes = Vec::new();
-        let read = input.take(BYTES_MAX + 1).read_to_end(&mut bytes);
-        read.map_err(|cause| HistoryError::Io {
-            file: file.to_owned(),
-            cause,
-        })?;
-        if bytes.len() as u64 > BYTES_MAX {
-            let what = format!("the file has more than {BYTES_MAX} bytes");
-            return Err(JepsenParseError::new(0, what).in_file(file, ""));
+        let text = read_text(file, input)?;
+        parse(&text, options).map_err(|error| error.in_file(file, &text))
+    }
+
+    /// Reads several files as one history of the model `auth`, and orders their events by time.
+    ///
+    /// # Errors
+    /// Also returns an error if an event has no time.
+    pub fn read_merged<'p>(
+        inputs: impl IntoIterator<Item = (&'p Path, impl Read)>,
+        options: &CheckOptions,
+    ) -> Result<JepsenHistory, HistoryError> {
+        let (mut reader, mut format, mut len) = (AuthReader::default(), HistoryFormat::Json, 0);
+        let mut last_file = Path::new("");
+        for (file, input) in inputs {
+            let text = read_text(file, input)?;
+            let read = Source::parse(&text).and_then(|source| {
+                if options.model.is_some_and(|model| model != DataModel::Auth) {
+                    return Err(JepsenParseError::new(0, "only the model auth merges files"));
+                }
+                DataModel::Auth.check_supports(&source.events)?;
+                (format, len, last_file) = (source.format, len + source.count_calls(), file);
+                reader.add(&source, Some(file), options.time_unit, true)
+            });
+            read.map_err(|error| error.in_file(file, &text))?;
         }
-        let text = decode_utf8(file, bytes)?;
-        // Some programs write a byte order mark.
-        let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
-        parse(text, options).map_err(|error| error.in_file(file, text))
+        let calls = finish_auth(reader, options).map_err(|error| error.in_file(last_file, ""))?;
+        Ok(JepsenHistory {
+            format,
+            model: DataModel::Auth,
+            calls,
+            len,
+            error_summary: None,
+            initial_value_hint: None,
+        })
+    }
+
+    /// Checks a history of the model `auth`, and measures its delays. Returns `None` for any other model.
+    pub fn auth_report(&self) -> Option<AuthReport> {
+        let mut report = self.calls.auth_report()?;
+        report.verdict = self.with_hints(report.verdict);
+        Some(report)
     }
 
     /// Checks the history for linearizability.
     pub fn judge(&self) -> Verdict {
-        let mut verdict = self.calls.check();
+        self.with_hints(self.calls.check())
+    }
+
+    fn with_hints(&self, mut verdict: Verdict) -> Verdict {
         if verdict.property.as_deref() == Some(NO_RESPONSES) {
             verdict.explanation.extend(self.error_summary.clone());
         }
@@ -223,83 +242,84 @@ impl JepsenHistory {
     }
 }
 
-fn decode_utf8(file: &Path, bytes: Vec<u8>) -> Result<String, HistoryError> {
-    String::from_utf8(bytes).map_err(|error| {
-        let (at, bytes) = (error.utf8_error().valid_up_to(), error.as_bytes());
-        let what = match bytes {
-            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "the text is in UTF-16; save it in UTF-8",
-            _ => "not text: the bytes are not UTF-8",
-        };
-        let before = String::from_utf8_lossy(&bytes[..at]);
-        JepsenParseError::new(at, what).in_file(file, &before)
-    })
+fn finish_auth(
+    reader: AuthReader,
+    options: &CheckOptions,
+) -> Result<Box<dyn TypeErasedHistoryAndModel>, JepsenParseError> {
+    let register = initial_register(DataModel::Auth, options.initial_value.as_deref())?;
+    Ok(Box::new(reader.finish(
+        options.level()?,
+        options.clock_tolerance,
+        register.initial,
+    )?))
 }
 
 fn parse(text: &str, options: &CheckOptions) -> Result<JepsenHistory, JepsenParseError> {
-    if text.trim().is_empty() {
-        return Err(JepsenParseError::new(0, "the file is empty"));
-    }
-    let format = HistoryFormat::of(text).ok_or_else(|| {
-        let what = "unrecognised format: expected a Gatehouse history, or a Jepsen history as EDN, JSON, text or log";
-        JepsenParseError::new(0, what)
-    })?;
-    let mut events = format.events(text)?;
+    let mut source = Source::parse(text)?;
+    let (format, len, has_rows) = (source.format, source.count_calls(), source.has_rows());
+    let events = &mut source.events;
     let initial = options.initial_value.as_deref();
-    let model = options.model.unwrap_or_else(|| DataModel::guess(&events));
-    model.check_supports(&events)?;
-    if options.staleness.is_some() && model != DataModel::Auth {
-        let what = "only the model auth allows stale decisions";
-        return Err(JepsenParseError::new(0, what));
+    let model = options.model.or(has_rows.then_some(DataModel::Auth));
+    let model = model.unwrap_or_else(|| DataModel::guess(events));
+    model.check_supports(events)?;
+    let feature = options
+        .auth_feature()
+        .or(has_rows.then_some("reads one line for each call"));
+    if let Some(feature) = feature.filter(|_| model != DataModel::Auth) {
+        return Err(JepsenParseError::new(
+            0,
+            format!("only the model auth {feature}"),
+        ));
     }
     let mut has_versions = false;
     // A transaction with two operations would be mistaken for a pair of a key and a value.
     if !matches!(model, DataModel::MultiRegister | DataModel::Auth) {
         // If values have both a key and a version, the key comes first.
-        has_versions = versions::split_versions(&mut events);
+        has_versions = versions::split_versions(events);
         if !has_versions {
-            split_keys(&mut events)?;
-            has_versions = versions::split_versions(&mut events);
+            split_keys(events)?;
+            has_versions = versions::split_versions(events);
         }
     }
+    let events = &source.events;
     let registers = RegisterEventDecoder(format);
     let register = initial_register(model, initial)?;
     let calls: Box<dyn TypeErasedHistoryAndModel> = match model {
         DataModel::Register | DataModel::CasRegister if has_versions => {
             let decoder = VersionedRegisterEventDecoder(registers);
-            let history = build_history(text, &events, &decoder)?;
+            let history = build_history(text, events, &decoder)?;
             erase(VersionedRegister { register }, history, None)
         }
         DataModel::Register | DataModel::CasRegister => {
-            erase(register, build_history(text, &events, &registers)?, None)
+            erase(register, build_history(text, events, &registers)?, None)
         }
         DataModel::KeyValue => {
-            let history = build_history(text, &events, &KeyValueEventDecoder::of(&events))?;
+            let history = build_history(text, events, &KeyValueEventDecoder::of(events))?;
             erase(KeyValue, history, None)
         }
         DataModel::Mutex => {
-            let history = build_history(text, &events, &MutexEventDecoder)?;
+            let history = build_history(text, events, &MutexEventDecoder)?;
             erase(Mutex, history, Some(Mutex::check))
         }
         DataModel::MultiRegister => {
-            let history = build_history(text, &events, &MultiRegisterEventDecoder)?;
+            let history = build_history(text, events, &MultiRegisterEventDecoder)?;
             let Register { initial } = register;
             let model = MultiRegister { initial };
             erase(model, history, Some(MultiRegister::check))
         }
         DataModel::Auth => {
-            let history = super::auth::build(text, &events, options.staleness)?;
-            let model = Auth::new(register.initial, options.staleness.is_some());
-            erase(model, history, Some(auth::check))
+            let mut reader = AuthReader::default();
+            reader.add(&source, None, options.time_unit, options.needs_times())?;
+            finish_auth(reader, options)?
         }
     };
-    let is_request = |event: &&JepsenEvent<'_>| event.stage == JepsenEventType::Invoke;
     Ok(JepsenHistory {
         format,
         model,
         calls,
-        len: events.iter().filter(is_request).count(),
-        error_summary: summarise_errors(&events),
-        initial_value_hint: initial_value_hint(&events)
+        len,
+        error_summary: summarise_errors(events),
+        initial_value_hint: initial_value_hint(events)
             .filter(|_| initial.is_none() && is_register(model)),
     })
 }

@@ -2,7 +2,9 @@
 //! between the words, and its log, in which a prefix such as `INFO  jepsen.util - ` precedes the same text.
 
 use super::edn::EdnReader;
-use super::event::{JepsenEvent, JepsenEventType, abbreviate, as_denial, as_error_code, name};
+use super::event::{
+    JepsenEvent, JepsenEventType, abbreviate, as_denial, as_error_code, as_likely_denial, name,
+};
 use super::parse_error::JepsenParseError;
 use std::ops::Range;
 
@@ -45,7 +47,8 @@ pub(super) fn log_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenParse
         let logged = LOGGERS.iter().find_map(|logger| line.split_once(logger));
         let logged = logged.map(|(before, rest)| {
             let rest = rest.trim_start();
-            (before, rest.strip_prefix(['-', ':']).unwrap_or(rest))
+            let message = rest.strip_prefix(['-', ':']).unwrap_or(rest);
+            (before, without_clock(message).unwrap_or(message))
         });
         match logged.filter(|(_, message)| is_event(message)) {
             Some((before, message)) => {
@@ -61,6 +64,17 @@ pub(super) fn log_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenParse
         }
     }
     Ok(events)
+}
+
+/// Removes a clock reading, such as `[ 1000 ]` or `12:00:01.5`, that some forks of Jepsen log before the process.
+fn without_clock(message: &str) -> Option<&str> {
+    let message = message.trim_start();
+    let (clock, rest) = match message.strip_prefix('[') {
+        Some(rest) => rest.split_once(']')?,
+        None => message.split_once(char::is_whitespace)?,
+    };
+    let is_clock = clock.trim_start().starts_with(|c: char| c.is_ascii_digit());
+    (is_clock && is_event(rest)).then_some(rest)
 }
 
 /// Parses `text` in the format of `history.txt`.
@@ -125,7 +139,11 @@ fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>,
         version: None,
         index: None,
         time: None,
+        node: None,
+        is_allowed: None,
+        has_error: has_reason,
         error_code: error_code
-            .and_then(|word| as_denial(word.trim_matches('"')).or_else(|| as_error_code(word))),
+            .and_then(|word| as_denial(word.trim_matches('"')).or_else(|| as_error_code(word)))
+            .or_else(|| as_likely_denial(reader.rest())),
     }))
 }

@@ -16,6 +16,7 @@
 
 mod auth;
 mod calls;
+mod csv_rows;
 mod data_model;
 mod edn;
 mod error_codes;
@@ -27,15 +28,22 @@ mod keys;
 mod lines;
 mod multi_register;
 mod mutex;
+mod options;
 mod parse_error;
 mod register;
+mod rows;
+mod source;
 mod versions;
 
 #[cfg(test)]
 mod tests;
 
+pub use super::auth::{AuthReport, AuthViolation, CallCounts};
+pub use super::linearizability::CallSpan;
+pub use auth::TimeUnit;
 pub use data_model::DataModel;
 pub use format::HistoryFormat;
-pub use history::{CallSpan, CheckOptions, JepsenHistory};
+pub use history::JepsenHistory;
+pub use options::CheckOptions;
 
 pub use crate::deprecated::jepsen::*;

@@ -82,7 +82,10 @@ fn pair(form: Option<&EdnValueWithOffset<'_>>) -> Option<(Text, Text)> {
 /// Parses `text` as one EDN value, and returns it in the form in which registers compare their values.
 pub(super) fn canonical_value(text: &str) -> Option<Text> {
     let event = format!("{{:process 0, :type :invoke, :f :write, :value {text}\n}}");
-    match &HistoryFormat::Edn.events(&event).ok()?[..] {
+    match &HistoryFormat::Edn
+        .events(&event, &mut Default::default())
+        .ok()?[..]
+    {
         [event] => event.value.as_ref().map(value),
         _ => None,
     }

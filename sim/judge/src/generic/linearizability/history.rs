@@ -8,7 +8,7 @@ use crate::text::Text;
 pub struct History<M: Model> {
     pub(crate) calls: Vec<RecordedCall<M>>,
     /// Word that messages use for the position of an event, such as `event` or `line`.
-    pub(super) unit: &'static str,
+    pub(crate) unit: &'static str,
     /// Number of events recorded so far.
     events: usize,
     /// Position that a verdict will show for the next event that is recorded, for example the event's line number in a
@@ -23,6 +23,7 @@ pub struct History<M: Model> {
 pub struct PendingCallHandle(usize);
 
 /// A call and its outcome, as stored in a history.
+#[derive(Clone)]
 pub(crate) struct RecordedCall<M: Model> {
     pub(crate) client: Text,
     pub(crate) call: M::Call,

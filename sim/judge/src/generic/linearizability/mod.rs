@@ -19,6 +19,7 @@ mod partition;
 mod repair;
 mod schedule;
 mod search;
+mod span;
 mod undecided;
 
 #[cfg(test)]
@@ -27,13 +28,15 @@ mod tests;
 pub use crate::deprecated::linearizability_aliases::*;
 pub use budget::Budget;
 pub(crate) use explain::{describe_call, violation_of_calls};
-pub(crate) use history::{CallOutcome, NEVER, RecordedCall};
+pub(crate) use history::{CallOutcome, Interval, NEVER, RecordedCall};
 pub use history::{History, PendingCallHandle};
 pub(crate) use list::UndoableLinkedList;
 pub use model::Model;
 pub(crate) use repair::{
     Condition, Conflict, Constraint, ConstraintOutcome, Variables, check_constraints,
+    is_linearization, search_constraints,
 };
+pub use span::CallSpan;
 pub(crate) use undecided::{NO_RESPONSES, OVER_BUDGET, undecided};
 
 use crate::verdict::{Verdict, VerdictKind};

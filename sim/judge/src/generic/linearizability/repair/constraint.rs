@@ -17,6 +17,7 @@ pub(crate) enum Condition {
     Equals(usize, Text),
     Not(Rc<Condition>),
     All(Rc<[Condition]>),
+    Any(Rc<[Condition]>),
 }
 
 impl Condition {
@@ -25,7 +26,7 @@ impl Condition {
     }
 
     pub(crate) fn any(parts: impl IntoIterator<Item = Condition>) -> Condition {
-        Condition::all(parts.into_iter().map(Condition::negated)).negated()
+        Condition::Any(parts.into_iter().collect())
     }
 
     pub(crate) fn negated(self) -> Condition {

@@ -13,7 +13,7 @@ pub(crate) use constraint::{Condition, Constraint, Variables};
 pub(crate) use search::Conflict;
 
 use super::budget::Budget;
-use super::history::{History, RecordedCall};
+use super::history::{History, Interval, RecordedCall};
 use super::model::Model;
 use search::{RepairOutcome, RepairSearch};
 use std::collections::BTreeMap;
@@ -40,17 +40,27 @@ pub(crate) fn check_constraints<M: Model>(
     variables: usize,
     budget: Budget,
 ) -> ConstraintOutcome {
-    let budget = Budget {
-        steps: budget.steps + BUDGET_PER_CALL.steps * history.len() as u64,
-        states: budget.states + BUDGET_PER_CALL.states * history.len(),
-    };
     let intervals = history.calls.iter().map(RecordedCall::interval).collect();
+    let is_valid = |order: &[usize]| is_linearization(model, history, order);
+    search_constraints(intervals, constraints, variables, budget, &is_valid)
+}
+
+/// Searches for an order that satisfies `constraints`. The outcome is undecided if `is_valid` rejects that order.
+pub(crate) fn search_constraints(
+    intervals: Vec<Interval>,
+    constraints: &[Constraint],
+    variables: usize,
+    budget: Budget,
+    is_valid: &dyn Fn(&[usize]) -> bool,
+) -> ConstraintOutcome {
+    let budget = Budget {
+        steps: budget.steps + BUDGET_PER_CALL.steps * constraints.len() as u64,
+        states: budget.states + BUDGET_PER_CALL.states * constraints.len(),
+    };
     let calls = IndexedCalls::new(intervals, constraints, variables);
-    let outcome = RepairSearch::new(&calls, &vec![false; history.len()]).run(budget);
+    let outcome = RepairSearch::new(&calls, &vec![false; constraints.len()]).run(budget);
     match outcome {
-        RepairOutcome::Ordered(order) if is_linearization(model, history, &order) => {
-            ConstraintOutcome::Linearizable
-        }
+        RepairOutcome::Ordered(order) if is_valid(&order) => ConstraintOutcome::Linearizable,
         RepairOutcome::Impossible(conflict) => {
             ConstraintOutcome::NotLinearizable(minimise(&calls, conflict, budget))
         }
@@ -58,7 +68,7 @@ pub(crate) fn check_constraints<M: Model>(
     }
 }
 
-fn is_linearization<M: Model>(model: &M, history: &History<M>, order: &[usize]) -> bool {
+pub(crate) fn is_linearization<M: Model>(model: &M, history: &History<M>, order: &[usize]) -> bool {
     let (mut states, mut last_sent) = (BTreeMap::new(), 0);
     order.iter().map(|id| &history.calls[*id]).all(|call| {
         last_sent = last_sent.max(call.sent);

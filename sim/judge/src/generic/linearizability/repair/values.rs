@@ -132,9 +132,9 @@ impl<'c> Values<'c> {
         let length = used.len();
         let holds = match condition {
             Condition::Not(inner) => self.evaluates_to(inner, !wanted, place, used),
-            Condition::All(parts) => {
+            Condition::All(parts) | Condition::Any(parts) => {
                 let holds = |part| self.evaluates_to(part, wanted, place, used);
-                if wanted {
+                if wanted == matches!(condition, Condition::All(_)) {
                     parts.iter().all(holds)
                 } else {
                     parts.iter().any(holds)
@@ -174,12 +174,12 @@ impl<'c> Values<'c> {
                 call,
                 order,
             ),
-            Condition::All(parts) => {
+            Condition::All(parts) | Condition::Any(parts) => {
                 let wrong = parts.iter().filter_map(|part| {
                     let holds = self.evaluates_to(part, wanted, order.place(call), &mut Vec::new());
                     (!holds).then(|| self.repairs(part, wanted, call, order))
                 });
-                if wanted {
+                if wanted == matches!(condition, Condition::All(_)) {
                     return wrong
                         .min_by_key(|part| part.edges.len())
                         .unwrap_or_default();

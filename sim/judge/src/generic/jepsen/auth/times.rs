@@ -1,0 +1,169 @@
+//! Parses the times of events, and detects their unit.
+
+use super::super::event::JepsenEvent;
+use super::super::parse_error::JepsenParseError;
+use jiff::{Timestamp, civil, tz::Offset};
+use std::ops::Range;
+
+const BILLION: i128 = 1_000_000_000;
+
+/// Unix times from 2001 to 2096, in nanoseconds.
+const DATES: Range<i128> = BILLION * BILLION..4 * BILLION * BILLION;
+
+/// Longest history whose unit is inferred from its date, in nanoseconds.
+const WEEK: i128 = 7 * 86_400 * BILLION;
+
+/// Shortest plausible duration of a typical call, in nanoseconds.
+const CALL_MIN: i128 = 20_000;
+
+/// Unit of the numeric times in a history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TimeUnit {
+    /// As from Python's `time.time()`.
+    Seconds,
+    /// As from JavaScript's `Date.now()`.
+    Milliseconds,
+    /// As from Go's `UnixMicro`.
+    Microseconds,
+    /// As in Jepsen's histories.
+    Nanoseconds,
+}
+
+impl TimeUnit {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Seconds => "seconds",
+            Self::Milliseconds => "milliseconds",
+            Self::Microseconds => "microseconds",
+            Self::Nanoseconds => "nanoseconds",
+        }
+    }
+
+    /// Converts billionths of this unit to nanoseconds.
+    fn nanoseconds(self, billionths: i128) -> i128 {
+        billionths
+            / match self {
+                Self::Seconds => 1,
+                Self::Milliseconds => 1_000,
+                Self::Microseconds => 1_000_000,
+                Self::Nanoseconds => BILLION,
+            }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Notation {
+    Number,
+    Zoned,
+    Local,
+}
+
+pub(super) struct Times {
+    pub(super) nanoseconds: Vec<i128>,
+    pub(super) description: &'static str,
+    /// Whether the times are read as nanoseconds although calls would then be implausibly short.
+    pub(super) is_doubtful: bool,
+}
+
+impl Times {
+    /// Returns the times of `events`. `calls` holds the indices of the request and the response of each answered call.
+    pub(super) fn of(
+        events: &[&JepsenEvent<'_>],
+        calls: &[(usize, usize)],
+        unit: Option<TimeUnit>,
+        has_rows: bool,
+    ) -> Result<Times, JepsenParseError> {
+        let (mut times, mut notation) = (Vec::new(), None);
+        for event in events {
+            let what = match event.time.as_deref().map(parse) {
+                Some(Some((time, own))) if *notation.get_or_insert(own) == own => {
+                    times.push(time);
+                    continue;
+                }
+                Some(Some(_)) => "the times mix numbers, dates with a zone and dates without one",
+                Some(None) => {
+                    "a time must be a number or in ISO 8601, such as 2026-05-01T12:00:00.250Z"
+                }
+                None => {
+                    "a bound on staleness needs `:time` in every event, and so do a `:ttl`, merged files and events that are out of order"
+                }
+            };
+            return Err(JepsenParseError::new(event.at, what));
+        }
+        let (mut description, mut is_doubtful) = ("ISO 8601", false);
+        if notation == Some(Notation::Number) {
+            let mut durations =
+                Vec::from_iter(calls.iter().map(|(start, end)| times[*end] - times[*start]));
+            durations.sort_unstable();
+            let typical = durations.get(durations.len() / 2).copied().unwrap_or(0);
+            let has_fractions = events
+                .iter()
+                .flat_map(|it| &it.time)
+                .any(|it| it.contains('.'));
+            // Events have Jepsen's nanoseconds by default, and a monotonic clock in that unit can look like a date.
+            let may_be_default = !has_rows && !has_fractions && typical >= CALL_MIN * BILLION;
+            let unit = unit
+                .or(may_be_default.then_some(TimeUnit::Nanoseconds))
+                .or_else(|| unit_of_dates(&times, typical));
+            let unit = unit.or(has_fractions.then_some(TimeUnit::Seconds));
+            if unit.is_none() && has_rows {
+                let what = "cannot detect the unit of the times; set it with --time-unit";
+                return Err(JepsenParseError::new(events[0].at, what));
+            }
+            is_doubtful = unit.is_none();
+            let unit = unit.unwrap_or(TimeUnit::Nanoseconds);
+            times.iter_mut().for_each(|it| *it = unit.nanoseconds(*it));
+            description = unit.name();
+        }
+        Ok(Times {
+            nanoseconds: times,
+            description,
+            is_doubtful,
+        })
+    }
+}
+
+/// Whether those of `events` that have a readable time are in order.
+pub(super) fn are_ordered(events: &[&JepsenEvent<'_>]) -> bool {
+    let times = events.iter().filter_map(|it| parse(it.time.as_deref()?));
+    times.is_sorted_by_key(|(time, _)| time)
+}
+
+/// Returns the unit in which `times` are Unix times, and a `typical` call takes at most a second.
+fn unit_of_dates(times: &[i128], typical: i128) -> Option<TimeUnit> {
+    use TimeUnit::{Microseconds, Milliseconds, Nanoseconds, Seconds};
+    let (first, last) = (*times.iter().min()?, *times.iter().max()?);
+    [Seconds, Milliseconds, Microseconds, Nanoseconds]
+        .into_iter()
+        .find(|unit| {
+            DATES.contains(&unit.nanoseconds(first))
+                && unit.nanoseconds(last - first) < WEEK
+                && unit.nanoseconds(typical) <= BILLION
+        })
+}
+
+/// Returns a number in billionths, or a date in nanoseconds since 1970.
+fn parse(text: &str) -> Option<(i128, Notation)> {
+    if let Some(number) = billionths(text.strip_suffix('N').unwrap_or(text)) {
+        return Some((number, Notation::Number));
+    }
+    if let Ok(time) = text.parse::<Timestamp>() {
+        return Some((time.as_nanosecond(), Notation::Zoned));
+    }
+    let local: civil::DateTime = text.parse().ok().filter(|_| text.contains(':'))?;
+    Some((
+        Offset::UTC.to_timestamp(local).ok()?.as_nanosecond(),
+        Notation::Local,
+    ))
+}
+
+/// Parses a decimal number without rounding it to an `f64`, which cannot hold a Unix time in nanoseconds.
+fn billionths(text: &str) -> Option<i128> {
+    let number = text.parse::<f64>().ok().filter(|it| it.abs() < 1e20)?;
+    if text.contains(['e', 'E']) {
+        return billionths(&number.to_string());
+    }
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    format!("{whole}{fraction:0<9.9}").parse().ok()
+}
