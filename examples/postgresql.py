@@ -1,21 +1,18 @@
 #!/usr/bin/python3
 """Records concurrent calls to PostgreSQL for `gatehouse-check`; see docs/authorisation.md.
 
-usage: postgresql.py primary|standby|locked-row > history.jsonl
+usage: postgresql.py delays|primary|standby|locked-row > history.jsonl
 
 It starts its own temporary servers. Needs Debian's packages postgresql and python3-psycopg2.
-For another system, keep `record`, and replace `sql`, `server` and the statements.
 """
 
-import json
 import os
 import shutil
 import subprocess
 import sys
 import tempfile
-import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
@@ -24,36 +21,7 @@ import psycopg2
 import psycopg2.errors
 from psycopg2.extensions import connection as Connection
 
-LOCK = threading.Lock()
-
-
-class Denied(Exception):
-    """The system refused a call for lack of permission."""
-
-
-class Unknown(Exception):
-    """A call may or may not have taken effect, as after a timeout."""
-
-
-def record(f: str, call: Callable[[], object], **arguments: object) -> None:
-    """Prints one event before `call` and one after it. A read returns its value, and a login its token's label."""
-
-    def event(kind: str, **more: str) -> None:
-        with LOCK:
-            fields = {"process": threading.get_native_id(), "type": kind, "f": f, "value": arguments}
-            print(json.dumps({**fields, **more, "time": time.monotonic_ns()}), flush=True)
-
-    event("invoke")
-    try:
-        result = call()
-    except Denied:
-        event("fail", error="denied")
-    except Unknown:
-        event("info")
-    else:
-        if name := {"read": "value", "login": "token"}.get(f):
-            arguments[name] = result
-        event("ok")
+from auth_recorder import Denied, record, run
 
 
 def sql(db: Connection, statement: str) -> object:
@@ -63,8 +31,20 @@ def sql(db: Connection, statement: str) -> object:
             return cursor.fetchall()[0][0] if cursor.description else None
     except psycopg2.errors.InsufficientPrivilege as error:
         raise Denied from error
-    except psycopg2.OperationalError as error:
-        raise Unknown from error
+
+
+def delays(host: str, admin: Connection) -> None:
+    """The recorder runs its races on the primary, and on a standby that replays changes 200 ms late."""
+    with server(standby_of=host, options="-c recovery_min_apply_delay=200ms") as replica:
+        alice = {"primary": connect(host, "alice"), "standby": connect(replica, "alice")}
+        run(
+            grant=lambda: sql(admin, "GRANT SELECT ON notes TO alice"),
+            revoke=lambda: sql(admin, "REVOKE SELECT ON notes FROM alice"),
+            read=lambda node: sql(alice[node], "SELECT count(*) FROM notes") == 1,
+            nodes=alice,
+            rounds=3,
+            settle=0.05,
+        )
 
 
 def grant(admin: Connection) -> None:
@@ -138,35 +118,37 @@ def wait_until(db: Connection, condition: str) -> None:
 
 
 @contextmanager
-def server(standby_of: str | None = None) -> Iterator[str]:
+def server(standby_of: str | None = None, options: str = "") -> Iterator[str]:
     """Runs a server that listens only on a Unix socket, and yields the socket's directory."""
     programs = max(Path("/usr/lib/postgresql").glob("*/bin/initdb")).parent
     owner = "postgres" if os.geteuid() == 0 else None  # PostgreSQL refuses to run as root.
 
-    def run(program: str, *arguments: str) -> None:
+    def execute(program: str, *arguments: str) -> None:
         subprocess.run([programs / program, "-D", "data", *arguments], cwd=host, user=owner, stdout=subprocess.DEVNULL, check=True)
 
     with tempfile.TemporaryDirectory(dir="/tmp") as host:
         if owner:
             shutil.chown(host, owner)
         if standby_of:
-            run("pg_basebackup", "-h", standby_of, "-U", "postgres", "--write-recovery-conf", "--checkpoint=fast", "--no-sync")
+            execute("pg_basebackup", "-h", standby_of, "-U", "postgres", "--write-recovery-conf", "--checkpoint=fast", "--no-sync")
         else:
-            run("initdb", "-U", "postgres", "--auth=trust", "--no-locale", "--no-sync")
-        run("pg_ctl", "start", "-l", "log", "-o", f"-k {host} -c listen_addresses= -c fsync=off")
+            execute("initdb", "-U", "postgres", "--auth=trust", "--no-locale", "--no-sync")
+        execute("pg_ctl", "start", "-l", "log", "-o", f"-k {host} -c listen_addresses= -c fsync=off {options}")
         try:
             yield host
         finally:
-            run("pg_ctl", "stop", "-m", "immediate")
+            execute("pg_ctl", "stop", "-m", "immediate")
 
 
 def main() -> None:
     workloads = {"primary": primary, "standby": standby, "locked-row": locked_row}
-    if len(sys.argv) != 2 or sys.argv[1] not in workloads:
+    if len(sys.argv) != 2 or sys.argv[1] not in ["delays", *workloads]:
         sys.exit(__doc__)
     with server() as host:
         admin = connect(host, "postgres")
         sql(admin, "CREATE USER alice; CREATE USER bob; CREATE TABLE notes AS SELECT NULL::int AS body")
+        if sys.argv[1] == "delays":
+            return delays(host, admin)
         sql(admin, "GRANT UPDATE ON notes TO alice")  # FOR UPDATE needs this privilege too.
         record("grant", lambda: sql(admin, "GRANT UPDATE ON notes TO bob"), user="bob", action="write", resource="notes")
         # A history needs a denied and an allowed call.
