@@ -1,8 +1,8 @@
 //! Compares the model `auth` with a search over all orders, and checks long valid histories.
 
 use crate::store::Store;
-use crate::workload::{Call, Shape, generate, to_edn};
-use crate::{thorough, verdict};
+use crate::workload::{CONCEPTS, Call, Shape, TTL, expiry, generate, to_edn};
+use crate::{Level, report, thorough};
 use fastrand::Rng;
 use gatehouse_judge::verdict::VerdictKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,13 +15,64 @@ enum Progress {
     Done,
 }
 
-struct AllOrders<'c> {
-    calls: &'c [Call],
-    staleness: Option<Duration>,
+struct AllOrders {
+    calls: Vec<Call>,
+    level: Level,
     visited: BTreeSet<(Vec<Progress>, Store)>,
 }
 
-impl AllOrders<'_> {
+fn is_valid(recorded: &[Call], level: Level) -> bool {
+    let may_succeed = |call: &Call| !matches!(call.returned, Some((_, Err(_))));
+    let origin = |f: &str, names: &[&str], call: &Call| {
+        recorded.iter().find(|it| {
+            it.request.f == f
+                && may_succeed(it)
+                && names
+                    .iter()
+                    .all(|name| it.request.get(name) == call.request.get(name))
+        })
+    };
+    let mut calls = Vec::new();
+    for mut call in recorded.iter().cloned() {
+        if call.request.f == "event" {
+            let Some((end, Ok(_))) = call.returned else {
+                continue;
+            };
+            call.sent = origin("write", &["resource", "value"], &call)
+                .map_or(0, |write| write.sent.min(end));
+            call.returned = Some((end, Ok(Some(call.request.get("value")))));
+        }
+        if let Some(request) = expiry(&call.request).filter(|_| may_succeed(&call)) {
+            let returned = call.returned.as_ref().map(|(end, _)| (end + TTL, Ok(None)));
+            calls.push(Call {
+                request,
+                sent: call.sent + TTL,
+                returned,
+            });
+        }
+        // Two caches may check the token and the permission at different moments.
+        if let (Level::Cached(_), Some(login)) = (level, origin("login", &["token"], &call))
+            && call.request.is_decision()
+            && call.request.f != "login"
+            && may_succeed(&call)
+        {
+            calls.push(call.clone());
+            call.request
+                .arguments
+                .insert("owner".to_owned(), login.request.get("user"));
+        }
+        calls.push(call);
+    }
+    let (progress, visited) = (vec![Progress::Waiting; calls.len()], BTreeSet::new());
+    AllOrders {
+        calls,
+        level,
+        visited,
+    }
+    .can_finish(&progress, &Store::default())
+}
+
+impl AllOrders {
     fn can_finish(&mut self, progress: &[Progress], store: &Store) -> bool {
         let open = (0..progress.len()).filter(|id| progress[*id] != Progress::Done);
         let ends = open
@@ -30,43 +81,80 @@ impl AllOrders<'_> {
         let Some(deadline) = ends.min() else {
             return true;
         };
-        self.visited.insert((progress.to_vec(), store.clone()))
-            && open.into_iter().any(|id| {
-                let call = &self.calls[id];
-                let stale = self
-                    .staleness
-                    .filter(|_| call.request.is_decision() && progress[id] == Progress::Waiting);
-                let is_too_early =
-                    call.sent as u128 > deadline as u128 + stale.unwrap_or_default().as_nanos();
-                if is_too_early || progress[id] == Progress::Waiting && !self.explains(store, call)
+        let mut ready = Vec::from_iter(open.filter(|id| {
+            let (call, is_waiting) = (&self.calls[*id], progress[*id] == Progress::Waiting);
+            let stale = match self.level {
+                Level::Stale(bound) | Level::Cached(bound)
+                    if is_waiting && call.request.is_decision() =>
                 {
-                    return false;
+                    bound.as_nanos()
                 }
-                let (mut progress, mut store) = (progress.to_vec(), store.clone());
-                progress[id] = Progress::Done;
-                if !matches!(call.returned, Some((_, Err(_))))
-                    && !["read", "ask"].contains(&call.request.f)
-                {
-                    match stale {
-                        Some(_) => progress[id] = Progress::Decided,
-                        None => store.apply(&call.request),
-                    }
+                _ => 0,
+            };
+            call.sent as u128 <= deadline as u128 + stale
+                && (!is_waiting || self.explains(store, call))
+        }));
+        // A call without an effect loses nothing by going first.
+        if let Some(id) = ready.iter().find(|id| !self.has_effect(&self.calls[**id])) {
+            ready = vec![*id];
+        }
+        self.visited.insert((progress.to_vec(), store.clone()))
+            && ready.into_iter().any(|id| {
+                let (call, mut progress, mut store) =
+                    (&self.calls[id], progress.to_vec(), store.clone());
+                let is_split = matches!(self.level, Level::Stale(_)) && call.request.is_decision();
+                match std::mem::replace(&mut progress[id], Progress::Done) {
+                    _ if !self.has_effect(call) => {}
+                    Progress::Waiting if is_split => progress[id] = Progress::Decided,
+                    _ => store.apply(&call.request),
                 }
                 self.can_finish(&progress, &store)
             })
     }
 
-    fn explains(&self, store: &Store, call: &Call) -> bool {
-        let expected = store.decide(&call.request);
-        match &call.returned {
-            None => expected.is_ok(),
-            Some((_, Err("denied"))) => expected.is_err(),
-            Some((_, Ok(Some(value)))) if self.staleness.is_some() => {
-                expected.is_ok() && store.has_held(&call.request.get("resource"), value)
-            }
-            Some((_, response)) => *response == expected,
+    fn has_effect(&self, call: &Call) -> bool {
+        match (call.request.f, self.level) {
+            ("read" | "ask" | "event", _) | ("write", Level::Cached(_)) => false,
+            _ => !matches!(call.returned, Some((_, Err(_)))),
         }
     }
+
+    fn explains(
+        &self,
+        store: &Store,
+        Call {
+            request, returned, ..
+        }: &Call,
+    ) -> bool {
+        let expected = store.decide(request);
+        match (returned.as_ref().map(|(_, response)| response), self.level) {
+            (None, _) => expected.is_ok(),
+            (Some(Err("denied")), _) => expected.is_err(),
+            (Some(Ok(_)), Level::Cached(_)) => match request.arguments.get("owner") {
+                Some(user) => store.permits(user, request),
+                None if request.is_decision() && request.get("user").is_empty() => {
+                    store.authenticate(request).is_ok()
+                }
+                None => expected.is_ok(),
+            },
+            (Some(Ok(Some(value))), level)
+                if level != Level::Linearizable || request.f == "event" =>
+            {
+                expected.is_ok() && store.has_held(&request.get("resource"), value)
+            }
+            (Some(response), _) => *response == expected,
+        }
+    }
+}
+
+fn levels(bound_ns: u64) -> [Level; 4] {
+    let bound = Duration::from_nanos(bound_ns);
+    [
+        Level::Linearizable,
+        Level::Stale(bound),
+        Level::Stale(Duration::MAX),
+        Level::Cached(bound),
+    ]
 }
 
 /// Replaces the responses of some decisions with random ones.
@@ -83,6 +171,11 @@ fn corrupt(calls: &mut [Call], rng: &mut Rng) {
             && request.is_decision()
             && rng.u8(..4) == 0
         {
+            if request.f == "event" {
+                request
+                    .arguments
+                    .insert("value".to_owned(), rng.choice(&values).unwrap().clone());
+            }
             *response = match rng.u8(..5) {
                 0 => Err("denied"),
                 1 if !request.arguments.contains_key("user") => Err("invalid-token"),
@@ -93,65 +186,96 @@ fn corrupt(calls: &mut [Call], rng: &mut Rng) {
 }
 
 #[test]
-fn both_levels_agree_with_a_search_over_all_orders() {
+fn every_level_and_concept_agrees_with_a_search_over_all_orders() {
     let mut counts = BTreeMap::new();
-    for seed in 0..thorough(500, 10_000) {
+    let mixes = CONCEPTS.chunks(1).chain([&[], CONCEPTS]).cycle();
+    for (seed, concepts) in (0..thorough(640, 20_000)).zip(mixes) {
         let rng = &mut Rng::with_seed(seed);
         let shape = Shape {
-            calls: 13,
-            clients: rng.usize(2..6),
+            calls: 9,
+            clients: rng.usize(1..6),
             names: 1 + rng.usize(..4) / 3,
-            change_percent: 40,
+            change_percent: 35,
             unknown_percent: 15,
+            concepts,
         };
         let mut calls = generate(shape, rng);
         corrupt(&mut calls, rng);
         let text = to_edn(&calls);
-        for staleness in [None, Some(Duration::from_nanos(5)), Some(Duration::MAX)] {
-            let mut search = AllOrders {
-                calls: &calls,
-                staleness,
-                visited: BTreeSet::new(),
-            };
-            let is_valid =
-                search.can_finish(&vec![Progress::Waiting; calls.len()], &Store::default());
-            let verdict = verdict(&text, staleness);
+        for level in levels(5) {
+            let (is_valid, report) = (is_valid(&calls, level), report(&text, level));
+            let verdict = &report.verdict;
             let agrees = is_valid != (verdict.kind == VerdictKind::Violation)
                 && verdict.property.as_deref() != Some("search");
-            assert!(agrees, "seed {seed}, {staleness:?}: {verdict}\n{text}");
-            *counts.entry((staleness, is_valid)).or_insert(0) += 1;
+            assert!(agrees, "seed {seed}, {level:?}: {verdict}\n{text}");
+            // A measured delay is proof that no order keeps a lower bound.
+            let changes = report.delays.unwrap().changes;
+            let longest = changes.iter().filter_map(|it| it.delay.at_least).max();
+            let is_kept = match level {
+                Level::Linearizable => longest.is_none(),
+                Level::Stale(bound) | Level::Cached(bound) => longest <= Some(bound),
+            };
+            assert!(
+                is_kept || !is_valid,
+                "seed {seed}, {level:?}: {changes:?}\n{text}"
+            );
+            *counts.entry((concepts, level, is_valid)).or_insert(0) += 1;
         }
     }
     assert!(
-        counts.len() == 6 && counts.values().all(|count| *count > 50),
+        counts.len() == 64 && counts.values().all(|count| *count >= 5),
         "{counts:?}"
     );
 }
 
 /// The histories stay in `target/tmp`, for measurements.
 #[test]
-fn long_valid_histories_pass_at_both_levels() {
-    for (names, change_percent) in [(1, 10), (5, 10), (5, 40), (50, 10)] {
+fn long_valid_histories_pass_at_every_level() {
+    for (names, change_percent, concepts) in [
+        (1, 10, &[][..]),
+        (5, 10, &[]),
+        (5, 40, &[]),
+        (50, 10, &[]),
+        (4, 10, CONCEPTS),
+    ] {
+        let calls = thorough(2_000, if concepts.is_empty() { 100_000 } else { 10_000 });
         let shape = Shape {
-            calls: thorough(3_000, 100_000),
+            calls,
             clients: 20,
             names,
             change_percent,
             unknown_percent: 1,
+            concepts,
         };
-        let text = to_edn(&generate(shape, &mut Rng::with_seed(1)));
-        let file = format!(
-            "{}/auth-{names}-{change_percent}.edn",
-            env!("CARGO_TARGET_TMPDIR")
+        assert_passes(&format!("{names}-{change_percent}"), shape, 1);
+    }
+}
+
+#[test]
+fn fifty_clients_on_one_permission_are_decided() {
+    for (seed, change_percent) in (0..thorough(3, 30)).zip([10, 30, 60].into_iter().cycle()) {
+        let shape = Shape {
+            calls: 1_000,
+            clients: 50,
+            names: 1,
+            change_percent,
+            unknown_percent: 1,
+            concepts: &[],
+        };
+        assert_passes(&format!("contended-{seed}"), shape, seed);
+    }
+}
+
+fn assert_passes(name: &str, shape: Shape, seed: u64) {
+    let text = to_edn(&generate(shape, &mut Rng::with_seed(seed)));
+    let file = format!("{}/auth-{name}.edn", env!("CARGO_TARGET_TMPDIR"));
+    std::fs::write(&file, &text).unwrap();
+    for level in levels(500) {
+        let verdict = report(&text, level).verdict;
+        assert_eq!(
+            verdict.kind,
+            VerdictKind::Ok,
+            "{file}, {level:?}: {verdict}"
         );
-        std::fs::write(&file, &text).unwrap();
-        for staleness in [None, Some(Duration::from_nanos(500)), Some(Duration::MAX)] {
-            let verdict = verdict(&text, staleness);
-            assert_eq!(
-                verdict.kind,
-                VerdictKind::Ok,
-                "{file}, {staleness:?}: {verdict}"
-            );
-        }
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 #[track_caller]
-fn assert_output(folder: &Path, arguments: &str, code: i32, expected: &str) {
+pub(crate) fn assert_output(folder: &Path, arguments: &str, code: i32, expected: &str) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_gatehouse-check"));
     let output = command
         .current_dir(folder)
@@ -42,6 +42,17 @@ fn stale_decision_passes_only_within_the_bound_and_is_drawn() {
         ("check --allow-stale=5ms h", 0, "4 calls: ok"),
         ("check --allow-stale=4ms h", 1, "violation P2"),
         ("check --allow-stale=soon h", 2, "invalid value 'soon'"),
+        ("check --max-staleness=5ms h", 0, "4 calls: ok"),
+        (
+            "check --max-staleness 4ms h",
+            1,
+            "still allowed after 5.0 ms, denied after 7.0 ms",
+        ),
+        (
+            "check --max-staleness=5ms --allow-stale h",
+            2,
+            "cannot be used with",
+        ),
         ("report h", 0, "page: h.html"),
     ] {
         assert_output(folder.path(), arguments, code, expected);
@@ -49,6 +60,11 @@ fn stale_decision_passes_only_within_the_bound_and_is_drawn() {
     let page = fs::read_to_string(folder.path().join("h.html")).unwrap();
     assert_eq!(page.matches("class=\"bar\"").count(), 2);
     assert!(page.contains("as &lt;b>") && !page.contains("<b>"));
+    assert_eq!(page.matches("class=\"call wrong\"").count(), 1);
+    assert_eq!(page.matches("class=\"axis\"").count(), 2);
+    assert_output(folder.path(), "report --allow-stale h", 0, "h: ok");
+    let page = fs::read_to_string(folder.path().join("h.html")).unwrap();
+    assert!(page.contains("class=\"old\" style=\"width: 62.50%"));
 }
 
 #[test]

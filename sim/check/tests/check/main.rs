@@ -4,19 +4,40 @@
 
 mod all_orders;
 mod command_line;
+mod delays;
+mod logs;
 mod store;
 mod verdicts;
 mod workload;
 
-use gatehouse_judge::jepsen::{CheckOptions, JepsenHistory};
+use gatehouse_judge::jepsen::{AuthReport, CheckOptions, JepsenHistory, TimeUnit};
 use gatehouse_judge::verdict::Verdict;
 use std::time::Duration;
 
-fn verdict(text: &str, staleness: Option<Duration>) -> Verdict {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    Linearizable,
+    Stale(Duration),
+    Cached(Duration),
+}
+
+fn read(text: &str, level: Level) -> JepsenHistory {
     let mut options = CheckOptions::default();
-    options.staleness = staleness;
-    let history = JepsenHistory::read_with_options("file".as_ref(), text.as_bytes(), &options);
-    history.unwrap().judge()
+    match level {
+        Level::Linearizable => {}
+        Level::Stale(bound) => options.staleness = Some(bound),
+        Level::Cached(bound) => options.max_staleness = Some(bound),
+    }
+    options.time_unit = text.starts_with('{').then_some(TimeUnit::Nanoseconds);
+    JepsenHistory::read_with_options("file".as_ref(), text.as_bytes(), &options).unwrap()
+}
+
+fn report(text: &str, level: Level) -> AuthReport {
+    read(text, level).auth_report().unwrap()
+}
+
+fn verdict(text: &str, staleness: Option<Duration>) -> Verdict {
+    read(text, staleness.map_or(Level::Linearizable, Level::Stale)).judge()
 }
 
 /// Returns Jepsen's text for calls that run one after the other. A call that ends with an error code fails.

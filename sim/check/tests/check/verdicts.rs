@@ -1,6 +1,6 @@
 //! Tests of the properties and the calls that verdicts name.
 
-use crate::{sequential, verdict};
+use crate::{Level, report, sequential, thorough, verdict};
 use gatehouse_judge::verdict::VerdictKind;
 use std::time::Duration;
 
@@ -66,6 +66,100 @@ fn stale_read_may_return_only_what_was_written_before_the_revocation() {
         "P12 [2, 3, 4]"
     );
     assert!(stale(&[PASSWORD, GRANT, REVOKE, LOGIN, USE]).starts_with("P2"));
+}
+
+#[test]
+fn each_kind_of_violation_is_reported_once_and_the_worst_first() {
+    let deny = "grant {:everyone true :any-action true :resource k1 :deny true}";
+    let event = "event {:user a :resource k1 :value 1}";
+    let cases: &[(&[&str], &[&str])] = &[
+        (
+            &[
+                WRITER, GRANT, DENIED, DENIED, REVOKE, READ, READ, WRITE, READ_1,
+            ],
+            &["leaked", "after a revocation", "after a grant"],
+        ),
+        (
+            &[
+                READ, GRANT, PASSWORD, LOGIN, REJECTED, CHANGE, USE, REVOKE, READ,
+            ],
+            &[
+                "without a grant",
+                "outlived",
+                "after a revocation",
+                "token was rejected",
+            ],
+        ),
+        (
+            &[GRANT, &format!("{WRITE} :denied"), READ_1],
+            &["a denied write took effect"],
+        ),
+        (&[GRANT, deny, READ], &["despite a deny rule"]),
+        (&[WRITER, GRANT, WRITE, REVOKE, event], &[]),
+        (
+            &[WRITER, GRANT, REVOKE, WRITE, event],
+            &["an event without access"],
+        ),
+        (
+            &["grant {:user * :action * :prefix k}", READ],
+            &["without a grant"],
+        ),
+    ];
+    for (calls, expected) in cases {
+        let found = report(&sequential(calls), Level::Linearizable).violations;
+        let found = Vec::from_iter(found.iter().map(|it| it.headline));
+        let agrees = found
+            .iter()
+            .zip(*expected)
+            .all(|(it, words)| it.contains(words));
+        assert!(
+            agrees && found.len() == expected.len(),
+            "{calls:?}: {found:?}"
+        );
+    }
+}
+
+#[test]
+fn history_with_a_new_role_in_each_round_is_decided_and_names_the_last_revocation() {
+    let rounds = thorough(4_000, 20_000);
+    let text = String::from_iter((0..rounds).map(|role| {
+        let [give, take] = ["give", "take"].map(|f| format!("{f}-role {{:user a :role {role}}}"));
+        let grant = format!("grant {{:role {role} :action read :prefix k}}");
+        sequential(&[&grant, &give, READ, &take, DENIED])
+    }));
+    let verdict = verdict(&(text + &sequential(&[READ])), None);
+    assert_eq!(
+        verdict.calls,
+        [10 * rounds - 3, 10 * rounds + 1],
+        "{verdict}"
+    );
+}
+
+#[test]
+fn too_many_chains_of_roles_are_undecided() {
+    let pairs = (0..400).map(|n| {
+        sequential(&[&format!(
+            "give-role {{:member-role {} :role {}}}",
+            n / 20,
+            n % 20
+        )])
+    });
+    let text = String::from_iter(pairs)
+        + &sequential(&["give-role {:user a :role 0}", DENIED, GRANT, READ]);
+    assert!(
+        verdict(&text, None)
+            .sentence
+            .ends_with("too many chains of roles")
+    );
+}
+
+#[test]
+fn timed_out_login_may_have_issued_its_token() {
+    let text =
+        format!("1 :invoke :{LOGIN}\n") + &sequential(&[PASSWORD, DENIED, GRANT, REJECTED, USE]);
+    assert_eq!(verdict(&text, None).kind, VerdictKind::Ok);
+    let text = text + &sequential(&[CHANGE, USE]);
+    assert_eq!(verdict(&text, None).property.as_deref(), Some("P6"));
 }
 
 #[test]

@@ -6,14 +6,40 @@ use std::collections::BTreeMap;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Shape {
+    /// Number of calls after the set-up.
     pub(crate) calls: usize,
     pub(crate) clients: usize,
     /// Number of users, of roles and of resources.
     pub(crate) names: usize,
     pub(crate) change_percent: u8,
     pub(crate) unknown_percent: u8,
+    /// Concepts of which the history has many calls, beside users, roles and tokens.
+    pub(crate) concepts: &'static [Concept],
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Concept {
+    Wildcards,
+    NestedRoles,
+    RoleDeletion,
+    DenyRules,
+    Expiry,
+    Streams,
+}
+
+pub(crate) const CONCEPTS: &[Concept] = &[
+    Concept::Wildcards,
+    Concept::NestedRoles,
+    Concept::RoleDeletion,
+    Concept::DenyRules,
+    Concept::Expiry,
+    Concept::Streams,
+];
+
+/// Lifetime of the tokens that expire, in nanoseconds.
+pub(crate) const TTL: usize = 12;
+
+#[derive(Clone)]
 pub(crate) struct Call {
     pub(crate) request: Request,
     pub(crate) sent: usize,
@@ -30,15 +56,45 @@ const SETUP: [(&str, &str); 5] = [
     ("login", "user u0 password p0 token t"),
 ];
 
+/// Calls that precede `SETUP` if roles have roles. They create a cycle, and several paths to one permission.
+const NESTED_SETUP: [(&str, &str); 5] = [
+    ("grant", "role r1 action write prefix k"),
+    ("grant", "role r1 action read prefix k"),
+    ("grant", "role r1 action read resource k0"),
+    ("give-role", "member-role r0 role r1"),
+    ("give-role", "member-role r1 role r0"),
+];
+
 pub(crate) fn generate(shape: Shape, rng: &mut Rng) -> Vec<Call> {
     let (mut store, mut calls, mut tokens) = (Store::default(), Vec::<Call>::new(), Vec::new());
     let mut clients: Vec<Option<(usize, Option<Response>)>> = vec![None; shape.clients];
     let (mut time, mut delayed) = (0, BTreeMap::<usize, usize>::new());
-    while calls.len() < shape.calls || clients.iter().any(Option::is_some) {
+    let mut expiries = BTreeMap::<usize, Vec<Request>>::new();
+    let nested = NESTED_SETUP
+        .iter()
+        .filter(|_| shape.concepts.contains(&Concept::NestedRoles));
+    let setup = Vec::from_iter(nested.chain(&SETUP).copied());
+    let count = setup.len() + shape.calls;
+    while calls.len() < count || clients.iter().any(Option::is_some) {
         time += 1;
-        let mut execute = |request| store.decide(request).inspect(|_| store.apply(request));
+        for expiry in expiries.remove(&time).unwrap_or_default() {
+            store.apply(&expiry);
+        }
+        let mut execute = |request: &mut Request| {
+            if request.f == "event" {
+                let value = store.value(&request.get("resource")).to_owned();
+                request.arguments.insert("value".to_owned(), value);
+            }
+            let response = store.decide(request)?;
+            store.apply(request);
+            expiries
+                .entry(time + TTL)
+                .or_default()
+                .extend(expiry(request));
+            Ok(response)
+        };
         if let Some(id) = delayed.remove(&time) {
-            _ = execute(&calls[id].request);
+            _ = execute(&mut calls[id].request);
         }
         let is_set_up = !tokens.is_empty();
         let client = &mut clients[if is_set_up {
@@ -47,8 +103,11 @@ pub(crate) fn generate(shape: Shape, rng: &mut Rng) -> Vec<Call> {
             0
         }];
         match client.take() {
-            None if calls.len() < shape.calls => {
-                let request = match SETUP.get(calls.len()) {
+            None if calls.len() < count => {
+                let request = match setup.get(calls.len()) {
+                    Some(("login", arguments)) if shape.concepts.contains(&Concept::Expiry) => {
+                        request("login", &format!("{arguments} ttl {TTL}e-9"))
+                    }
                     Some((f, arguments)) => request(f, arguments),
                     None => random_request(shape, calls.len(), &tokens, rng),
                 };
@@ -64,8 +123,10 @@ pub(crate) fn generate(shape: Shape, rng: &mut Rng) -> Vec<Call> {
             Some((id, None)) if is_set_up && rng.u8(..100) < shape.unknown_percent => {
                 let delay = [1, rng.usize(1..20 * shape.clients), usize::MAX / 2][rng.usize(..3)];
                 delayed.insert(time + delay, id);
+                let request = &calls[id].request;
+                tokens.extend((request.f == "login").then(|| request.get("token")));
             }
-            Some((id, None)) => *client = Some((id, Some(execute(&calls[id].request)))),
+            Some((id, None)) => *client = Some((id, Some(execute(&mut calls[id].request)))),
             Some((id, Some(response))) => {
                 if calls[id].request.f == "login" && response.is_ok() {
                     tokens.push(calls[id].request.get("token"));
@@ -75,6 +136,11 @@ pub(crate) fn generate(shape: Shape, rng: &mut Rng) -> Vec<Call> {
         }
     }
     calls
+}
+
+pub(crate) fn expiry(login: &Request) -> Option<Request> {
+    let expire = |_| request("expire", &format!("token {}", login.get("token")));
+    login.arguments.get("ttl").map(expire)
 }
 
 fn random_request(shape: Shape, id: usize, tokens: &[String], rng: &mut Rng) -> Request {
@@ -89,6 +155,22 @@ fn random_request(shape: Shape, id: usize, tokens: &[String], rng: &mut Rng) -> 
     let permission = pick(&["action read ", "action write "])
         + &pick(&[&key, &key, &key, "prefix k", "prefix k1"]);
     let password = format!("{user} password {}", pick(&["p0", "p1"]));
+    let (grant, give) = [("grant", "give-role"), ("revoke", "take-role")][rng.usize(..5) / 3];
+    let [one, other] = [(); 2].map(|()| format!("role r{}", rng.usize(..=shape.names.min(3))));
+    if !shape.concepts.is_empty() && rng.u8(..3) == 0 {
+        let (f, arguments) = match (rng.choice(shape.concepts).unwrap(), rng.u8(..3)) {
+            (Concept::Wildcards, 0) => (grant, format!("{grantee} any-action true prefix k")),
+            (Concept::Wildcards, 1) => (grant, format!("everyone true {permission}")),
+            (Concept::Wildcards, _) => (give, format!("everyone true {role}")),
+            (Concept::NestedRoles, 0) => (give, format!("{user} {one}")),
+            (Concept::NestedRoles, _) => (give, format!("member-{one} {other}")),
+            (Concept::RoleDeletion, _) => ("delete-role", one),
+            (Concept::DenyRules, _) => (grant, format!("{grantee} {permission} deny true")),
+            (Concept::Expiry, _) => ("login", format!("{password} token t{id} ttl {TTL}e-9")),
+            (Concept::Streams, _) => ("event", format!("{caller} {key} value nil")),
+        };
+        return request(f, &arguments);
+    }
     match (rng.u8(..100) < shape.change_percent, rng.u8(..20)) {
         (true, 0..3) => request("grant", &format!("{grantee} {permission}")),
         (true, 3..9) => request("revoke", &format!("{grantee} {permission}")),

@@ -20,8 +20,7 @@ use std::time::Duration;
 /// Maximum number of errors or fields that a warning lists.
 const LISTED_MAX: usize = 8;
 
-const DOUBTFUL_UNIT: &str =
-    "in nanoseconds, most calls took under 20 µs; set the unit of the times with --time-unit";
+const DOUBTFUL_UNIT: &str = "the times may not be in nanoseconds; set their unit with --time-unit";
 
 #[derive(Default)]
 pub(in super::super) struct AuthReader {
@@ -130,7 +129,7 @@ impl AuthReader {
             .zip(recording.times.last())
             .is_some_and(|(bound, length)| bound >= *length);
         if is_short && self.is_unit_doubtful {
-            let what = format!("the bound is longer than the history, but {DOUBTFUL_UNIT}");
+            let what = format!("the bound is longer than the history, and {DOUBTFUL_UNIT}");
             return Err(JepsenParseError::new(0, what));
         }
         let (starts, ends): (Vec<_>, Vec<_>) = self.spans.into_iter().unzip();

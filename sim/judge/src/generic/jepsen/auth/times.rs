@@ -62,7 +62,7 @@ enum Notation {
 pub(super) struct Times {
     pub(super) nanoseconds: Vec<i128>,
     pub(super) description: &'static str,
-    /// Whether the times are read as nanoseconds although calls would then be implausibly short.
+    /// Whether the times are read as nanoseconds although calls are then implausibly short, or another unit fits too.
     pub(super) is_doubtful: bool,
 }
 
@@ -101,17 +101,19 @@ impl Times {
                 .iter()
                 .flat_map(|it| &it.time)
                 .any(|it| it.contains('.'));
+            let dated = unit_of_dates(&times, typical);
             // Events have Jepsen's nanoseconds by default, and a monotonic clock in that unit can look like a date.
-            let may_be_default = !has_rows && !has_fractions && typical >= CALL_MIN * BILLION;
+            let is_default =
+                unit.is_none() && !has_rows && !has_fractions && typical >= CALL_MIN * BILLION;
             let unit = unit
-                .or(may_be_default.then_some(TimeUnit::Nanoseconds))
-                .or_else(|| unit_of_dates(&times, typical));
+                .or(is_default.then_some(TimeUnit::Nanoseconds))
+                .or(dated);
             let unit = unit.or(has_fractions.then_some(TimeUnit::Seconds));
             if unit.is_none() && has_rows {
                 let what = "cannot detect the unit of the times; set it with --time-unit";
                 return Err(JepsenParseError::new(events[0].at, what));
             }
-            is_doubtful = unit.is_none();
+            is_doubtful = unit.is_none() || is_default && dated == Some(TimeUnit::Microseconds);
             let unit = unit.unwrap_or(TimeUnit::Nanoseconds);
             times.iter_mut().for_each(|it| *it = unit.nanoseconds(*it));
             description = unit.name();

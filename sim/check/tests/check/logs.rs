@@ -1,0 +1,236 @@
+//! Tests that ordinary logs get the right result or a clear error, and never a false `ok`.
+
+use crate::command_line::assert_output;
+use flate2::{Compression, read::GzEncoder};
+use std::fs;
+use std::io::Read as _;
+
+const TABLE: &str = "f,user,action,resource,start,end,allowed,error,node
+grant,a,read,k,1.0,1.5,,,
+read,a,read,k,2.0,2.5,true,,n1
+revoke,a,read,k,3.0,3.5,,,
+read,a,,k,5.0,5.5,TRUE,,n1
+read,a,,k,7.0,7.5,false,,n1
+";
+
+const RANGE: &str = "still allowed after 1.5 s, denied after 4.0 s";
+
+#[track_caller]
+fn check(files: &[(&str, &[u8])], arguments: &str, code: i32, expected: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, bytes) in files {
+        fs::write(folder.path().join(name), bytes).unwrap();
+    }
+    assert_output(folder.path(), arguments, code, expected);
+}
+
+/// Returns the calls of `TABLE` as the logs of an administrator and a reader. `time` formats milliseconds.
+fn logs(time: fn(u64) -> String) -> [String; 2] {
+    let call = |f, ms, result| {
+        let call = format!(
+            r#""process": 0, "f": "{f}", "value": {{"user": "a", "action": "read", "resource": "k"}}"#
+        );
+        let (start, end) = (time(ms), time(ms + 500));
+        format!(
+            "{{{call}, \"type\": \"invoke\", \"time\": {start}}}\n{{{call}, \"type\": \"ok\", \"time\": {end}, \"allowed\": {result}}}\n"
+        )
+    };
+    [
+        call("grant", 1000, true) + &call("revoke", 3000, true),
+        call("ask", 2000, true) + &call("ask", 5000, true) + &call("ask", 7000, false),
+    ]
+}
+
+fn gzip(text: &str) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    GzEncoder::new(text.as_bytes(), Compression::fast())
+        .read_to_end(&mut bytes)
+        .unwrap();
+    bytes
+}
+
+#[test]
+fn concatenated_logs_are_ordered_by_times_in_any_notation() {
+    let notations: [fn(u64) -> String; 7] = [
+        |ms| format!("{ms}000000"),
+        |ms| format!("{}", 1_800_000_000_000 + ms * 1_000_000),
+        |ms| format!("{}", 1_800_000_000_000 + ms),
+        |ms| format!("{}.{:03}", ms / 1000, ms % 1000),
+        |ms| format!("{ms}.0e-3"),
+        |ms| format!("\"2026-05-01 12:00:0{}.{:03}\"", ms / 1000, ms % 1000),
+        |ms| {
+            format!(
+                "\"2026-05-01T1{0}:00:0{0}.{1:03}+0{0}:00\"",
+                ms / 1000,
+                ms % 1000
+            )
+        },
+    ];
+    for time in notations {
+        check(
+            &[("h", logs(time).concat().as_bytes())],
+            "check --max-staleness=1s h",
+            1,
+            RANGE,
+        );
+    }
+}
+
+#[test]
+fn unit_that_cannot_be_detected_is_asked_for() {
+    let text = logs(|ms| ms.to_string()).concat();
+    let files = [("h", text.as_bytes())];
+    check(&files, "check --allow-stale=1s h", 2, "--time-unit");
+    check(&files, "check --allow-stale=1s --time-unit ms h", 1, RANGE);
+    let text = logs(|ms| format!("{}", 1_800_000_000_000_000 + ms * 1000)).concat();
+    check(
+        &[("h", text.as_bytes())],
+        "check --max-staleness=1s h",
+        2,
+        "--time-unit",
+    );
+}
+
+#[test]
+fn merged_files_are_checked_within_the_tolerance_of_their_clocks() {
+    let [admin, reader] = logs(|ms| format!("{ms}000000"));
+    let files = [("a", admin.as_bytes()), ("b", reader.as_bytes())];
+    for (arguments, code, expected) in [
+        (
+            "check --merge b a",
+            1,
+            "a: process 0: revoke read on k from a (lines 3 to 4)",
+        ),
+        (
+            "check --merge --clock-tolerance 100ms a b",
+            1,
+            "still allowed after 1.4 s, denied after 4.1 s",
+        ),
+        (
+            "check --merge --clock-tolerance 2s a b",
+            0,
+            "clocks within 2s, 5 calls: ok",
+        ),
+        ("check --merge --model kv a b", 2, "only the model auth"),
+        ("report --merge a b", 0, "page: a.html"),
+        ("report a b", 2, "use --merge"),
+    ] {
+        check(&files, arguments, code, expected);
+    }
+}
+
+#[test]
+fn table_is_read_as_programs_and_spreadsheets_save_it() {
+    let german = TABLE
+        .replace(',', ";")
+        .replace('.', ",")
+        .replace('\n', "\r\n");
+    for bytes in [
+        TABLE.into(),
+        format!("\u{feff}Calls\r\n{german};;\r\n").into(),
+        TABLE.replace(',', "\t").into(),
+        gzip(TABLE),
+    ] {
+        check(
+            &[("h.csv", &bytes)],
+            "check .",
+            1,
+            &format!("on n1: 1 tested, 1 late: {RANGE}"),
+        );
+    }
+}
+
+#[test]
+fn flaws_of_a_log_are_named() {
+    for (old, new, code, expected) in [
+        (
+            "TRUE,",
+            ",Forbidden for s3cret",
+            5,
+            "ignored errors: 1 forbidden (first on line 5)",
+        ),
+        (
+            "TRUE,",
+            "false,Forbidden",
+            0,
+            "1 allowed, 2 denied, 0 unknown, 0 ignored",
+        ),
+        ("TRUE,", "false,timeout", 0, "1 denied, 1 unknown"),
+        ("TRUE,", ",", 0, "1 denied, 1 unknown"),
+        ("5.0,5.5", "3.5,5.5", 0, ": ok"),
+        (
+            "5.0,5.5",
+            "8.0,8.5",
+            1,
+            "access that ended and came back: 1; the first on n1",
+        ),
+        (
+            "revoke,a,read",
+            "revoke,a,READ",
+            1,
+            "revocations that matched no grant: 1",
+        ),
+        (",node", ",host", 1, "ignored fields: host"),
+        (
+            "5.0,5.5",
+            "5.0,4.5",
+            2,
+            "h:5:1: the time of this response is before",
+        ),
+        ("5.0,", "noon,", 2, "h:5:1: a time must be"),
+        ("5.0,", "2026-05-01T12:00:00Z,", 2, "h:5:1: the times mix"),
+        (
+            "TRUE",
+            "maybe",
+            2,
+            "h:5:1: `:allowed` must be true or false",
+        ),
+        ("TRUE,", "TRUE", 2, "h:5:1: the row has 8 cells"),
+        ("true,,n1", "true,,\"n1", 2, "h:3:1: unclosed"),
+        (".", "", 2, "cannot detect the unit"),
+    ] {
+        check(
+            &[("h", TABLE.replace(old, new).as_bytes())],
+            "check h",
+            code,
+            expected,
+        );
+    }
+}
+
+#[test]
+fn history_in_which_no_revocation_succeeded_is_undecided() {
+    let text = TABLE
+        .replace("7.0,7.5", "0.0,0.5")
+        .replace("3.5,,", "3.5,,denied");
+    check(
+        &[("h", text.as_bytes())],
+        "check h",
+        5,
+        "every revocation failed",
+    );
+}
+
+#[test]
+fn compressed_run_of_jepsen_with_a_clock_in_its_log_is_read() {
+    let log =
+        gzip("INFO jepsen.util: [ 10 ] 0 :invoke :read nil\nINFO jepsen.util: 20 0 :ok :read 1\n");
+    check(
+        &[("jepsen.log.gz", &log), ("results.edn", b"{}")],
+        "check .",
+        1,
+        "violation LIN",
+    );
+    check(
+        &[("h", &log[..log.len() - 4])],
+        "check h",
+        2,
+        "h: the gzip data is truncated",
+    );
+    check(
+        &[("h", b"PK\x03\x04")],
+        "check h",
+        2,
+        "zip file; unpack it first",
+    );
+}
