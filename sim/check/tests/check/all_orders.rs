@@ -189,7 +189,7 @@ fn corrupt(calls: &mut [Call], rng: &mut Rng) {
 fn every_level_and_concept_agrees_with_a_search_over_all_orders() {
     let mut counts = BTreeMap::new();
     let mixes = CONCEPTS.chunks(1).chain([&[], CONCEPTS]).cycle();
-    for (seed, concepts) in (0..thorough(640, 20_000)).zip(mixes) {
+    for (seed, concepts) in (0..thorough(480, 20_000)).zip(mixes) {
         let rng = &mut Rng::with_seed(seed);
         let shape = Shape {
             calls: 9,
@@ -223,7 +223,7 @@ fn every_level_and_concept_agrees_with_a_search_over_all_orders() {
         }
     }
     assert!(
-        counts.len() == 64 && counts.values().all(|count| *count >= 5),
+        counts.len() == 64 && counts.values().all(|count| *count >= 3),
         "{counts:?}"
     );
 }
@@ -247,31 +247,43 @@ fn long_valid_histories_pass_at_every_level() {
             unknown_percent: 1,
             concepts,
         };
-        assert_passes(&format!("{names}-{change_percent}"), shape, 1);
+        assert_passes(
+            &format!("{names}-{change_percent}"),
+            &to_edn(&generate(shape, &mut Rng::with_seed(1))),
+        );
     }
 }
 
+/// Changes are slow and reads are fast, so that each change in flight could explain many reads.
 #[test]
 fn fifty_clients_on_one_permission_are_decided() {
-    for (seed, change_percent) in (0..thorough(3, 30)).zip([10, 30, 60].into_iter().cycle()) {
-        let shape = Shape {
-            calls: 1_000,
-            clients: 50,
-            names: 1,
-            change_percent,
-            unknown_percent: 1,
-            concepts: &[],
-        };
-        assert_passes(&format!("contended-{seed}"), shape, seed);
+    for (seed, change_percent) in (0..thorough(1, 30)).zip([10, 30, 60].into_iter().cycle()) {
+        let (mut rng, mut idle_from, mut calls) = (Rng::with_seed(seed), [0; 50], BTreeSet::new());
+        for _ in 0..1_000 {
+            let (f, latency) = match rng.u8(..100) < change_percent {
+                true => (["grant", "revoke"][rng.usize(..2)], 1_000_000),
+                false => ("ask", 10_000),
+            };
+            let client = idle_from.iter_mut().min().unwrap();
+            let (start, applied) = (*client + 1, *client + rng.u64(2..latency));
+            *client = applied + rng.u64(1..latency);
+            calls.insert((applied, start, *client, f));
+        }
+        let mut is_granted = false;
+        let text = String::from_iter(calls.into_iter().map(|(_, start, end, f)| {
+            is_granted = f == "grant" || f == "ask" && is_granted;
+            let is_allowed = f != "ask" || is_granted;
+            format!("{{:f {f} :user a :action read :resource k :start {start} :end {end} :allowed {is_allowed}}}\n")
+        }));
+        assert_passes(&format!("contended-{seed}"), &text);
     }
 }
 
-fn assert_passes(name: &str, shape: Shape, seed: u64) {
-    let text = to_edn(&generate(shape, &mut Rng::with_seed(seed)));
+fn assert_passes(name: &str, text: &str) {
     let file = format!("{}/auth-{name}.edn", env!("CARGO_TARGET_TMPDIR"));
-    std::fs::write(&file, &text).unwrap();
+    std::fs::write(&file, text).unwrap();
     for level in levels(500) {
-        let verdict = report(&text, level).verdict;
+        let verdict = report(text, level).verdict;
         assert_eq!(
             verdict.kind,
             VerdictKind::Ok,

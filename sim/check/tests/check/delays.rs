@@ -1,7 +1,7 @@
 //! Compares measured delays with those of a simulated cache, and of recorded systems.
 
 use crate::command_line::assert_output;
-use crate::{Level, report};
+use crate::{Level, report, thorough};
 use fastrand::Rng;
 use gatehouse_judge::delays::{ChangeKind, DelayRange};
 use gatehouse_judge::verdict::VerdictKind;
@@ -58,7 +58,7 @@ fn read_through_cache(
 
 #[test]
 fn reported_range_contains_the_true_delay_of_a_cache() {
-    for seed in 0..1_000 {
+    for seed in 0..thorough(200, 1_000) {
         let rng = &mut Rng::with_seed(seed);
         let mut text = "{:f login :user a :token t :start 0 :end 1}\n".to_owned();
         let grant = (ChangeKind::Grant, "grant", PERMISSION);

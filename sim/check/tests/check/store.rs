@@ -1,4 +1,4 @@
-//! A store with permissions, written from `docs/authorisation.md`. It shares no code with the checker.
+//! A store with permissions, written from `docs/auth-histories.md`. It shares no code with the checker.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
 //! Checks the authentication and authorisation decisions of any system, from its clients' calls alone, and measures how
-//! late changes took effect. `docs/authorisation.md` defines the calls and the levels.
+//! late changes took effect. `docs/auth-histories.md` defines the calls, and `docs/authorisation.md` the levels.
 
 // The calls and their specification.
 mod call;

@@ -7,6 +7,7 @@
 mod constraint;
 mod order;
 mod search;
+mod sweep;
 mod values;
 
 pub(crate) use constraint::{Condition, Constraint, Variables};
@@ -24,6 +25,9 @@ const BUDGET_PER_CALL: Budget = Budget {
     steps: 200,
     states: 10,
 };
+
+/// Steps after which the repair search lets the beam search try, in addition to those for each call.
+const FIRST_ATTEMPT_STEPS: u64 = 1_000_000;
 
 pub(crate) enum ConstraintOutcome {
     Linearizable,
@@ -53,12 +57,21 @@ pub(crate) fn search_constraints(
     budget: Budget,
     is_valid: &dyn Fn(&[usize]) -> bool,
 ) -> ConstraintOutcome {
+    let steps_for_length = BUDGET_PER_CALL.steps * constraints.len() as u64;
     let budget = Budget {
-        steps: budget.steps + BUDGET_PER_CALL.steps * constraints.len() as u64,
+        steps: budget.steps + steps_for_length,
         states: budget.states + BUDGET_PER_CALL.states * constraints.len(),
     };
     let calls = IndexedCalls::new(intervals, constraints, variables);
-    let outcome = RepairSearch::new(&calls, &vec![false; constraints.len()]).run(budget);
+    let is_ignored = vec![false; constraints.len()];
+    let repair = |steps| RepairSearch::new(&calls, &is_ignored).run(Budget { steps, ..budget });
+    let mut outcome = repair(FIRST_ATTEMPT_STEPS + steps_for_length);
+    if let RepairOutcome::OverBudget = outcome {
+        if sweep::find_order(&calls, budget.steps).is_some_and(|order| is_valid(&order)) {
+            return ConstraintOutcome::Linearizable;
+        }
+        outcome = repair(budget.steps);
+    }
     match outcome {
         RepairOutcome::Ordered(order) if is_valid(&order) => ConstraintOutcome::Linearizable,
         RepairOutcome::Impossible(conflict) => {
