@@ -187,6 +187,7 @@ fn flaws_of_a_log_are_named() {
         ),
         ("TRUE,", "TRUE", 2, "h:5:1: the row has 8 cells"),
         ("true,,n1", "true,,\"n1", 2, "h:3:1: unclosed"),
+        (TABLE, "f,start,end", 5, "as auth, 0 calls: undecided"),
         (".", "", 2, "cannot detect the unit"),
     ] {
         check(
@@ -200,15 +201,15 @@ fn flaws_of_a_log_are_named() {
 
 #[test]
 fn history_in_which_no_revocation_succeeded_is_undecided() {
-    let text = TABLE
-        .replace("7.0,7.5", "0.0,0.5")
-        .replace("3.5,,", "3.5,,denied");
-    check(
-        &[("h", text.as_bytes())],
-        "check h",
-        5,
-        "every revocation failed",
-    );
+    for error in ["3.5,,denied", "3.5,,timeout"] {
+        let text = TABLE.replace("7.0,7.5", "0.0,0.5").replace("3.5,,", error);
+        check(
+            &[("h", text.as_bytes())],
+            "check h",
+            5,
+            "every revocation failed",
+        );
+    }
 }
 
 #[test]

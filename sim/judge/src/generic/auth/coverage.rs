@@ -85,6 +85,14 @@ pub(super) fn require_evidence(history: &History<Auth>, ignored_denials: usize) 
         call.call.operation.is_revocation()
             || matches!(call.call.operation, AuthOperation::Logout(_))
     });
+    let denials = history
+        .calls
+        .iter()
+        .filter(|it| it.answer().is_some() && !it.may_succeed());
+    let last_denial = denials.map(|call| call.interval().returned).max();
+    let is_without_effect = |call: &RecordedCall<Auth>| {
+        call.is_withdrawn() || call.answer().is_none() && last_denial < Some(call.sent)
+    };
     let (sentence, advice) = if !answers.clone().any(AuthResponse::is_allowed) {
         (
             "no informative responses: no access was allowed",
@@ -100,9 +108,9 @@ pub(super) fn require_evidence(history: &History<Auth>, ignored_denials: usize) 
             "calls were ignored whose errors look like denials",
             "record a denial with the error `denied`, or with `allowed: false`",
         )
-    } else if revocations.clone().next().is_some() && revocations.all(RecordedCall::is_withdrawn) {
+    } else if revocations.clone().next().is_some() && revocations.all(is_without_effect) {
         (
-            "every revocation failed",
+            "every revocation failed or timed out",
             "find out why, and run the test again",
         )
     } else {

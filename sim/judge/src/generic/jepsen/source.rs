@@ -39,7 +39,8 @@ impl<'t> Source<'t> {
 
     /// Whether the file has one line for each call.
     pub(super) fn has_rows(&self) -> bool {
-        matches!(&self.events[..], [request, response, ..] if request.at == response.at)
+        self.format == HistoryFormat::Csv
+            || matches!(&self.events[..], [request, response, ..] if request.at == response.at)
     }
 
     pub(super) fn count_calls(&self) -> usize {

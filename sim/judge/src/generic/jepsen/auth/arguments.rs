@@ -212,7 +212,9 @@ impl<'e> Arguments<'e> {
     }
 
     fn needs(&self, what: &str) -> JepsenParseError {
-        let what = format!("`:{}` needs {what} in the map `:value`", self.event.f);
+        let is_row = self.event.f_at == self.event.at;
+        let place = if is_row { "" } else { " in the map `:value`" };
+        let what = format!("`:{}` needs {what}{place}", self.event.f);
         JepsenParseError::new(self.event.at, what)
     }
 
