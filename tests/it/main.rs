@@ -93,9 +93,11 @@ mod certificate_chains;
 #[cfg(not(simulated))]
 mod certificate_policy;
 
-/// Tests of listing, adding, promoting and removing members.
+/// Tests of `--max-staleness` at a member that misses a revocation.
 #[cfg(not(simulated))]
 mod max_staleness;
+
+/// Tests of listing, adding, promoting and removing members.
 #[cfg(not(simulated))]
 mod members;
 
