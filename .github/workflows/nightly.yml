@@ -99,7 +99,7 @@ jobs:
           go-version: "1.26"
           cache: false
       - uses: mamba-org/setup-micromamba@v2
-        if: matrix.job == 'kubernetes'
+        if: matrix.job == 'kubernetes' || matrix.job == 'auth-delays'
         with:
           init-shell: none
       - run: bash .ci/nightly --only "${{ matrix.job }}"
