@@ -2,5 +2,6 @@
 
 mod authority;
 mod connection;
+mod data_frames;
 mod encoder;
 mod protocol_errors;

@@ -5,14 +5,14 @@
 //! This filter finds the header blocks in the frames of a connection, and [`super::hpack`] removes such values. Frames
 //! that need no change are inspected in h2's own buffer, and are not copied.
 //!
-//! The same pass joins the small DATA frames of a stream that arrive together. h2 closes a connection on which about
+//! The same pass joins the small DATA frames of each stream that arrive together. h2 closes a connection on which about
 //! 8,000 of them are unread, and etcd's Go client sends one for each lease that it renews.
 
 use super::super::protocol_errors;
 use super::hpack::AuthorityEntries;
 use crate::planted::{Bug, planted};
 use std::borrow::Cow;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Size of a frame header: length (3 bytes), type, flags and stream id (4 bytes).
 const FRAME_HEADER_BYTES: usize = 9;
@@ -113,9 +113,7 @@ impl AuthorityFilter {
                     Some(Cow::Borrowed(_)) => self.entries = entries,
                     _ => break,
                 }
-            } else if small_payloads(rest, frame.stream).nth(1).is_some()
-                && !planted(Bug::LoneUserRejectedH)
-            {
+            } else if small_payloads(rest).nth(1).is_some() && !planted(Bug::LoneUserRejectedH) {
                 break;
             }
             self.to_pass = FRAME_HEADER_BYTES + frame.length;
@@ -137,7 +135,7 @@ impl AuthorityFilter {
             };
             self.check_next_frame(frame)?;
             if frame.kind == DATA {
-                handled += write_joined(frame, &bytes[handled..], output);
+                handled += write_joined(&bytes[handled..], output);
                 continue;
             }
             let Some(payload) = payload.get(..frame.length) else {
@@ -194,29 +192,39 @@ impl AuthorityFilter {
     }
 }
 
-/// Returns the payloads of the complete, small DATA frames of `stream` at the start of `bytes`, as far as they have no
+/// Returns the streams and payloads of the complete, small DATA frames at the start of `bytes`, as far as they have no
 /// flags and fit into one frame.
-fn small_payloads(mut bytes: &[u8], stream: u32) -> impl Iterator<Item = &[u8]> {
+fn small_payloads(mut bytes: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     let mut room = PAYLOAD_BYTES_MAX;
     std::iter::from_fn(move || {
         let (frame, rest) = FrameHeader::read(bytes).filter(|(frame, _)| {
-            (frame.kind, frame.flags, frame.stream) == (DATA, 0, stream)
+            (frame.kind, frame.flags) == (DATA, 0)
                 && (1..SMALL_PAYLOAD_BYTES).contains(&frame.length)
         })?;
         room = room.checked_sub(frame.length)?;
         bytes = rest.get(frame.length..)?;
-        Some(&rest[..frame.length])
+        Some((frame.stream, &rest[..frame.length]))
     })
 }
 
-/// Writes the small DATA frames at the start of `bytes`, of which `frame` is the first, as one. Returns their size.
-fn write_joined(mut frame: FrameHeader, bytes: &[u8], output: &mut VecDeque<u8>) -> usize {
-    let payloads = Vec::from_iter(small_payloads(bytes, frame.stream));
-    let joined = payloads.concat();
-    frame.length = joined.len();
-    frame.write(output);
-    output.extend(joined);
-    payloads.len() * FRAME_HEADER_BYTES + frame.length
+/// Writes the small DATA frames at the start of `bytes` as one frame for each stream. Returns their size in `bytes`.
+fn write_joined(bytes: &[u8], output: &mut VecDeque<u8>) -> usize {
+    let (mut streams, mut size) = (BTreeMap::<u32, Vec<u8>>::new(), 0);
+    for (stream, payload) in small_payloads(bytes) {
+        streams.entry(stream).or_default().extend(payload);
+        size += FRAME_HEADER_BYTES + payload.len();
+    }
+    for (stream, joined) in streams {
+        let frame = FrameHeader {
+            length: joined.len(),
+            kind: DATA,
+            flags: 0,
+            stream,
+        };
+        frame.write(output);
+        output.extend(joined);
+    }
+    size
 }
 
 /// Writes `fields` in as few frames as possible, for the stream of the client's HEADERS `frame`.
@@ -322,6 +330,17 @@ mod tests {
             filtered(&sent, sent.len()).len(),
             2 * (FRAME_HEADER_BYTES + PAYLOAD_BYTES_MAX)
         );
+    }
+
+    #[test]
+    fn alternating_frames_are_joined_for_each_stream() {
+        let pair = |first: &[u8], second: &[u8]| {
+            let mut second = frame(DATA, 0, second);
+            second[FRAME_HEADER_BYTES - 1] = 3;
+            [frame(DATA, 0, first), second].concat()
+        };
+        let sent = [pair(b"a", b"1"), pair(b"b", b"2"), pair(b"c", b"3")].concat();
+        assert_eq!(filtered(&sent, sent.len()), pair(b"abc", b"123"));
     }
 
     #[test]
