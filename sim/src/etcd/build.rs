@@ -79,6 +79,10 @@ pub(super) fn build(
     };
     let directory = cache.join(name);
     let lock = lock(&directory, progress)?;
+    // Go looks the files of the overlay up under the real path of its working directory.
+    let directory = directory
+        .canonicalize()
+        .map_err(EtcdBuildError::at(&directory))?;
     let (program, finished) = (directory.join("etcd"), directory.join("finished"));
     if checkout.is_some() || !finished.exists() || !program.exists() {
         let package = checkout.as_deref().unwrap_or(&directory);
@@ -98,7 +102,13 @@ pub(super) fn build(
             let text =
                 format!("module simulated\ngo {GO_RELEASE}\nrequire {SERVER_MODULE} v{version}\n");
             fs::write(&module, text).map_err(EtcdBuildError::at(&module))?;
-            command.arg("-mod=mod");
+            command.arg("-mod=mod").env("GOWORK", "off");
+        } else {
+            // The go.mod of an old checkout selects a language that is too old for the simulator's main package.
+            command.arg(format!("-gcflags=-dwarf=false -lang=go{GO_RELEASE}"));
+            if is_in_foreign_workspace(package) {
+                command.env("GOWORK", "off");
+            }
         }
         compile(command, &version, progress).map_err(|messages| match checkout {
             Some(_) => EtcdBuildError::Checkout(format!("{source} does not compile:\n{messages}")),
@@ -187,13 +197,28 @@ fn commit_of(server: &Path) -> String {
     }
 }
 
+/// Whether the go.work that applies to the directory `server` belongs to another project, in which the checkout lies.
+fn is_in_foreign_workspace(server: &Path) -> bool {
+    let mut command = go_command();
+    let listed = command
+        .args(["list", "-m", "-f={{.Dir}}"])
+        .current_dir(server)
+        .output();
+    let is_server = |module: &str| fs::canonicalize(module).is_ok_and(|module| module == server);
+    listed.is_ok_and(|listed| {
+        listed.status.success()
+            && !String::from_utf8_lossy(&listed.stdout)
+                .lines()
+                .any(is_server)
+    })
+}
+
 /// Returns a command for Go that ignores the user's settings that would change the build.
 fn go_command() -> Command {
     let mut command = Command::new("go");
     command.stdin(Stdio::null()).envs([
         // An overlay cannot replace the files of a toolchain that Go has downloaded.
         ("GOTOOLCHAIN", "local"),
-        ("GOWORK", "off"),
         ("GOFLAGS", "-buildvcs=false"),
         // An empty value would select the one from `go env -w`.
         ("GOEXPERIMENT", ","),
@@ -210,7 +235,7 @@ fn go_command() -> Command {
 fn installed_go() -> Result<(PathBuf, String), EtcdBuildError> {
     let unusable = |problem: &str| {
         EtcdBuildError::Input(format!(
-            "--etcd needs Go {GO_RELEASE} (https://go.dev/dl/), but {problem}"
+            "--etcd needs Go {GO_RELEASE} or later (https://go.dev/dl/), but {problem}"
         ))
     };
     let output = go_command().args(["env", "GOROOT", "GOVERSION"]).output();
@@ -224,7 +249,15 @@ fn installed_go() -> Result<(PathBuf, String), EtcdBuildError> {
         return Err(unusable(&format!("`go env` failed: {}", message.trim())));
     };
     let version = version.split(' ').next().unwrap_or_default();
-    if !version.starts_with(&format!("go{GO_RELEASE}.")) {
+    // The overlay rejects a later release whose library it does not fit.
+    let minor = |release: &str| {
+        let (_, rest) = release.split_once('.')?;
+        rest.split(|c: char| !c.is_ascii_digit())
+            .next()?
+            .parse::<u32>()
+            .ok()
+    };
+    if minor(version) < minor(GO_RELEASE) {
         return Err(unusable(&format!("the `go` in PATH is {version}")));
     }
     Ok((goroot.into(), version.to_owned()))

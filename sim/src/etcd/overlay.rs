@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The Go release whose library the edits fit.
+/// The oldest Go release whose library the edits fit.
 pub(super) const GO_RELEASE: &str = "1.26";
 
 /// An edit of the first line that begins with the first string, apart from indentation.
