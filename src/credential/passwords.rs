@@ -77,6 +77,7 @@ impl PasswordHashingError {
 pub(crate) struct PasswordHasher {
     shared: Arc<PasswordHasherInner>,
     connection: ConnectionId,
+    client_deadline: Option<Instant>,
 }
 
 struct PasswordHasherInner {
@@ -104,6 +105,7 @@ impl PasswordHasher {
         let workers = workers.max(1);
         PasswordHasher {
             connection: ConnectionId::default(),
+            client_deadline: None,
             shared: Arc::new(PasswordHasherInner {
                 cost,
                 workers: WorkerPool::new(workers),
@@ -113,10 +115,19 @@ impl PasswordHasher {
         }
     }
 
-    /// Returns a hasher whose jobs take turns with those of other connections.
-    pub(crate) fn for_connection(&self, connection: ConnectionId) -> PasswordHasher {
+    /// Returns a hasher whose jobs take turns with those of other connections, and do not start if they would end after
+    /// `client_deadline`.
+    pub(crate) fn for_client(
+        &self,
+        connection: ConnectionId,
+        client_deadline: Option<Instant>,
+    ) -> PasswordHasher {
         let shared = Arc::clone(&self.shared);
-        PasswordHasher { shared, connection }
+        PasswordHasher {
+            shared,
+            connection,
+            client_deadline,
+        }
     }
 
     async fn run<T: Send + 'static>(
@@ -128,10 +139,17 @@ impl PasswordHasher {
             return self.shared.workers.run(deadline, job).await;
         }
         let turns = self.shared.turns.of(self.connection);
-        self.shared
+        let earliest = self.client_deadline.map_or(deadline, |at| at.min(deadline));
+        let result = self
+            .shared
             .workers
-            .run_in_turn(Some(turns), deadline, job)
-            .await
+            .run_in_turn(Some(turns), earliest, job)
+            .await;
+        if earliest < deadline && matches!(result, Err(WorkerPoolError::Timeout)) {
+            // The client's deadline ends the call. After an earlier error, the client would retry with no time left.
+            tokio::time::sleep_until(deadline).await;
+        }
+        result
     }
 
     /// Computes the bcrypt hash of `password`, which is stored in place of the password.

@@ -446,3 +446,31 @@ mod with_etcd_client {
         });
     }
 }
+
+#[test]
+fn overloaded_member_still_logs_in_clients_with_short_timeouts() {
+    let succeeded = on_seed(1, |handle| async move {
+        let members = Cluster::new(1).auth("pw").start(&handle).await;
+        let mut logins = Vec::new();
+        for _ in 0..400 {
+            let mut client = AuthClient::new(members.channel_to(1));
+            let mut request = Request::new(pb::AuthenticateRequest {
+                name: "root".into(),
+                password: "pw".into(),
+            });
+            request.set_timeout(Duration::from_secs(1));
+            logins.push(tokio::spawn(async move {
+                client.authenticate(request).await.is_ok()
+            }));
+            sleep(Duration::from_millis(10)).await;
+        }
+        let mut succeeded = 0;
+        // By then, the queue is longer than the timeout.
+        for login in logins.drain(200..300) {
+            succeeded += usize::from(login.await.unwrap());
+        }
+        succeeded
+    });
+    // Each worker can check ten passwords in that second.
+    assert!((8..60).contains(&succeeded), "{succeeded}");
+}

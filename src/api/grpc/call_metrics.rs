@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status, Streaming};
 pub(super) type ResponseStream<R> = Pin<Box<dyn Stream<Item = Result<R, Status>> + Send>>;
 
 /// Metadata key under which etcd's Go client sends its API version, such as `3.6`.
-const CLIENT_VERSION_KEY: &str = "client-api-version";
+pub(super) const CLIENT_VERSION_KEY: &str = "client-api-version";
 
 pub(super) fn record_start<M>(
     api: &Api,

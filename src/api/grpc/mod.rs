@@ -19,9 +19,12 @@ use super::service::watch::{WatchCancelReason, WatchResponseWithCancelReason, Wa
 use crate::audit::ClientAddressAndProtocol;
 use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
-use crate::platform::{ClientAddress, CommonName, ConnectionId, RequestRouter};
+use crate::platform::{ClientAddress, CommonName, ConnectionId, RequestRouter, grpc_timeout};
 use crate::state::RpcAuthorisationRequirement;
-use call_metrics::{ResponseStream, record_end, record_requests, record_start, record_stream_end};
+use call_metrics::{
+    CLIENT_VERSION_KEY, ResponseStream, record_end, record_requests, record_start,
+    record_stream_end,
+};
 use futures_util::future::pending;
 use futures_util::stream::{self, TryStreamExt as _, try_unfold, unfold};
 use health::HealthService;
@@ -29,6 +32,7 @@ use interruptible::interruptible_stream;
 use request_memory::{CallMemory, ReservingService, decoded_overhead};
 use std::sync::Arc;
 use token::{token_header, token_text};
+use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 use tonic_health::pb::health_server::HealthServer;
 
@@ -75,7 +79,7 @@ pub(super) fn router(api: Arc<Api>) -> RequestRouter {
         .with_service(limited!(health))
 }
 
-/// Extracts the request id, the credentials and the require-leader flag from a request.
+/// Extracts the request id, the credentials and the options from a request.
 fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
     let metadata = request.metadata();
     let text = |key: &str| metadata.get(key).and_then(|value| value.to_str().ok());
@@ -88,6 +92,9 @@ fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
         token,
         certificate: request.extensions().get::<CommonName>().cloned(),
         needs_leader: text(LEADER_KEY) == Some("true"),
+        is_before_3_6: matches!(text(CLIENT_VERSION_KEY), Some("3.4" | "3.5")),
+        client_deadline: grpc_timeout(metadata.as_ref())
+            .and_then(|limit| Instant::now().checked_add(limit)),
         origin: call_origin(request.extensions()),
         connection: ConnectionId::of(request.extensions()),
     }
@@ -116,7 +123,11 @@ fn call_origin(extensions: &tonic::Extensions) -> ClientAddressAndProtocol {
 
 /// Logs the outcome of a call and converts its error to a gRPC status.
 fn finish<R>(api: &Api, call: &CallContext, answer: Result<R, ApiError>) -> Result<R, Status> {
-    api.finish(call, answer).map_err(failure_to_status)
+    api.finish(call, answer)
+        .map_err(|failure| match failure.error {
+            ApiError::Learner if call.is_before_3_6 => status::learner_before_3_6(),
+            _ => failure_to_status(failure),
+        })
 }
 
 fn failure_to_status(failure: CallFailure) -> Status {

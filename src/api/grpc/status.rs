@@ -30,6 +30,12 @@ pub(super) fn status(error: &ApiError, request_id: &str) -> Status {
     }
 }
 
+/// Returns a learner's rejection as etcd 3.4 and 3.5 send it. A Go client tries another endpoint only if the gRPC code
+/// is that of its own release.
+pub(super) fn learner_before_3_6() -> Status {
+    Status::new(Code::Unavailable, status(&ApiError::Learner, "").message())
+}
+
 /// Returns the status with which the gRPC health service rejects an unknown service name.
 pub(super) fn unknown_service() -> Status {
     Status::new(Code::NotFound, "unknown service")

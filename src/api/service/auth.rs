@@ -187,7 +187,9 @@ impl Api {
             .identify((Some(&user), CredentialKind::Password));
         let attempt = PendingLogin {
             node: &self.node,
-            passwords: &self.passwords.for_connection(call.connection()),
+            passwords: &self
+                .passwords
+                .for_client(call.connection(), call.client_deadline),
             jwt: self.jwt.as_ref(),
             clock: &self.clock,
             audit: call.audit(),
@@ -321,7 +323,9 @@ impl Api {
         call: &CallContext,
         password: PlainPassword,
     ) -> Result<PasswordHash, ApiError> {
-        let passwords = self.passwords.for_connection(call.connection());
+        let passwords = self
+            .passwords
+            .for_client(call.connection(), call.client_deadline);
         Ok(passwords.hash(password, call.deadline()).await?)
     }
 

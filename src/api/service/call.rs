@@ -27,6 +27,10 @@ pub(in crate::api) struct CallMetadata {
     pub(in crate::api) certificate: Option<CommonName>,
     /// Whether the client wants the call rejected if this member has no leader.
     pub(in crate::api) needs_leader: bool,
+    /// Whether the client reports the API version 3.4 or 3.5.
+    pub(in crate::api) is_before_3_6: bool,
+    /// Time at which the client stops waiting, if it has sent a timeout.
+    pub(in crate::api) client_deadline: Option<Instant>,
     pub(in crate::api) origin: ClientAddressAndProtocol,
     pub(in crate::api) connection: ConnectionId,
     /// Size of the request's message.
@@ -50,6 +54,8 @@ pub(in crate::api) struct CallContext {
     needs_leader: bool,
     /// Time at which the call fails with a timeout.
     deadline: Instant,
+    pub(super) client_deadline: Option<Instant>,
+    pub(in crate::api) is_before_3_6: bool,
     /// Name of the user who makes the call, once known. It is kept for the call's log line.
     user: OnceLock<UserName>,
     /// The conditions under which a long-running call may continue. They are set once its JWT has been verified.
@@ -160,6 +166,8 @@ impl CallContext {
             certificate: metadata.certificate,
             needs_leader: metadata.needs_leader,
             deadline: Instant::now() + timeout,
+            client_deadline: metadata.client_deadline,
+            is_before_3_6: metadata.is_before_3_6,
             connection: metadata.connection,
             request_bytes: metadata.request_bytes,
             _memory: metadata.memory,

@@ -47,7 +47,7 @@ impl Api {
             .audit
             .identify((Some(name), CredentialKind::Password));
         let (hash, index) = v2.password(name).unzip();
-        let passwords = self.passwords.for_connection(context.connection);
+        let passwords = self.passwords.for_client(context.connection, None);
         let compared = passwords.matches(password.clone(), hash.as_ref(), context.deadline);
         let matches = compared.await?;
         window::pass(

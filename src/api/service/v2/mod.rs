@@ -242,7 +242,7 @@ impl Api {
         password: String,
     ) -> Result<PasswordHash, V2Error> {
         let password = crate::credential::passwords::PlainPassword::new(password);
-        let passwords = self.passwords.for_connection(context.connection);
+        let passwords = self.passwords.for_client(context.connection, None);
         let hash = passwords.hash(password, context.deadline).await;
         let failed = |error: &ApiError| self.audit_end(&context.audit, Some(error));
         Ok(hash.map_err(ApiError::from).inspect_err(failed)?)
