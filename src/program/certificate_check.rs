@@ -35,7 +35,11 @@ pub(super) fn warn_about_certificates(settings: &ServerSettings) {
 fn warn_about_trusted_certificates(settings: &ServerSettings) {
     let roles = [&[TlsSide::Client][..], &[TlsSide::Client, TlsSide::Server]];
     let ports = settings.tls.iter().zip(&settings.certificate_policies);
-    for ((source, policy), roles) in ports.zip(roles) {
+    let plain = [
+        &settings.extras.listen_client_plain,
+        &settings.extras.listen_peer_plain,
+    ];
+    for (((source, policy), roles), plain) in ports.zip(roles).zip(plain) {
         let Some(
             CertificateSource::Files(TlsFiles {
                 authority: Some(path),
@@ -49,6 +53,9 @@ fn warn_about_trusted_certificates(settings: &ServerSettings) {
         else {
             continue;
         };
+        for address in plain {
+            tracing::warn!(ca_file = %path.display(), %address, "a listener without TLS accepts connections without a certificate");
+        }
         for error in policy.unusable_authorities(path, roles) {
             tracing::warn!(ca_file = %path.display(), %error, "a trusted certificate cannot sign other certificates");
         }

@@ -119,3 +119,18 @@ fn startup_error_names_both_files_when_journal_is_older_than_store() {
     member.wait_until_ready(3);
     etcdctl.run("get late").assert_stdout("late\n1\n");
 }
+
+#[test]
+fn failed_join_names_every_peer() {
+    let mut cluster = GatehouseCluster::prepare(3, &["--initial-cluster-state=existing"]);
+    cluster.members[0].start();
+    assert_eq!(cluster.members[0].wait_for_exit().code(), Some(1));
+    let log = cluster.members[0].log();
+    let (_, reasons) = log.split_once("cannot join the cluster").expect(&log);
+    for peer in &cluster.members[1..] {
+        assert!(
+            reasons.contains(peer.peer_url().trim_start_matches("http://")),
+            "{log}"
+        );
+    }
+}

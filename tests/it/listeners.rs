@@ -137,6 +137,7 @@ fn one_port_serves_http_and_https() {
     member.flags.extend(certificate_flags());
     let urls = format!("--listen-client-urls=http://{address},https://{address}");
     start(member, &[urls]);
+    assert!(member.log().contains("a listener without TLS accepts"));
     let _silent = TcpStream::connect(&address).unwrap();
     let plain = EtcdctlRunner::anonymous(&address);
     plain.run("put foo bar").assert_stdout("OK\n");

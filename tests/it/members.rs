@@ -6,6 +6,8 @@ use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
 use crate::http::client::http_request;
 use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::{Channel, ChannelOptions};
+use tonic::{Code, Request};
 
 /// Returns the sorted output lines of `etcdctl member list`, with the member ids removed.
 pub(crate) fn member_rows(etcdctl: &EtcdctlRunner) -> Vec<String> {
@@ -119,9 +121,31 @@ fn cluster_grows_to_three_members_and_shrinks_back_to_one() {
 
     join(&first, &mut cluster.members[1], "--learner", &mut list);
     let learner = EtcdctlRunner::anonymous(&cluster.members[1].address());
-    learner
-        .run("get before")
-        .assert_error(1, "etcdserver: rpc not supported for learner");
+    for (version, code) in [
+        ("3.4", Code::Unavailable),
+        ("3.5", Code::Unavailable),
+        ("3.6", Code::FailedPrecondition),
+        ("", Code::FailedPrecondition),
+    ] {
+        let mut request = Request::new(pb::RangeRequest {
+            key: "before".into(),
+            ..pb::RangeRequest::default()
+        });
+        request
+            .metadata_mut()
+            .insert("client-api-version", version.parse().unwrap());
+        let status = block_on(async {
+            let channel = Channel::new(cluster.members[1].address(), ChannelOptions::default());
+            pb::kv_client::KvClient::new(channel)
+                .range(request)
+                .await
+                .unwrap_err()
+        });
+        assert_eq!(
+            (status.code(), status.message()),
+            (code, "etcdserver: rpc not supported for learner")
+        );
+    }
     learner
         .run("get before --consistency=s")
         .assert_stdout("before\n1\n");
@@ -313,6 +337,7 @@ fn joining_with_initial_cluster_state_new_logs_one_cluster_id_mismatch() {
     let log = joiner.log();
     assert_eq!(log.matches(reason).count(), 1, "{log}");
     assert!(log.contains("--initial-cluster-state existing"), "{log}");
+    assert!(!log.contains("empty data directory"), "{log}");
 }
 
 #[test]

@@ -155,9 +155,10 @@ impl CorruptionChecker {
         let started = |(_, member): &(u64, &MemberRecord)| !member.name.is_empty();
         let others = view.state.members().filter(started);
         let others: Vec<(u64, &MemberRecord)> = others.filter(|(id, _)| *id != own).collect();
-        let voters = others.iter();
+        let own_record = view.state.member(own).map(|member| (own, member));
+        let voters = others.iter().chain(&own_record);
         let voters = voters.filter(|(_, member)| member.role == MemberRole::Voter);
-        let voters = voters.map(|(id, _)| *id).chain([own]).collect();
+        let voters = voters.map(|(id, _)| *id).collect();
         let requests: Vec<_> = others
             .into_iter()
             .map(|(id, member)| (id, addresses_in(&member.peer_urls)))

@@ -36,8 +36,12 @@ pub(super) async fn fetch_ids(
     let others = others.filter(|member| member.peer_address != own);
     let others: Vec<ConfigMember> = others.cloned().collect();
     let deadline = Instant::now() + config.request_timeout();
-    let mut reason = "--initial-cluster names no other member".to_owned();
+    if others.is_empty() {
+        let reason = "--initial-cluster names no other member".to_owned();
+        return Err(MemberError::CannotJoin { reason });
+    }
     loop {
+        let mut reasons = Vec::new();
         for other in &others {
             match fetch_members(other, version, PeerTimeouts::new(config), tls)
                 .await
@@ -47,10 +51,11 @@ pub(super) async fn fetch_ids(
                     (config.cluster_id, config.member_id) = (cluster_id, member_id);
                     return Ok(());
                 }
-                Err(error) => reason = format!("{}: {error}", other.peer_address),
+                Err(error) => reasons.push(format!("{}: {error}", other.peer_address)),
             }
         }
-        if others.is_empty() || Instant::now() >= deadline {
+        if Instant::now() >= deadline {
+            let reason = reasons.join("; ");
             return Err(MemberError::CannotJoin { reason });
         }
         tokio::time::sleep(config.heartbeat).await;

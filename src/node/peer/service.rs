@@ -53,8 +53,8 @@ pub(in crate::node) const CLUSTER_ID_MISMATCH: &str = "cluster ID mismatch";
 /// own cluster, and `got` is the cluster id that the peer sent.
 pub(in crate::node) fn cluster_mismatch_message(got: u64, want: u64) -> String {
     format!(
-        "{CLUSTER_ID_MISMATCH}: got {got:x}, want {want:x}; to join a running cluster, start with \
-         --initial-cluster-state existing and an empty data directory"
+        "{CLUSTER_ID_MISMATCH}: got {got:x}, want {want:x}; both members may log this, so find the one that is in \
+         the wrong cluster before you change either; an added member needs --initial-cluster-state existing"
     )
 }
 

@@ -2,7 +2,7 @@
 //! known bug (a planted bug) while the member restarts.
 
 use super::cluster::{NodeTestCluster, TIMEOUT, simulate, write};
-use super::members::{propose_as, propose_until_ok};
+use super::members::{add, propose_as, propose_until_ok};
 use crate::config::{Config, CorruptionCheckConfig};
 use crate::node::Node;
 use crate::planted::{Bug, plant};
@@ -117,4 +117,26 @@ fn diverged_member_fails_startup_corruption_check_and_stops() {
             write(&cluster.node(other).await, "k", "2").await.unwrap();
         });
     }
+}
+
+#[test]
+fn learner_does_not_complete_a_quorum_in_its_startup_corruption_check() {
+    simulate(150, 0.0, || async {
+        let mut cluster = NodeTestCluster::start(2, 150);
+        propose_until_ok(&cluster.node(1).await, add(3, true)).await;
+        let learner = cluster.join(150);
+        cluster.converge().await;
+        cluster.crash(learner);
+        corrupt(&cluster, 2).await;
+        cluster
+            .member(learner)
+            .config
+            .lock()
+            .unwrap()
+            .comparisons
+            .at_start = true;
+        cluster.restart(learner);
+        let failure = cluster.wait_for_failure(learner).await;
+        assert!(failure.contains("is corrupt"), "{failure}");
+    });
 }

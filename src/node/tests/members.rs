@@ -38,7 +38,7 @@ pub(super) async fn propose_until_ok(node: &Node, op: Op) {
     }
 }
 
-fn add(id: u64, learner: bool) -> Op {
+pub(super) fn add(id: u64, learner: bool) -> Op {
     Op::Member(MemberOp::Add(MemberAdd {
         id,
         peer_urls: vec![format!("http://10.0.0.{id}:2380")],
