@@ -177,6 +177,7 @@ mod tests {
     fn failure(impact: ViolationImpact) -> PlanFailure {
         PlanFailure {
             verdict_headline: None,
+            conditions: gatehouse_clients::findings::RunConditions::default(),
             signature: "kv/permission".to_owned(),
             severity: Severity::Violation(impact),
             headline: "first line\necho second line".to_owned(),

@@ -1,6 +1,6 @@
 //! Extracts the data for the HTML report from the events of a run.
 
-use gatehouse_clients::findings::{PlanFailure, Triage};
+use gatehouse_clients::findings::PlanFailure;
 use gatehouse_judge::live::Report;
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{
@@ -125,7 +125,7 @@ impl HtmlReportData {
         let mut explanation = verdict.explanation.clone();
         if let (Some(etcd), Some(report)) = (&header.etcd, report) {
             for failure in PlanFailure::of_simulated_etcd(history, report).0 {
-                let advice = Triage::of(&failure.signature, &etcd.version).advice;
+                let advice = failure.triage(&etcd.version).advice;
                 let text = format!("{}: {advice}", failure.signature);
                 summary.details.push(("triage".to_owned(), text));
                 // The ending of an older history has no stack trace.

@@ -1,9 +1,11 @@
 //! Groups the failures of all plans by cause, ranks the groups, and formats them as a table.
 
+mod conditions;
 mod crash;
 mod signatures;
 mod triage;
 
+pub use conditions::RunConditions;
 pub use signatures::{CRASH, PLAN, STUCK};
 pub use triage::Triage;
 
@@ -62,9 +64,16 @@ pub struct PlanFailure {
     pub verdict: Verdict,
     /// The headline of `verdict`, if that is a violation.
     pub verdict_headline: Option<String>,
+    /// The conditions of the run, for the triage.
+    pub conditions: RunConditions,
 }
 
 impl PlanFailure {
+    /// Triages this failure of etcd `version`.
+    pub fn triage(&self, version: &str) -> Triage {
+        Triage::in_run(&self.signature, version, &self.conditions)
+    }
+
     /// Returns all failures of a plan: the checker's findings, and a crash or another lack of progress.
     /// `verdict` is that of the whole run.
     pub fn all_of(
@@ -78,6 +87,7 @@ impl PlanFailure {
             headline: finding.headline.clone(),
             verdict: finding.verdict.clone(),
             verdict_headline: finding.verdict_headline.clone(),
+            conditions: RunConditions::default(),
         });
         let no_progress = |signature: &str, headline: &str, verdict: &Verdict| PlanFailure {
             signature: signature.to_owned(),
@@ -85,6 +95,7 @@ impl PlanFailure {
             headline: headline.to_owned(),
             verdict: verdict.clone(),
             verdict_headline: None,
+            conditions: RunConditions::default(),
         };
         let stuck = match crash {
             Some(crash) => {
@@ -115,7 +126,10 @@ impl PlanFailure {
             explanation: crash.description.lines().map(str::to_owned).collect(),
             ..ending.clone()
         });
-        let failures = PlanFailure::all_of(&report.findings, &ending, crash.as_ref());
+        let mut failures = PlanFailure::all_of(&report.findings, &ending, crash.as_ref());
+        for failure in &mut failures {
+            failure.conditions = RunConditions::of(history);
+        }
         // The other endings are among the failures, unless they are ignored.
         let is_finding = ending.kind == VerdictKind::Stuck
             || ending.property.as_deref() == Some(Property::Scenario.id());
@@ -129,9 +143,9 @@ pub fn triage_all<'f>(
     failures: &'f [PlanFailure],
     etcd_version: Option<&str>,
 ) -> BTreeMap<&'f str, Triage> {
-    let signatures = failures.iter().map(|failure| failure.signature.as_str());
-    signatures
-        .filter_map(|signature| Some((signature, Triage::of(signature, etcd_version?))))
+    failures
+        .iter()
+        .filter_map(|it| Some((it.signature.as_str(), it.triage(etcd_version?))))
         .collect()
 }
 
@@ -242,9 +256,13 @@ impl FindingTable {
             found_after_ms,
             example_impact: None,
             reproduction: Reproduction::default(),
-            triage: (self.etcd_version.as_ref())
-                .map(|version| Triage::of(&failure.signature, version)),
+            triage: None,
         });
+        // The row shows the run that published bugs explain least, so that they do not hide another bug.
+        let triage = self.etcd_version.as_ref().map(|it| failure.triage(it));
+        if triage.as_ref().map(|it| it.status) > row.triage.as_ref().map(|it| it.status) {
+            (row.triage, row.example_impact) = (triage, None);
+        }
         row.count += 1;
         row.impact = row.impact.min(failure.severity);
         row.count == 1
@@ -259,7 +277,9 @@ impl FindingTable {
     pub fn needs_reproduction(&self, failure: &PlanFailure) -> bool {
         self.rows.get(&failure.signature).is_some_and(|row| {
             let is_large = row.reproduction.calls() > Some(SHRUNK_CALLS_GOAL);
+            let triage = self.etcd_version.as_ref().map(|it| failure.triage(it));
             failure.severity == row.impact
+                && triage.map(|it| it.status) == row.triage.as_ref().map(|it| it.status)
                 && (row.example_impact != Some(row.impact)
                     || is_large && row.count <= SHRUNK_PLANS_MAX)
         })
@@ -271,6 +291,18 @@ impl FindingTable {
         if let Some(triage) = row.and_then(|row| row.triage.as_mut()) {
             "new: not in the baseline".clone_into(&mut triage.label);
             triage.advice.insert_str(0, "not in the baseline; ");
+        }
+    }
+
+    /// Notes in the triage of `signature` that a baseline lacks this finding in `plan`, which need not be the row's example.
+    pub fn mark_as_new_in(&mut self, signature: &str, plan: &str) {
+        let row = self.rows.get_mut(signature);
+        if let Some(triage) = row.and_then(|row| row.triage.as_mut()) {
+            triage.label = format!("new in {plan}");
+            triage.advice = format!(
+                "new in {plan}; the example below may show an older bug: {}",
+                triage.advice
+            );
         }
     }
 
@@ -387,6 +419,7 @@ mod tests {
     fn finding_keeps_the_smallest_of_a_limited_number_of_shrunk_plans() {
         let failure = PlanFailure {
             verdict_headline: None,
+            conditions: RunConditions::default(),
             signature: "a".to_owned(),
             severity: Severity::NoProgress,
             headline: String::new(),
@@ -426,6 +459,7 @@ mod tests {
         for (seed, impact, calls) in [(1, write, 2), (2, read, 20), (3, write, 1)] {
             let failure = PlanFailure {
                 verdict_headline: None,
+                conditions: RunConditions::default(),
                 signature: "a".to_owned(),
                 severity: Severity::Violation(impact),
                 headline: String::new(),
@@ -468,6 +502,7 @@ mod tests {
         for (seed, (signature, severity)) in (1..).zip(failures) {
             let failure = PlanFailure {
                 verdict_headline: None,
+                conditions: RunConditions::default(),
                 signature: signature.to_owned(),
                 severity,
                 headline: String::new(),
@@ -491,9 +526,37 @@ mod tests {
     }
 
     #[test]
+    fn run_that_no_published_bug_explains_becomes_the_example() {
+        let mut table = FindingTable {
+            etcd_version: Some("3.5.2".to_owned()),
+            ..FindingTable::default()
+        };
+        let restart = Some(conditions::RunCondition::Restart);
+        for (met, is_example, label) in [
+            (restart, true, "#13766"),
+            (None, true, "not known"),
+            (restart, false, "not known"),
+        ] {
+            let failure = PlanFailure {
+                verdict_headline: None,
+                conditions: RunConditions(Some(met.into_iter().collect())),
+                signature: "order/none/lost-write".to_owned(),
+                severity: Severity::NoProgress,
+                headline: String::new(),
+                verdict: Verdict::ok(),
+            };
+            table.count(&failure, ("plan", 1), 0);
+            assert_eq!(table.needs_reproduction(&failure), is_example);
+            table.set_reproduction(&failure, Reproduction::default());
+            assert!(table.ranked()[0].cells()[5].starts_with(label));
+        }
+    }
+
+    #[test]
     fn findings_on_etcd_are_triaged_in_the_table_and_in_json() {
         let failure = PlanFailure {
             verdict_headline: None,
+            conditions: RunConditions::default(),
             signature: "txn/nested".to_owned(),
             severity: Severity::Violation(ViolationImpact::DataDisclosed),
             headline: String::new(),

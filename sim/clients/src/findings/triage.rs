@@ -1,7 +1,10 @@
-//! Matches a finding on etcd against the published bugs in `etcd-advisories.toml`, by its signature and etcd's release.
+//! Matches a finding on etcd against the published bugs in `etcd-advisories.toml`, by its signature, etcd's release and
+//! the conditions of its run.
 
+use super::conditions::{RunCondition, RunConditions};
 use super::signatures::{PLAN, STUCK};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 /// etcd's instructions for reporting a vulnerability in private.
@@ -30,27 +33,29 @@ struct Advisory {
     signatures: Vec<String>,
     #[serde(skip_serializing)]
     since: Option<String>,
+    #[serde(default, skip_serializing)]
+    needs: BTreeSet<RunCondition>,
     fixed_in: Vec<String>,
 }
 
 /// Relation of a finding to the published bugs, from the best explanation to the worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-enum TriageStatus {
+pub(super) enum TriageStatus {
     /// The release has a published bug with this signature.
     Known,
+    /// A published bug has this signature, but it is unknown whether this build has the bug, or the run its conditions.
+    Unconfirmed,
     /// A published bug has this signature, but the release has its fix.
     PossibleRegression,
-    /// A published bug has this signature, but the version does not tell whether this build has the bug.
-    Unconfirmed,
-    /// No published bug of this release has this signature.
+    /// No published bug of this release fits the signature and the run.
     NotKnown,
 }
 
 /// The published bug that matches a finding on etcd, if any, and what the user should do.
 #[derive(Clone, Debug, Serialize)]
 pub struct Triage {
-    status: TriageStatus,
+    pub(super) status: TriageStatus,
     advisory: Option<&'static Advisory>,
     /// Short form of `advice`, for a column of the table.
     #[serde(skip)]
@@ -63,13 +68,18 @@ impl Triage {
     /// Triages the finding `signature` on etcd `version`. A version other than `X.Y.Z`, such as a commit or a
     /// pre-release, counts as unknown. The versions of a mixed cluster are separated by `, `.
     pub fn of(signature: &str, version: &str) -> Triage {
+        Triage::in_run(signature, version, &RunConditions::default())
+    }
+
+    /// Like [`Triage::of`], but names no bug that needs more than `conditions`.
+    pub fn in_run(signature: &str, version: &str, conditions: &RunConditions) -> Triage {
         let each = version.split(", ");
-        let each = each.map(|version| Triage::on_release(signature, version));
+        let each = each.map(|version| Triage::on_release(signature, version, conditions));
         each.min_by_key(|triage| triage.status)
             .expect("a split yields at least one part")
     }
 
-    fn on_release(signature: &str, version: &str) -> Triage {
+    fn on_release(signature: &str, version: &str, conditions: &RunConditions) -> Triage {
         let (release, next_step) = (parse_release(version), NextStep::of(signature, version));
         let names = [Some(signature), signature.strip_suffix(AFTER_SNAPSHOT)];
         let advisories = names.into_iter().flatten().flat_map(|name| {
@@ -77,9 +87,10 @@ impl Triage {
                 let since = advisory.since.as_deref().and_then(parse_release);
                 advisory.signatures.iter().any(|each| each == name)
                     && (release.is_none() || release >= since)
+                    && conditions.include(&advisory.needs) != Some(false)
             })
         });
-        let matches = advisories.map(|advisory| advisory.triage(version, &next_step));
+        let matches = advisories.map(|advisory| advisory.triage(version, conditions, &next_step));
         let mut matches: Vec<Triage> = matches.collect();
         matches.sort_by_key(|triage| triage.status);
         let Some((best, others)) = matches.split_first() else {
@@ -149,7 +160,12 @@ impl NextStep {
 
 impl Advisory {
     /// Triages a finding that has one of this advisory's signatures.
-    fn triage(&'static self, version: &str, next_step: &NextStep) -> Triage {
+    fn triage(
+        &'static self,
+        version: &str,
+        conditions: &RunConditions,
+        next_step: &NextStep,
+    ) -> Triage {
         let (release, report) = (parse_release(version), &next_step.advice);
         let Advisory { id, url, .. } = self;
         // The fix for this minor version, or else for the next that has one, or else the newest fix.
@@ -187,6 +203,14 @@ impl Advisory {
                 ),
             ),
         };
+        if status == TriageStatus::Known && conditions.include(&self.needs).is_none() {
+            return Triage {
+                status: TriageStatus::Unconfirmed,
+                advisory: Some(self),
+                label: format!("perhaps {label}"),
+                advice: format!("may be {label}, if the run had that bug's conditions: {url}"),
+            };
+        }
         Triage {
             status,
             advisory: Some(self),
@@ -249,8 +273,7 @@ mod tests {
                 "#14571",
             ),
             (&format!("{token}/login-applied"), "3.7.4", NotKnown, "not"),
-            (lost, "3.5.2", Known, "issues/13766 ; or #14370"),
-            (lost, "3.5.13", Known, "matches #17780"),
+            (lost, "3.5.13", Unconfirmed, "may be #17780"),
         ];
         for (signature, version, status, advice) in rows {
             let triage = Triage::of(signature, version);
@@ -259,6 +282,25 @@ mod tests {
             if status != Unconfirmed {
                 assert_eq!(triage.advice.contains(SECURITY_POLICY), status != Known);
             }
+        }
+    }
+
+    #[test]
+    fn bug_is_named_only_if_the_run_has_its_conditions() {
+        use RunCondition::{Compaction, OneVoter, Restart};
+        for (version, met, advice) in [
+            ("3.5.2", [Restart, OneVoter], "issues/13766 ; or #14370"),
+            ("3.5.2", [Compaction, OneVoter], "matches #14370"),
+            ("3.5.13", [Compaction, Restart], "matches #17780"),
+            (
+                "3.5.13",
+                [Compaction; 2],
+                "not a known finding on etcd 3.5.13;",
+            ),
+        ] {
+            let conditions = RunConditions(Some(met.into()));
+            let triage = Triage::in_run("order/none/lost-write", version, &conditions);
+            assert!(triage.advice.contains(advice), "{triage:?}");
         }
     }
 

@@ -11,7 +11,7 @@ use crate::cli::output::{
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::quoting::quoted;
 use crate::cli::report_directory::ReportDirectory;
-use gatehouse_clients::findings::{FindingTable, PlanFailure, Reproduction, Triage};
+use gatehouse_clients::findings::{FindingTable, PlanFailure, Reproduction};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::run::{COMMIT, FinishedRun};
 use std::collections::BTreeMap;
@@ -272,7 +272,7 @@ pub(super) fn describe_run(
             )?;
             // The table of findings has the triage of a batch.
             if let Some(etcd) = run.history.header.etcd.as_ref().filter(|_| with_triage) {
-                let advice = Triage::of(&failure.signature, &etcd.version).advice;
+                let advice = failure.triage(&etcd.version).advice;
                 writeln!(out, "    triage:  {advice}")?;
             }
         }

@@ -2,8 +2,10 @@
 //!
 //! Both builds run the same plans and seeds. A change of timing makes a seed another run, so a rare finding can be
 //! missing from the baseline by chance. Its plan is therefore tried there with further seeds before it counts as new.
+//! Two bugs can share a signature, so a finding that both builds have is also compared plan by plan.
 
 mod cache;
+mod retries;
 
 use super::reporter::RunReporter;
 use super::shrink::{MinimisationOutcome, not_reproduced_message, shrink_and_save};
@@ -12,8 +14,8 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use cache::FindingCache;
-use gatehouse_clients::findings::{CRASH, PLAN, STUCK};
-use gatehouse_clients::plan::{RandomRange, Stall};
+use gatehouse_clients::findings::{PLAN, STUCK};
+use gatehouse_clients::plan::{InjectedStall, RandomRange, Stall};
 use gatehouse_clients::plural::counted;
 use gatehouse_clients::reduce::simplification::with_named_stalls;
 use gatehouse_judge::live::covers;
@@ -21,12 +23,12 @@ use gatehouse_judge::record::{HistoryEventKind, SimulatedEtcd};
 use gatehouse_sim::etcd::Etcd;
 use gatehouse_sim::fuzz::remove_range_stream;
 use gatehouse_sim::plan::{self, Plan};
-use gatehouse_sim::run::{FinishedRun, RunSpec, omitted_parts, run, run_each};
+use gatehouse_sim::run::{FinishedRun, RunSpec, omitted_parts, plan_hash, run, run_each};
 use gatehouse_sim::shrink::{LONGEST, after};
+use retries::{Retries, continue_unless, identities, is_complete};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// Number of seeds with which the plan of a finding is tried on the baseline before it is shrunk. Most findings are old,
@@ -44,13 +46,28 @@ const FAILURES_WANTED: usize = 10;
 /// With fewer failures of the tested build, the baseline may well have passed by chance.
 const FAILURES_MIN: usize = 5;
 
+/// A plan fails *reliably* if at most `RELIABLE_PASSES_MAX` of `RELIABLE_SEEDS` lack the finding. Only such a plan can make
+/// a signature new that the baseline has too: among many plans that fail rarely, one would pass there by chance.
+const RELIABLE_SEEDS: usize = 10;
+const RELIABLE_PASSES_MAX: usize = 3;
+
+/// The numbers of the runs with each finding.
+type RunsByFinding = BTreeMap<String, Vec<usize>>;
+
+enum Classification {
+    New(NewFinding),
+    Shared,
+    Undecided,
+}
+
 /// Collects the findings of the tested build, and then compares them with the baseline's.
 pub(super) struct BaselineComparison<'a> {
     args: &'a ValidatedArgs,
     baseline: &'a Arc<Etcd>,
     runs: usize,
-    /// The number of the first run with each finding.
-    first_runs: BTreeMap<String, usize>,
+    findings: RunsByFinding,
+    /// The stalls of each run that has a finding.
+    stalls: BTreeMap<usize, Vec<InjectedStall>>,
     /// The stuck runs, less those in which the baseline ran the whole plan and was then stuck too.
     stuck_runs: BTreeSet<usize>,
     outcome: ComparisonOutcome,
@@ -78,6 +95,9 @@ pub(super) struct ComparisonOutcome {
 #[derive(Serialize)]
 struct NewFinding {
     signature: String,
+    /// Name and seed of the plan that shows the difference.
+    scenario: String,
+    seed: u64,
     /// The seeds with which its plan ran on the tested build, and how many of them failed.
     seeds: usize,
     failures: usize,
@@ -93,7 +113,8 @@ impl<'a> BaselineComparison<'a> {
             args,
             baseline,
             runs: 0,
-            first_runs: BTreeMap::new(),
+            findings: BTreeMap::new(),
+            stalls: BTreeMap::new(),
             stuck_runs: BTreeSet::new(),
             outcome: ComparisonOutcome {
                 baseline: baseline.description(),
@@ -122,7 +143,8 @@ impl<'a> BaselineComparison<'a> {
         for finding in identities(run) {
             self.stuck_runs
                 .extend((finding == STUCK).then_some(self.runs));
-            self.first_runs.entry(finding).or_insert(self.runs);
+            self.findings.entry(finding).or_default().push(self.runs);
+            self.stalls.insert(self.runs, run.notes.stalls.clone());
         }
         // A failure of the simulator has no signature, and says nothing about the baseline.
         if let Some(other) = &run.notes.other_failure {
@@ -141,17 +163,25 @@ impl<'a> BaselineComparison<'a> {
         shrinks: bool,
         is_interrupted: &dyn Fn() -> bool,
     ) -> Result<ComparisonOutcome, CommandError> {
-        let mut counts = self.run_baseline(work, report, is_interrupted);
-        for (signature, number) in std::mem::take(&mut self.first_runs) {
-            if counts.remove(&signature).is_some() {
-                self.outcome.shared.push(signature);
-            } else if is_interrupted() {
-                self.outcome.untried.push(signature);
-            } else {
-                self.classify(signature, &work(number), report, shrinks, is_interrupted)?;
+        let mut old = self.run_baseline(work, report, is_interrupted);
+        for (signature, runs) in std::mem::take(&mut self.findings) {
+            let old_runs = old.remove(&signature).unwrap_or_default();
+            let mut retries = Retries {
+                signature: &signature,
+                jobs: self.args.jobs,
+                report,
+                is_interrupted,
+            };
+            match self.classify((&runs, &old_runs), work, &mut retries, shrinks)? {
+                Classification::New(new) => self.outcome.new.push(new),
+                Classification::Shared => self.outcome.shared.push(signature),
+                Classification::Undecided => self.outcome.untried.push(signature),
             }
         }
-        self.outcome.disappeared = counts;
+        let counts = old
+            .into_iter()
+            .map(|(name, runs)| (name, runs.len() as u64));
+        self.outcome.disappeared = counts.collect();
         // This signature names no cause, so one stuck run of the baseline does not explain another.
         let stuck = self.outcome.shared.extract_if(.., |signature| {
             signature == STUCK && !self.stuck_runs.is_empty()
@@ -164,17 +194,17 @@ impl<'a> BaselineComparison<'a> {
         Ok(self.outcome)
     }
 
-    /// Returns each finding that the baseline has in the same runs, with its number of runs.
+    /// Returns the findings that the baseline has in the same runs.
     fn run_baseline<W: Write>(
         &mut self,
         work: &(dyn Fn(usize) -> RunSpec + Sync),
         report: &mut RunReporter<'_, W>,
         is_interrupted: &dyn Fn() -> bool,
-    ) -> BTreeMap<String, u64> {
-        let mut counts = BTreeMap::new();
-        let mut count = |findings: &[String]| {
+    ) -> RunsByFinding {
+        let mut runs = RunsByFinding::new();
+        let mut add = |number: usize, findings: &[String]| {
             for finding in findings {
-                *counts.entry(finding.clone()).or_default() += 1;
+                runs.entry(finding.clone()).or_default().push(number);
             }
         };
         let mut cache = FindingCache::open(self.baseline).unwrap_or_default();
@@ -182,7 +212,7 @@ impl<'a> BaselineComparison<'a> {
         for number in 0..self.runs {
             let key = FindingCache::key(&self.on_baseline(work(number)));
             match cache.get(key) {
-                Some(findings) => count(findings),
+                Some(findings) => add(number, findings),
                 None => missing.push((number, key)),
             }
         }
@@ -197,7 +227,7 @@ impl<'a> BaselineComparison<'a> {
         run_each(missing.len(), on_baseline, self.args.jobs, |run| {
             let (number, key) = finished.next().expect("each run has one result, in order");
             let findings = identities(&run);
-            count(&findings);
+            add(*number, &findings);
             let mut events = run.history.events.iter();
             if findings.iter().any(|it| it == STUCK)
                 && events.any(|it| it.what == HistoryEventKind::Healed)
@@ -211,7 +241,7 @@ impl<'a> BaselineComparison<'a> {
             continue_unless(is_interrupted())
         });
         self.stuck_runs.retain(|number| !stuck.contains(number));
-        counts
+        runs
     }
 
     fn on_baseline(&self, mut spec: RunSpec) -> RunSpec {
@@ -234,72 +264,121 @@ impl<'a> BaselineComparison<'a> {
         baseline
     }
 
-    /// Classifies a finding that the baseline lacked in the same runs. `original` is a run that has it.
+    /// Classifies a finding that the tested build has in `runs`, and the baseline in `old_runs`.
     fn classify<W: Write>(
         &mut self,
-        signature: String,
-        original: &RunSpec,
-        report: &mut RunReporter<'_, W>,
+        (runs, old_runs): (&[usize], &[usize]),
+        work: &(dyn Fn(usize) -> RunSpec + Sync),
+        retries: &mut Retries<'_, '_, W>,
         shrinks: bool,
-        is_interrupted: &dyn Fn() -> bool,
-    ) -> Result<(), CommandError> {
+    ) -> Result<Classification, CommandError> {
+        let signature = retries.signature;
+        let bare = signature.split(' ').next().unwrap_or_default();
+        let plan_of = |number: &usize| plan_hash(&work(*number).plan);
+        let mut compared: BTreeSet<_> = old_runs.iter().map(plan_of).collect();
+        let mut result = Classification::Shared;
+        if old_runs.is_empty() {
+            result = self.compare_plan(&work(runs[0]), retries, shrinks)?;
+            match result {
+                Classification::New(_) => {
+                    retries.report.findings.mark_as_new(bare);
+                    return Ok(result);
+                }
+                Classification::Undecided => compared.extend([plan_of(&runs[0])]),
+                // Shrinking may have turned a new bug into an old one, so this plan is compared again as it was.
+                Classification::Shared => {}
+            }
+        }
+        let others = Vec::from_iter(runs.iter().filter(|it| compared.insert(plan_of(it))));
+        for (position, number) in (1..).zip(&others) {
+            let (original, count) = (work(**number), others.len());
+            let name = format!("{} {}", original.plan.name, original.seed);
+            retries.note(&format!(
+                "comparing {signature} in {name} (plan {position} of {count})"
+            ));
+            let spec = with_same_stalls(&original, &self.stalls[*number]);
+            let own = retries.until(&spec, 1..RELIABLE_SEEDS, |it| {
+                it.runs - it.failures > RELIABLE_PASSES_MAX
+            });
+            if (retries.is_interrupted)() {
+                return Ok(Classification::Undecided);
+            }
+            if own.runs - own.failures > RELIABLE_PASSES_MAX {
+                continue;
+            }
+            match self.compare_plan(&original, retries, false)? {
+                Classification::Shared => {}
+                Classification::Undecided => result = Classification::Undecided,
+                new @ Classification::New(_) => {
+                    retries.report.findings.mark_as_new_in(bare, &name);
+                    return Ok(new);
+                }
+            }
+        }
+        Ok(result)
+    }
+
+    /// Tries the plan of `original`, a run that has the finding, on both builds.
+    fn compare_plan<W: Write>(
+        &mut self,
+        original: &RunSpec,
+        retries: &mut Retries<'_, '_, W>,
+        shrinks: bool,
+    ) -> Result<Classification, CommandError> {
+        let (signature, is_interrupted) = (retries.signature, retries.is_interrupted);
+        if is_interrupted() {
+            return Ok(Classification::Undecided);
+        }
         let mut failed = run(&original.plan, original.seed, &original.options);
         let bare = signature.split(' ').next().unwrap_or_default();
         failed.focus_on(bare);
-        let jobs = self.args.jobs;
-        let try_seeds = |spec: &RunSpec, seeds, wanted| {
-            count_failures(spec, &signature, (seeds, wanted), jobs, is_interrupted)
-        };
-        let mut spec = original.clone();
-        // Otherwise each seed and each build would select other sites.
-        spec.plan = Arc::new(with_named_stalls(&original.plan, &failed.notes.stalls));
+        let mut spec = with_same_stalls(original, &failed.notes.stalls);
         let mut baseline = self.on_baseline_with_same_stalls(&spec);
+        retries.note(&format!(
+            "trying {signature} with {SEEDS_MIN} to {SEEDS_MAX} seeds on each build"
+        ));
         // These findings do not name a cause, so a smaller plan can fail on every etcd, for a reason of its own.
         if shrinks && bare != STUCK && !covers(PLAN, bare) {
-            if try_seeds(&baseline, 0..SEEDS_BEFORE_SHRINKING, 1).1 > 0 {
-                self.outcome.shared.push(signature);
-                return Ok(());
+            let old = retries.until_failure(&baseline, 0..SEEDS_BEFORE_SHRINKING);
+            if old.failures > 0 {
+                return Ok(Classification::Shared);
             }
-            report.warn(&format!("shrinking {signature}"), ExitStatus::Success);
-            if let Some(shrunk) = self.shrink(&original.plan, &failed, report, is_interrupted)? {
+            retries.note(&format!("shrinking {signature}"));
+            if let Some(shrunk) =
+                self.shrink(&original.plan, &failed, retries.report, is_interrupted)?
+            {
                 spec.seed = shrunk.seeds.first().copied().unwrap_or(spec.seed);
                 spec.plan = Arc::new(shrunk);
                 baseline = self.on_baseline_with_same_stalls(&spec);
             }
         }
-        let note =
-            format!("trying {signature} with {SEEDS_MIN} to {SEEDS_MAX} seeds on each build");
-        report.warn(&note, ExitStatus::Success);
-        let mut baseline_seeds = 0;
-        let mut baseline_fails = |spec: &RunSpec, seeds| {
-            let (decided, failures) = try_seeds(spec, seeds, 1);
-            baseline_seeds += decided;
-            failures > 0
-        };
+        let first = retries.until_failure(&baseline, 0..SEEDS_MIN);
         // The baseline may lack the named sites, and have the same bug at others.
-        let mut is_shared = baseline_fails(&baseline, 0..SEEDS_MIN)
+        let unnamed = self.on_baseline(original.clone());
+        if first.failures > 0
             || !spec.plan.stalls.is_empty()
-                && try_seeds(&self.on_baseline(original.clone()), 0..SEEDS_MIN, 1).1 > 0;
-        let (mut seeds, mut failures) = (0, 0);
-        if !is_shared {
-            (seeds, failures) = try_seeds(&spec, 0..SEEDS_MAX, FAILURES_WANTED);
-            is_shared = baseline_fails(&baseline, SEEDS_MIN..seeds.max(SEEDS_MIN));
+                && retries.until_failure(&unnamed, 0..SEEDS_MIN).failures > 0
+        {
+            return Ok(Classification::Shared);
         }
-        if is_shared {
-            self.outcome.shared.push(signature);
-        } else if is_interrupted() || failures < FAILURES_MIN || baseline_seeds < seeds / 2 {
-            self.outcome.untried.push(signature);
-        } else {
-            self.outcome.exit = self.outcome.exit.worse(ExitStatus::of(failed.verdict.kind));
-            report.findings.mark_as_new(bare);
-            self.outcome.new.push(NewFinding {
-                signature,
-                seeds,
-                failures,
-                baseline_seeds,
-            });
+        let own = retries.until(&spec, 0..SEEDS_MAX, |it| it.failures >= FAILURES_WANTED);
+        let rest = retries.until_failure(&baseline, SEEDS_MIN..own.decided.max(SEEDS_MIN));
+        let baseline_seeds = first.decided + rest.decided;
+        if rest.failures > 0 {
+            return Ok(Classification::Shared);
         }
-        Ok(())
+        if is_interrupted() || own.failures < FAILURES_MIN || baseline_seeds < own.decided / 2 {
+            return Ok(Classification::Undecided);
+        }
+        self.outcome.exit = self.outcome.exit.worse(ExitStatus::of(failed.verdict.kind));
+        Ok(Classification::New(NewFinding {
+            signature: signature.to_owned(),
+            scenario: original.plan.name.clone(),
+            seed: original.seed,
+            seeds: own.decided,
+            failures: own.failures,
+            baseline_seeds,
+        }))
     }
 
     /// Shrinks and stores the plan of the run `failed`. Returns `None` if the failure does not repeat.
@@ -337,57 +416,12 @@ fn sites(spec: &RunSpec) -> Vec<String> {
     stalls.into_iter().map(|stall| stall.site).collect()
 }
 
-/// Returns the names under which the findings of `run` are compared. Each unmet expectation has its own.
-fn identities(run: &FinishedRun) -> Vec<String> {
-    let mut names = Vec::new();
-    for signature in run.notes.failures.iter().map(|failure| &failure.signature) {
-        let unmet = &run.notes.unmet_expectations;
-        match covers(PLAN, signature) && !unmet.is_empty() {
-            true => names.extend(
-                unmet
-                    .iter()
-                    .map(|it| format!("{signature} in {}: {it}", run.scenario)),
-            ),
-            false => names.push(signature.clone()),
-        }
-    }
-    names
-}
-
-/// Whether `run` reached its end and was checked, so that the absence of a finding means something.
-fn is_complete(run: &FinishedRun) -> bool {
-    let mut signatures = run.notes.failures.iter().map(|failure| &failure.signature);
-    run.notes.other_failure.is_none() && !signatures.any(|it| it == STUCK || covers(CRASH, it))
-}
-
-fn continue_unless(stops: bool) -> ControlFlow<()> {
-    match stops {
-        true => ControlFlow::Break(()),
-        false => ControlFlow::Continue(()),
-    }
-}
-
-/// Runs the plan of `spec` with the seeds at these `offsets` from its own, until `wanted` runs have the finding. Returns
-/// the number of runs that were decided, and of those with the finding.
-fn count_failures(
-    spec: &RunSpec,
-    signature: &str,
-    (offsets, wanted): (std::ops::Range<usize>, usize),
-    jobs: usize,
-    is_interrupted: &dyn Fn() -> bool,
-) -> (usize, usize) {
-    let work = |number: usize| RunSpec {
-        seed: spec.seed.wrapping_add((offsets.start + number) as u64),
+/// Returns `spec` with the sites at which its run stalled. Otherwise each seed and each build would select other sites.
+fn with_same_stalls(spec: &RunSpec, stalls: &[InjectedStall]) -> RunSpec {
+    RunSpec {
+        plan: Arc::new(with_named_stalls(&spec.plan, stalls)),
         ..spec.clone()
-    };
-    let (mut runs, mut failures) = (0, 0);
-    run_each(offsets.len(), work, jobs, |run| {
-        let has_finding = identities(&run).iter().any(|name| name == signature);
-        runs += usize::from(has_finding || is_complete(&run));
-        failures += usize::from(has_finding);
-        continue_unless(failures >= wanted || is_interrupted())
-    });
-    (runs, failures)
+    }
 }
 
 impl ComparisonOutcome {
@@ -415,6 +449,7 @@ impl ComparisonOutcome {
                 "    new:          {} (in {} of {} seeds of its plan, and in 0 of {} on the baseline)",
                 new.signature, new.failures, new.seeds, new.baseline_seeds
             )?;
+            writeln!(out, "                  from {} {}", new.scenario, new.seed)?;
         }
         for signature in &self.shared {
             writeln!(out, "    in both:      {signature}")?;

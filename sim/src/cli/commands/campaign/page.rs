@@ -10,7 +10,7 @@ use crate::cli::progress::print_stderr;
 use crate::cli::quoting::quoted;
 use gatehouse_check::file_error::with_path;
 use gatehouse_check::static_page::{page, table, tag};
-use gatehouse_clients::findings::Triage;
+use gatehouse_clients::findings::{RunConditions, Triage};
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
@@ -63,6 +63,7 @@ impl Campaign {
             headline: group.runs[0].verdict().sentence,
             ..FailureExample::default()
         };
+        let mut conditions = RunConditions::default();
         if let Some(StoredFailure {
             file,
             history,
@@ -70,6 +71,7 @@ impl Campaign {
         }) = self.first_stored(group)?
         {
             example.headline = VerdictSummary::new(&checked.finding.verdict, &history).headline;
+            conditions = RunConditions::of(&history);
             example.race = gatehouse_sim::report::race(&history, &checked);
             example.page = Some(write_page(&file, &history, &checked, args)?);
             example.replay = Some(replay_commands(&file, &history, args).join("\n"));
@@ -77,7 +79,7 @@ impl Campaign {
         if let Some(signature) = group.finding {
             let builds = group.runs.iter().filter_map(|run| run.etcd.as_ref());
             for version in BTreeSet::from_iter(builds.map(|etcd| &etcd.version)) {
-                let advice = Triage::of(signature, version).advice;
+                let advice = Triage::in_run(signature, version, &conditions).advice;
                 example.headline += &format!(". On {version}: {advice}");
             }
         }
