@@ -19,6 +19,7 @@ impl CallContext<'_> {
                 let response = self
                     .await_response(maintenance.status(self.request(pb::StatusRequest {})))
                     .await?;
+                self.report_status(&response);
                 Ok(Reply {
                     count: response.raft_applied_index.cast_signed(),
                     ..reply::header(response.header.as_ref())
@@ -52,8 +53,11 @@ impl CallContext<'_> {
                     member_id,
                     alarm: alarm.into(),
                 };
-                let response = self.await_response(maintenance.alarm(self.request(message)));
-                Ok(reply::header(response.await?.header.as_ref()))
+                let response = self
+                    .await_response(maintenance.alarm(self.request(message)))
+                    .await?;
+                self.report_alarms(&response.alarms);
+                Ok(reply::header(response.header.as_ref()))
             }
             Op::MoveLeader { to } => {
                 let message = pb::MoveLeaderRequest { target_id: id(to) };
@@ -92,6 +96,7 @@ impl CallContext<'_> {
         let response = self
             .await_response(cluster.member_list(self.request(message)))
             .await?;
+        self.report_members(&response.members);
         let urls = response
             .members
             .iter()

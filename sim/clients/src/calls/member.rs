@@ -11,7 +11,7 @@ impl CallContext<'_> {
         let mut cluster = self.cluster.clone();
         // A machine that has never been a member has no ID. Send 0, which matches no member.
         let id = |member: &u64| self.environment.id_of(*member).unwrap_or_default();
-        let header = match op {
+        let (header, members) = match op {
             Op::MemberAdd { new, learner } => {
                 let message = pb::MemberAddRequest {
                     peer_ur_ls: vec![self.environment.peer_url(*new)],
@@ -22,20 +22,23 @@ impl CallContext<'_> {
                 if let Some(member) = response.member {
                     self.environment.member_added(*new, member.id);
                 }
-                response.header
+                (response.header, response.members)
             }
             Op::MemberRemove { old } => {
                 let message = pb::MemberRemoveRequest { id: id(old) };
                 let response = cluster.member_remove(self.request(message));
-                self.await_response(response).await?.header
+                let response = self.await_response(response).await?;
+                (response.header, response.members)
             }
             Op::MemberPromote { new } => {
                 let message = pb::MemberPromoteRequest { id: id(new) };
                 let response = cluster.member_promote(self.request(message));
-                self.await_response(response).await?.header
+                let response = self.await_response(response).await?;
+                (response.header, response.members)
             }
             other => return Err(unsupported_op(other)),
         };
+        self.report_members(&members);
         Ok(reply::header(header.as_ref()))
     }
 }

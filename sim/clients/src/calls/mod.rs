@@ -3,6 +3,7 @@
 //!
 //! This module never retries. A retry by the client is a new call, with its own number in the history.
 
+mod cluster_report;
 pub mod decode;
 mod election;
 mod election_revisions;

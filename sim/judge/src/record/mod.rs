@@ -10,6 +10,7 @@
 mod annotation;
 #[doc(hidden)]
 pub mod calls;
+mod cluster_report;
 mod compare;
 mod fault;
 pub(crate) mod files;
@@ -36,6 +37,7 @@ pub mod words;
 pub mod workload;
 
 pub use annotation::{Annotation, AnnotationKind};
+pub use cluster_report::{ClusterReport, ReportedStatus};
 pub use compare::{Compare, CompareOperatorKind, CompareTargetValue, RangeOrInequalityCompare};
 #[doc(hidden)]
 pub use fault::FaultEvent;
@@ -548,6 +550,13 @@ pub enum HistoryEventKind {
         /// cluster that made no progress. `None` if the simulator detected no such failure.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         failure: Option<Box<Failure>>,
+    },
+    /// The description of the cluster in a response of a simulated etcd.
+    Reported {
+        /// The number in the call's `Invoke` event.
+        call: u64,
+        /// The fields of the response that its [`Reply`] lacks.
+        cluster: Box<ClusterReport>,
     },
 }
 

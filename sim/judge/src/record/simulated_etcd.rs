@@ -34,6 +34,15 @@ impl SimulatedEtcd {
         }
     }
 
+    /// Whether the user has passed the flag `name` to the members.
+    pub(crate) fn has_flag(&self, name: &str) -> bool {
+        let mut flags = self
+            .arguments
+            .iter()
+            .filter_map(|it| it.strip_prefix("--etcd-flag="));
+        flags.any(|flag| flag.trim_start_matches('-').split('=').next() == Some(name))
+    }
+
     /// Returns the signatures of the findings that the run was told to leave out.
     pub fn ignored(&self) -> impl Iterator<Item = &str> {
         self.arguments

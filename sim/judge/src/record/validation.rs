@@ -167,6 +167,7 @@ impl EventValidator {
             | HistoryEventKind::SignedWith { .. }
             | HistoryEventKind::Healed
             | HistoryEventKind::WatchStream { .. }
+            | HistoryEventKind::Reported { .. }
             | HistoryEventKind::Committed { .. }
             | HistoryEventKind::Annotations { .. }
             | HistoryEventKind::Found { .. }

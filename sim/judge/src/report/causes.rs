@@ -74,6 +74,7 @@ pub(crate) const DETAILS: &[(&str, &[&str])] = &[
     ("watch/wrong-progress", &["before-events out-of-order unexpected overdue"]),
     ("watch/wrong-response", &["duplicate-id not-open not-cancelled compact-revision header metadata"]),
     ("watch/wrong-end", &["? overdue"]),
+    ("members/wrong-response", &["accepted rejected list alarms id leader term index learner size quota"]),
     ("lease/wrong-keys", &["? missing-key"]),
 ];
 
@@ -416,6 +417,13 @@ pub(crate) const WRONG_HEADER: ViolationCause = ViolationCause {
     headline: "a response has a revision or an index that its member did not have",
 };
 
+pub(crate) const WRONG_CLUSTER_RESPONSE: ViolationCause = ViolationCause {
+    signature: "members/wrong-response",
+    property: Property::P4,
+    impact: ViolationImpact::StaleRead,
+    headline: "a response about the members, their alarms or their status was wrong",
+};
+
 pub(crate) const WRONG_ERROR: ViolationCause = ViolationCause {
     signature: "call/wrong-error",
     property: Property::P1,
@@ -559,6 +567,7 @@ pub(crate) const ALL: &[ViolationCause] = &[
     MISSING_LEASE,
     READ_WITHOUT_ACCESS,
     WRONG_HEADER,
+    WRONG_CLUSTER_RESPONSE,
     WRONG_ERROR,
     UNANSWERED,
     LOGIN_ACCEPTED,

@@ -268,15 +268,24 @@ impl<'l, 'h> Lease<'l, 'h> {
     /// Returns an objection if the lease cannot have had `remaining` whole seconds left during `call`.
     fn check_remaining(&self, call: &Call<'_>, remaining: i64) -> Option<String> {
         let stability = &self.log.stability;
-        let (_, earliest_us) = self.last_renewal(call.sent);
-        if !stability
+        let (_, renewed_us) = self.last_renewal(call.sent);
+        let is_stable = stability
             .network
-            .is_stable_between(earliest_us, call.ended_us)
-        {
-            return None;
-        }
+            .is_stable_between(renewed_us, call.ended_us);
         // A new leader starts every TTL again, and adds an election timeout.
-        let elected_us = stability.network.periods.last_until(call.sent_us);
+        let (earliest_us, elected_us) = if is_stable {
+            (
+                renewed_us,
+                stability.network.periods.last_until(call.sent_us),
+            )
+        } else {
+            // The leader may have missed every renewal, or have been elected just now.
+            let grant = self.grant.call.map(|call| &self.indexed.calls[&call]);
+            (
+                grant.map_or(self.grant.at_us, |call| call.sent_us),
+                call.ended_us,
+            )
+        };
         let renewals = self
             .possible_renewals()
             .filter(|(from, _)| *from <= call.ended_us);

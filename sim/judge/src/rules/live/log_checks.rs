@@ -4,7 +4,7 @@
 use crate::facts::live::indexed_history::IndexedHistory;
 use crate::facts::live::log::ReplayedLog;
 use crate::report::findings::CheckFindings;
-use crate::rules::{access, errors, keys, leases, locks, watches};
+use crate::rules::{access, errors, keys, leases, locks, members, watches};
 
 pub(super) fn check(
     indexed: &IndexedHistory<'_>,
@@ -20,5 +20,6 @@ pub(super) fn check(
     watches::etcd_delivery::check(indexed, log, findings);
     leases::etcd_lifetimes::check(indexed, log, findings);
     locks::etcd_queues::check(indexed, log, findings);
+    members::etcd_cluster::check(indexed, log, findings);
     errors::etcd_timeouts::check(indexed, log, findings);
 }

@@ -1,7 +1,8 @@
 //! Rules for the members themselves: they agree on the state, make progress, and report correctly about themselves. These
-//! rules apply only to simulated Gatehouse.
+//! rules apply to simulated Gatehouse, except for [`etcd_cluster`].
 
 pub(crate) mod decision_records;
+pub(crate) mod etcd_cluster;
 pub(crate) mod member_status;
 pub(crate) mod probes;
 pub(crate) mod recovery;

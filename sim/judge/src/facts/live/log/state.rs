@@ -16,9 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct ClusterState {
     pub(crate) model: ReferenceModel,
     /// Whether each member is a learner.
-    members: BTreeMap<u64, bool>,
+    pub(crate) members: BTreeMap<u64, bool>,
     /// The machines with a NOSPACE alarm. Unlike in the reference model, an alarm outlasts the removal of its member.
-    alarms: BTreeSet<u64>,
+    pub(crate) alarms: BTreeSet<u64>,
 }
 
 impl ClusterState {

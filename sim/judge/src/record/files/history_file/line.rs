@@ -6,8 +6,8 @@
 use crate::finding::RunFinding;
 use crate::record::workload::WorkloadRecord;
 use crate::record::{
-    Annotation, CommittedEntry, EntryAppliedEvent, Event, Failure, HistoryEventKind, IssuedJwt,
-    LeaseExpiryDetails, Op, Outcome, RaftMessageGroup, RefreshedOrExpiredToken,
+    Annotation, ClusterReport, CommittedEntry, EntryAppliedEvent, Event, Failure, HistoryEventKind,
+    IssuedJwt, LeaseExpiryDetails, Op, Outcome, RaftMessageGroup, RefreshedOrExpiredToken,
     SnapshotInstalledEvent, WatchResponse,
 };
 use crate::text::Text;
@@ -42,6 +42,7 @@ enum EventKind {
     AuditLagged,
     Received,
     WatchStream,
+    Reported,
     Committed,
     Reached,
     Workload,
@@ -98,6 +99,7 @@ pub(super) struct EventLine {
     entry: Option<Box<CommittedEntry>>,
     snapshot: Option<bool>,
     responses: Option<Box<[WatchResponse]>>,
+    cluster: Option<Box<ClusterReport>>,
     records: Option<Box<[WorkloadRecord]>>,
     finding: Option<Box<RunFinding>>,
 }
@@ -197,6 +199,10 @@ impl EventLine {
             EventKind::AuditLagged => self.take_audit_lagged()?,
             EventKind::Received => self.take_received()?,
             EventKind::WatchStream => self.take_watch_stream()?,
+            EventKind::Reported => HistoryEventKind::Reported {
+                call: take_required("call", &mut self.call)?,
+                cluster: take_required("cluster", &mut self.cluster)?,
+            },
             EventKind::Committed => HistoryEventKind::Committed {
                 entry: take_required("entry", &mut self.entry)?,
             },
@@ -338,6 +344,7 @@ impl EventLine {
         let fields = [
             ("call", self.call.is_some()),
             ("entry", self.entry.is_some()),
+            ("cluster", self.cluster.is_some()),
             ("responses", self.responses.is_some()),
             ("snapshot", self.snapshot.is_some()),
             ("client", self.client.is_some()),

@@ -267,7 +267,16 @@ fn etcd_events() -> Vec<HistoryEventKind> {
     };
     let responses = [crate::record::WatchResponse::default()].into();
     let stream = HistoryEventKind::WatchStream { call: 1, responses };
-    vec![HistoryEventKind::Committed { entry }, reached, stream]
+    let reported = HistoryEventKind::Reported {
+        call: 1,
+        cluster: Box::default(),
+    };
+    vec![
+        HistoryEventKind::Committed { entry },
+        reached,
+        stream,
+        reported,
+    ]
 }
 
 #[test]

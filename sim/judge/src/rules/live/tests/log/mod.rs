@@ -1,5 +1,6 @@
 //! Tests of the checks that need etcd's committed log. Each has a correct history, and a wrong one that differs little.
 
+mod members;
 mod watches;
 
 use super::script::{ANONYMOUS, get, put};
@@ -437,6 +438,19 @@ fn lease_calls_report_the_state_of_the_log() {
     ];
     for (op, reply, signature) in rows {
         with_lease().call(op, &reply).finds(signature);
+    }
+}
+
+#[test]
+fn fault_widens_the_bounds_on_the_remaining_ttl() {
+    let inspect = json!({"do": "lease-time-to-live", "lease": 1});
+    let wrong = "lease/wrong-ttl/after-fault";
+    for (remaining, signature) in [(1, wrong), (2, ""), (6, ""), (7, wrong)] {
+        let (mut cluster, what) = (with_lease(), "pause n2".to_owned());
+        cluster.wait(2).push(HistoryEventKind::Fault { what });
+        cluster
+            .call(&inspect, &json!({"ttl": 5, "count": remaining}))
+            .finds(signature);
     }
 }
 

@@ -1,0 +1,127 @@
+//! Tests of the checks of membership calls, alarms and Status.
+
+use super::Cluster;
+use crate::model::Refusal;
+use crate::record::HistoryEventKind;
+use serde_json::{Value, json};
+
+impl Cluster {
+    /// Adds `report` to the response of the last call.
+    fn reports(&mut self, report: Value) -> &mut Cluster {
+        let (call, cluster) = (self.calls, serde_json::from_value(report).unwrap());
+        self.push(HistoryEventKind::Reported { call, cluster });
+        self
+    }
+
+    #[track_caller]
+    fn finds_wrong(&self, detail: &str) {
+        match detail {
+            "" => self.finds(""),
+            _ => self.finds(&format!("members/wrong-response/{detail}")),
+        }
+    }
+}
+
+fn add_learner(new: u64) -> Value {
+    json!({"do": "member-add", "new": new, "learner": true})
+}
+
+fn with_learner() -> Cluster {
+    let mut cluster = Cluster::new();
+    cluster.ok(&add_learner(3)).wait(1);
+    cluster
+}
+
+#[test]
+fn membership_call_succeeds_only_if_its_preconditions_hold() {
+    let promote = |new| json!({"do": "member-promote", "new": new});
+    for (op, detail) in [
+        (add_learner(4), "accepted"),
+        (promote(2), "accepted"),
+        (promote(3), "accepted"),
+        (json!({"do": "member-remove", "old": 3}), ""),
+        (json!({"do": "member-remove", "old": 4}), "accepted"),
+        (json!({"do": "move-leader", "to": 1}), ""),
+        (json!({"do": "move-leader", "to": 2}), "accepted"),
+    ] {
+        with_learner().ok(&op).finds_wrong(detail);
+    }
+    let (mut cluster, what) = (with_learner(), "restart n3".to_owned());
+    cluster.push(HistoryEventKind::Fault { what });
+    cluster.ok(&promote(3)).finds("");
+}
+
+#[test]
+fn rejection_of_a_membership_call_needs_its_reason() {
+    #[rustfmt::skip]
+    let rows = [
+        (add_learner(3), Refusal::MemberKnown, ""),
+        (add_learner(4), Refusal::MemberKnown, "rejected"),
+        (add_learner(4), Refusal::TooManyLearners, ""),
+        (json!({"do": "member-add", "new": 4}), Refusal::TooManyLearners, "rejected"),
+        (json!({"do": "member-promote", "new": 2}), Refusal::NotALearner, ""),
+        (json!({"do": "member-promote", "new": 3}), Refusal::NotALearner, "rejected"),
+        (json!({"do": "member-remove", "old": 4}), Refusal::MemberNotFound, ""),
+        (json!({"do": "member-remove", "old": 2}), Refusal::MemberNotFound, "rejected"),
+        (json!({"do": "move-leader", "to": 3}), Refusal::BadTransferee, ""),
+        (json!({"do": "move-leader", "to": 2}), Refusal::BadTransferee, "rejected"),
+        (json!({"do": "move-leader", "to": 2}), Refusal::NotLeader, "rejected"),
+    ];
+    for (op, error, detail) in rows {
+        with_learner()
+            .refused(&op, ("FailedPrecondition", error.text()))
+            .finds_wrong(detail);
+    }
+}
+
+#[test]
+fn responses_list_the_members_and_alarms_of_the_log() {
+    let (list, raise) = (
+        json!({"do": "alarms"}),
+        json!({"do": "alarm-raise", "of": 2}),
+    );
+    #[rustfmt::skip]
+    let rows = [
+        (&add_learner(3), json!({"voters": [1, 2], "learners": [3]}), ""),
+        (&add_learner(3), json!({"voters": [1, 2, 3]}), "list"),
+        (&add_learner(3), json!({"voters": [1, 2]}), "list"),
+        (&list, json!({"no_space": [2]}), ""),
+        (&list, json!({"no_space": [0, 2]}), "alarms"),
+        (&list, json!({"no_space": [2], "other_alarms": [1]}), "alarms"),
+        (&list, json!({}), "alarms"),
+        (&raise, json!({}), "alarms"),
+        (&json!({"do": "alarm-disarm", "of": 2}), json!({"no_space": [2]}), ""),
+        (&json!({"do": "alarm-disarm", "of": 1}), json!({"no_space": [2]}), "alarms"),
+    ];
+    for (op, report, detail) in rows {
+        Cluster::new()
+            .ok(&raise)
+            .ok(op)
+            .reports(report)
+            .finds_wrong(detail);
+    }
+}
+
+#[test]
+fn each_field_of_a_status_is_checked() {
+    for (field, value, detail) in [
+        ("quota_bytes", json!(2_u64 << 30), ""),
+        ("quota_bytes", json!(0), "quota"),
+        ("member", json!(2), "id"),
+        ("leader", json!(2), "leader"),
+        ("leader", Value::Null, "leader"),
+        ("term", json!(2), "term"),
+        ("committed", json!(1), "index"),
+        ("is_learner", json!(true), "learner"),
+        ("used_bytes", json!(9), "size"),
+    ] {
+        let mut cluster = Cluster::new();
+        let index = cluster.index;
+        let mut status = json!({"member": 1, "leader": 1, "term": 1, "committed": index, "size_bytes": 8, "used_bytes": 4});
+        status[field] = value;
+        cluster.call(&json!({"do": "status"}), &json!({"count": index}));
+        cluster
+            .reports(json!({"status": status}))
+            .finds_wrong(detail);
+    }
+}

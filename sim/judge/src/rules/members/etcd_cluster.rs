@@ -1,0 +1,307 @@
+//! Checks the results of etcd's membership calls, and the members, alarms and status that its responses report.
+//!
+//! A history names machines, but etcd names IDs. A machine gets a new ID whenever it is added, which its clients can miss.
+//! The rules that depend on an ID therefore apply only to machines that have always had the same.
+
+use crate::facts::live::indexed_history::IndexedHistory;
+use crate::facts::live::log::{ClusterState, ReplayedLog};
+use crate::model::Refusal;
+use crate::model::call_outcomes::HistoryEventInterval;
+use crate::record::calls::Call;
+use crate::record::operations::is_membership_change;
+use crate::record::{ClusterReport, HistoryEventKind, Op, ReportedStatus};
+use crate::report::causes;
+use crate::report::findings::CheckFindings;
+use std::collections::BTreeSet;
+
+const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
+
+pub(crate) fn check(
+    indexed: &IndexedHistory<'_>,
+    log: &ReplayedLog<'_>,
+    findings: &mut CheckFindings,
+) {
+    let mut add = |call: &Call<'_>, detail, objection: Option<String>| {
+        if let Some(objection) = objection {
+            findings.add_call(
+                causes::WRONG_CLUSTER_RESPONSE.with(detail),
+                call,
+                &objection,
+                &[],
+            );
+        }
+    };
+    for call in indexed.calls.values() {
+        if is_membership_change(call.op) || matches!(call.op, Op::MoveLeader { .. }) {
+            let checked = ClusterCall { indexed, log, call };
+            add(call, "accepted", checked.wrong_success());
+            add(call, "rejected", checked.wrong_rejection());
+        }
+    }
+    for event in &indexed.history.events {
+        if let HistoryEventKind::Reported { call, cluster } = &event.what
+            && let Some(call) = indexed.calls.get(call).filter(|it| it.reply().is_some())
+        {
+            let checked = ClusterCall { indexed, log, call };
+            if is_membership_change(call.op) || matches!(call.op, Op::MemberList { .. }) {
+                add(call, "list", checked.wrong_members(cluster));
+            } else {
+                add(call, "alarms", checked.wrong_alarms(cluster));
+            }
+            for (field, objection) in cluster
+                .status
+                .iter()
+                .flat_map(|it| checked.wrong_status(it))
+            {
+                add(call, field, objection);
+            }
+        }
+    }
+}
+
+fn names<'m>(members: impl IntoIterator<Item = &'m u64>) -> String {
+    let names = members.into_iter().map(|member| match member {
+        0 => "an unknown ID".to_owned(),
+        _ => format!("n{member}"),
+    });
+    format!("[{}]", Vec::from_iter(names).join(", "))
+}
+
+struct ClusterCall<'c, 'h, 'l> {
+    indexed: &'c IndexedHistory<'h>,
+    log: &'c ReplayedLog<'l>,
+    call: &'c Call<'h>,
+}
+
+impl ClusterCall<'_, '_, '_> {
+    /// Returns the interval from the event `from` to the response.
+    fn since(&self, from: usize) -> HistoryEventInterval {
+        HistoryEventInterval {
+            from,
+            to: self.call.ended,
+        }
+    }
+
+    /// Returns the states that `member` can have had during the call.
+    fn states_of(&self, member: u64) -> &[ClusterState] {
+        let from = self.log.local_interval(self.call, member).from;
+        self.log.states_during(self.since(from))
+    }
+
+    fn has_flag(&self, name: &str) -> bool {
+        let etcd = self.indexed.history.header.etcd.as_ref();
+        etcd.is_some_and(|etcd| etcd.has_flag(name))
+    }
+
+    fn has_constant_id(&self, machine: u64) -> bool {
+        let ops = self.log.entries().filter_map(|(_, entry)| entry.op);
+        let additions = ops.filter(|op| matches!(op, Op::MemberAdd { new, .. } if *new == machine));
+        machine <= self.indexed.history.header.members && additions.count() == 1
+    }
+
+    /// Returns the term and the winner of each election before the response.
+    fn elections(&self) -> impl Iterator<Item = (u64, u64)> {
+        let events = self.indexed.history.events.iter().take(self.call.ended);
+        events.filter_map(|event| match event.what {
+            HistoryEventKind::Role {
+                member,
+                term,
+                leader,
+            } => leader.then_some((term, member)),
+            _ => None,
+        })
+    }
+
+    /// Returns the term and its leader, if the cluster has been stable for so long that the called member must know them.
+    fn settled_leader(&self) -> Option<(u64, u64)> {
+        let (stability, call) = (&self.log.stability, self.call);
+        let is_voter = self
+            .states_of(call.member)
+            .iter()
+            .all(|it| it.is_voter(call.member));
+        let since_us = call.sent_us.saturating_sub(stability.response_us / 2);
+        self.elections()
+            .max()
+            .filter(|_| is_voter && stability.had_to_serve(since_us, call))
+    }
+
+    fn wrong_success(&self) -> Option<String> {
+        self.call.reply()?;
+        if let Op::MoveLeader { to } = self.call.op {
+            // After a fault, the member can learn of an election that is long over.
+            let is_disturbed = self.log.stability.faults.overlaps(0, self.call.ended_us);
+            let interval = self.since(if is_disturbed { 0 } else { self.call.sent });
+            let has_led = self.log.members.leaders(interval).any(|it| it == *to);
+            return (!has_led).then(|| format!("n{to} did not become the leader"));
+        }
+        let index = self.log.index_of(self.call)?;
+        let entry = self.log.entry(index);
+        match (self.call.op, entry.refusal) {
+            (_, Some(Refusal::TooManyLearners))
+                if self.has_flag("max-learners") || self.has_flag("experimental-max-learners") =>
+            {
+                None
+            }
+            (_, Some(refusal)) => Some(format!("`{}` was expected", refusal.text())),
+            (Op::MemberRemove { old }, _) => {
+                let was_member = self.log.states[index - 1].members.contains_key(old);
+                (!was_member).then(|| format!("n{old} was not a member"))
+            }
+            (Op::MemberPromote { new }, _) => {
+                let mut starts = self.log.members.starts(*new).iter();
+                let has_started = starts.any(|(event, _)| *event < entry.event);
+                (!has_started).then(|| {
+                    format!("n{new} had not started, so it was not in sync with the leader")
+                })
+            }
+            _ => None,
+        }
+    }
+
+    fn wrong_rejection(&self) -> Option<String> {
+        let error = self.call.error()?;
+        // A follower forwards a promotion to the leader.
+        let deciders = self
+            .log
+            .members
+            .leaders(self.call.interval())
+            .chain([self.call.member]);
+        let mut states = deciders.flat_map(|member| self.states_of(member));
+        let is_explained = match (self.call.op, error) {
+            (Op::MemberAdd { new, .. }, Refusal::MemberKnown) => {
+                states.any(|it| it.members.contains_key(new))
+            }
+            (Op::MemberAdd { learner, .. }, Refusal::TooManyLearners) => {
+                *learner && states.any(|it| it.members.values().any(|is_learner| *is_learner))
+            }
+            (Op::MemberPromote { new }, Refusal::NotALearner) => {
+                states.any(|it| it.members.get(new) != Some(&true))
+            }
+            (
+                Op::MemberRemove { old: target } | Op::MemberPromote { new: target },
+                Refusal::MemberNotFound,
+            )
+            | (Op::MoveLeader { to: target }, Refusal::BadTransferee) => {
+                !self.has_constant_id(*target) || states.any(|it| !it.is_voter(*target))
+            }
+            (Op::MoveLeader { .. }, Refusal::NotLeader) => self
+                .settled_leader()
+                .is_none_or(|(_, leader)| leader != self.call.member),
+            _ => true,
+        };
+        (!is_explained).then(|| {
+            "the members and their roles at that time do not explain that error".to_owned()
+        })
+    }
+
+    fn wrong_members(&self, report: &ClusterReport) -> Option<String> {
+        let states = match self.log.index_of(self.call) {
+            Some(index) => self
+                .log
+                .states_during(self.since(self.log.entry(index).event)),
+            None if self.call.op.is_local() => self.states_of(self.call.member),
+            None => self.log.states_during(self.call.interval()),
+        };
+        let lists = |state: &ClusterState| -> (Vec<u64>, Vec<u64>) {
+            state.members.keys().partition(|it| state.is_voter(**it))
+        };
+        let (listed, last) = (
+            (report.voters.clone(), report.learners.clone()),
+            lists(states.last()?),
+        );
+        let is_right = states.iter().any(|state| lists(state) == listed);
+        (!is_right).then(|| {
+            let [listed, last] = [listed, last].map(|(voters, learners)| {
+                format!(
+                    "voters {} and learners {}",
+                    names(&voters),
+                    names(&learners)
+                )
+            });
+            format!("it listed {listed} instead of {last}")
+        })
+    }
+
+    fn wrong_alarms(&self, report: &ClusterReport) -> Option<String> {
+        if !report.other_alarms.is_empty() {
+            return Some(format!(
+                "it listed an alarm other than NOSPACE for {}",
+                names(&report.other_alarms)
+            ));
+        }
+        let states = match self.call.op {
+            Op::Status {} => self.states_of(self.call.member),
+            _ => self.log.states_during(self.call.interval()),
+        };
+        let expected = |state: &ClusterState| match self.call.op {
+            Op::AlarmRaise { of } => BTreeSet::from([*of]),
+            Op::AlarmDisarm { of } => state.alarms.get(of).copied().into_iter().collect(),
+            _ => state.alarms.clone(),
+        };
+        let mut raised = self.log.states.iter().flat_map(|state| &state.alarms);
+        let are_ids_known = raised.all(|it| self.has_constant_id(*it));
+        let (listed, last) = (&report.no_space, expected(states.last()?));
+        let is_right = states.iter().any(|state| {
+            let wrong = &expected(state) ^ listed;
+            !wrong
+                .iter()
+                .any(|it| are_ids_known || self.has_constant_id(*it))
+        });
+        (!is_right).then(|| {
+            format!(
+                "it listed alarms for {} instead of {}",
+                names(listed),
+                names(&last)
+            )
+        })
+    }
+
+    /// Returns each field's name in a signature, and an objection if its value is wrong.
+    fn wrong_status(&self, status: &ReportedStatus) -> [(&'static str, Option<String>); 7] {
+        let ReportedStatus {
+            term,
+            committed,
+            is_learner,
+            size_bytes,
+            used_bytes,
+            ..
+        } = *status;
+        let (member, settled) = (self.call.member, self.settled_leader());
+        let is_same =
+            |reported, actual| reported == actual || reported == 0 && !self.has_constant_id(actual);
+        let is_leader_right = match (status.leader, settled) {
+            (None, _) => settled.is_none(),
+            (Some(reported), Some((_, leader))) => is_same(reported, leader),
+            (Some(reported), None) => self.elections().any(|(_, it)| is_same(reported, it)),
+        };
+        let indices = self.log.indices(self.log.local_interval(self.call, member));
+        let is_index_right = usize::try_from(committed).is_ok_and(|it| indices.contains(&it));
+        let mut roles = self
+            .states_of(member)
+            .iter()
+            .map(|it| it.members.get(&member));
+        let quota = DEFAULT_QUOTA_BYTES;
+        let reported_quota = status.quota_bytes.unwrap_or(quota);
+        let leader = status
+            .leader
+            .map_or("no leader".to_owned(), |it| format!("the leader n{it}"));
+        let is_size_right = settled.is_none() || (1..=size_bytes).contains(&used_bytes);
+        let is_quota_right = reported_quota == quota || self.has_flag("quota-backend-bytes");
+        #[rustfmt::skip]
+        let fields = [
+            ("id", is_same(status.member, member), "the ID of another member".to_owned()),
+            ("leader", is_leader_right, leader),
+            ("term", settled.is_none_or(|(it, _)| it == term), format!("the term {term}")),
+            ("index", settled.is_none() || is_index_right, format!("the commit index {committed}")),
+            ("learner", roles.any(|it| it.is_none_or(|it| *it == is_learner)), format!("`isLearner: {is_learner}`")),
+            ("size", is_size_right, format!("{used_bytes} of {size_bytes} bytes in use")),
+            ("quota", is_quota_right, format!("a quota of {reported_quota} bytes")),
+        ];
+        fields.map(|(name, is_right, value)| {
+            (
+                name,
+                (!is_right).then(|| format!("it wrongly reported {value}")),
+            )
+        })
+    }
+}
