@@ -107,6 +107,12 @@ impl Rng {
         }
     }
 
+    /// Returns a number from `low` to `high` inclusive, both positive. Each number of binary digits is equally likely.
+    pub(crate) fn logarithmic(&mut self, low: u64, high: u64) -> u64 {
+        let least = 1_u64 << self.between(low.ilog2().into(), high.ilog2().into());
+        self.between(least.max(low), (least | (least - 1)).min(high))
+    }
+
     /// Returns a random element of `choices`, which must not be empty.
     pub fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
         *self.pick(choices).expect("choices must not be empty")

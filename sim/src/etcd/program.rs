@@ -158,6 +158,9 @@ impl Etcd {
                 EtcdLimit::WatchBuffer => command.env("GATEHOUSE_WATCH_BUFFER", value.to_string()),
                 EtcdLimit::WatchBatch => command.env("GATEHOUSE_WATCH_BATCH", value.to_string()),
                 EtcdLimit::RequestBytes => command.arg(format!("--max-request-bytes={value}")),
+                EtcdLimit::QuotaKib => {
+                    command.arg(format!("--quota-backend-bytes={}", value << 10))
+                }
                 _ => unreachable!("every limit is listed above"),
             };
         }

@@ -1,6 +1,7 @@
 //! Records the members, alarms and status in the responses of a simulated etcd.
 
 use super::CallContext;
+use crate::plan::EtcdLimit;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::record::{ClusterReport, HistoryEventKind, ReportedStatus};
 
@@ -54,6 +55,8 @@ impl CallContext<'_> {
                 .iter()
                 .any(|it| response.version.starts_with(it));
             status.quota_bytes = (!lacks_quota).then_some(response.db_size_quota);
+            let planned = self.environment.plan().etcd.get(&EtcdLimit::QuotaKib);
+            status.planned_quota_bytes = planned.map(|kib| (kib << 10).cast_signed());
         });
     }
 

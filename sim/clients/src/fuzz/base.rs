@@ -53,6 +53,7 @@ pub(super) enum GeneratedPlanPart {
     Crashes = 77,
     CalmPeriod = 78,
     Staleness = 79,
+    EtcdExtras = 88,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {

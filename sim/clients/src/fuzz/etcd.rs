@@ -6,8 +6,8 @@ use super::etcd_support::{remove_range_stream, remove_unsupported};
 use super::faults::{at_steps, schedule};
 use super::focused::FeatureUnderTest::{AccessSweep, LeaseSweep, WatchSweep};
 use super::profile::FuzzProfile;
-use super::topics::jwt;
-use super::{etcd_storage, focused, whole_api};
+use super::topics::{jwt, revisions};
+use super::{etcd_quota, etcd_storage, focused, whole_api};
 use crate::plan::{Plan, RandomRange};
 use gatehouse_judge::record::Op;
 
@@ -27,6 +27,12 @@ const TOKEN_LIFETIME_DIVISOR: u64 = 4;
 /// Share of the plans about auth that have stalls. Like any fault, a stall suspends the checks of deadlines.
 const STALL_SHARE: f64 = 0.3;
 
+/// Share of the plans about storage that exceed a quota.
+const QUOTA_SHARE: f64 = 0.04;
+
+/// Share of the plans whose relative revisions are scattered.
+const ODD_REVISION_SHARE: f64 = 0.2;
+
 /// Generates the plan for any release of etcd from `seed`. `profile` is one of [`ETCD_PROFILES`]. The result passes
 /// [`Plan::check`].
 pub fn etcd_plan(profile: FuzzProfile, seed: u64) -> Plan {
@@ -41,9 +47,12 @@ pub fn etcd_plan(profile: FuzzProfile, seed: u64) -> Plan {
 /// whole v3 API, and an eighth are broad, half of them with JWTs. The others are focused on one topic.
 pub fn etcd_plan_with_range_stream(profile: FuzzProfile, seed: u64) -> Plan {
     let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Focus);
+    let extras = &mut part_rng(profile, seed, GeneratedPlanPart::EtcdExtras);
     let base = focused::empty(profile, seed);
     let is_about_storage = profile == FuzzProfile::Default && (seed % 5).is_multiple_of(2);
+    let is_about_quota = is_about_storage && extras.chance(QUOTA_SHARE);
     let mut plan = match (profile, seed % 16) {
+        _ if is_about_quota => etcd_quota::plan(base, rng),
         _ if is_about_storage => etcd_storage::plan(base, rng),
         (FuzzProfile::Default, 8) => broad_plan(FuzzProfile::Jwt, seed),
         (FuzzProfile::Default, 2 | 6 | 10) => short_plan(seed),
@@ -59,6 +68,9 @@ pub fn etcd_plan_with_range_stream(profile: FuzzProfile, seed: u64) -> Plan {
         (_, rest) if rest % 2 == 1 => focused::plan(profile, base, rng),
         _ => broad_plan(profile, seed),
     };
+    if extras.chance(ODD_REVISION_SHARE) && !is_about_quota {
+        revisions::scatter(&mut plan, extras);
+    }
     plan.name = format!("fuzz-{}", profile.name());
     plan.why = format!(
         "Generated for etcd from seed {seed} of the profile \"{}\".",
@@ -122,6 +134,21 @@ fn divide(range: &mut RandomRange, divisor: u64) {
 mod tests {
     use super::super::{RemovedPlanParts, adapt_to_etcd};
     use super::*;
+    use crate::plan::EtcdLimit;
+
+    #[test]
+    fn generated_plans_have_quotas_and_stalls_of_every_magnitude() {
+        let plans = Vec::from_iter((1..=300).map(|seed| etcd_plan(FuzzProfile::Default, seed)));
+        assert!(
+            plans
+                .iter()
+                .any(|it| it.etcd.contains_key(&EtcdLimit::QuotaKib))
+        );
+        for digits in 3..=12 {
+            let mut stalls = plans.iter().flat_map(|plan| &plan.stalls);
+            assert!(stalls.any(|it| it.ms.high.ilog2() == digits), "{digits}");
+        }
+    }
 
     #[test]
     fn generated_plans_are_valid_and_need_nothing_that_etcd_lacks() {

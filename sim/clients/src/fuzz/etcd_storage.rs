@@ -110,7 +110,23 @@ pub(super) fn plan(plan: Plan, rng: &mut Rng) -> Plan {
                 .or_insert(rng.one_of(&values));
         }
     }
+    if rng.chance(0.25) {
+        add_monitor(&mut builder, rng);
+    }
     builder.plan
+}
+
+/// Adds a client that asks for the status, the members and the alarms throughout the plan.
+fn add_monitor(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
+    let ops = Vec::from_iter((0..12).map(|_| match rng.between(1, 4) {
+        1 => Op::Alarms {},
+        2 => Op::MemberList {
+            serializable: rng.chance(0.5),
+        },
+        _ => Op::Status {},
+    }));
+    let user = builder.plan.liveness.as_ref().map_or(ANONYMOUS, |_| "root");
+    builder.add_client(user, builder.random_member(rng), ops);
 }
 
 /// Adds a client that repeats a maintenance call. These need no quorum, so they overlap whatever their member is doing.

@@ -18,6 +18,7 @@ mod clients;
 mod config;
 mod costs;
 mod etcd;
+mod etcd_quota;
 mod etcd_storage;
 mod etcd_support;
 mod extra_checks;

@@ -26,6 +26,8 @@ pub enum EtcdLimit {
     ProgressNotifyMs,
     /// Size of the largest request, in bytes. Watch responses are split into fragments of 512 KiB more.
     RequestBytes,
+    /// Size of the database from which etcd rejects new data, in KiB.
+    QuotaKib,
 }
 
 /// Makes goroutines of etcd sleep at some sites. A *site* is a call of a lock or a sync, and is named by its function

@@ -46,4 +46,6 @@ pub struct ReportedStatus {
     pub used_bytes: i64,
     /// Quota, or `None` if the release has no such field.
     pub quota_bytes: Option<i64>,
+    /// Quota that the plan has set, if any.
+    pub planned_quota_bytes: Option<i64>,
 }

@@ -6,19 +6,12 @@ use crate::plan::{Fault, FaultKind, FaultTime, MemberSelector, Plan, RandomRange
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Packages of etcd to which a stall may be restricted. The empty name stands for all.
-const PACKAGES: [&str; 10] = [
-    "",
-    "",
-    "",
-    "mvcc",
-    "mvcc",
-    "backend",
-    "etcdserver",
-    "auth",
-    "v3rpc",
-    "wal",
-];
+/// Longest stall, in milliseconds. It outlasts etcd's request timeout.
+const STALL_MS_MAX: u64 = 8_191;
+
+/// Limit on the mean time for which a section stalls a site, in milliseconds. A member passes hundreds of sites, so the
+/// longer the stalls, the fewer sites can have one.
+const MS_PER_SITE_MAX: u64 = 16;
 
 const OVERTAKING_STEPS_MAX: usize = 16;
 
@@ -60,21 +53,21 @@ pub(in crate::fuzz) fn add_kill(plan: &mut Plan, rng: &mut Rng) {
     plan.faults.push(Fault { kind, when });
 }
 
-/// Adds a stall. Passes are counted for each site, so rare code stalls as often as frequent code.
+/// Adds a stall at a share of all sites that the run visits. Passes are counted for each site, so rare code stalls as often
+/// as frequent code.
 pub(in crate::fuzz) fn add_stall(plan: &mut Plan, member: Option<u64>, rng: &mut Rng) {
-    // The longer stalls span a commit of etcd's database, or several calls.
-    let (low, high) = rng.one_of(&[(1, 20), (20, 120), (100, 250)]);
-    let mut stall = Stall::new(RandomRange { low, high });
-    rng.one_of(&PACKAGES).clone_into(&mut stall.site);
-    let percent: u8;
+    let high = rng.logarithmic(8, STALL_MS_MAX.min(plan.limit_ms / 4));
+    let mut stall = Stall::new(RandomRange {
+        low: high / 2,
+        high,
+    });
+    let per_10_000: u16;
     // Many sites once, a few sites often, or a crash.
-    (percent, stall.times, stall.crash) =
-        rng.one_of(&[(10, 1, false), (4, 8, false), (2, 1, true)]);
-    stall.share = f64::from(if stall.site.is_empty() {
-        percent
-    } else {
-        2 * percent
-    }) / 100.0;
+    (per_10_000, stall.times, stall.crash) =
+        rng.one_of(&[(1_000, 1, false), (400, 8, false), (150, 1, true)]);
+    stall.times = stall.times.min(STALL_MS_MAX / high);
+    let affordable = u16::try_from(10_000 * MS_PER_SITE_MAX / (stall.ms.low * stall.times));
+    stall.share = f64::from(per_10_000.min(affordable.unwrap_or(u16::MAX))) / 10_000.0;
     stall.member = member;
     if rng.chance(0.6) {
         stall.from = label_step(plan, rng).map(|(.., label)| label);
@@ -94,8 +87,7 @@ pub(in crate::fuzz) fn add_overtaken_stalls(plan: &mut Plan, rng: &mut Rng) {
                 low: 120,
                 high: 200,
             });
-            rng.one_of(&PACKAGES).clone_into(&mut stall.site);
-            (stall.share, stall.times) = (if stall.site.is_empty() { 0.04 } else { 0.15 }, 2);
+            (stall.share, stall.times) = (0.05, 2);
             stall.from = Some(label_of(plan, client, step - 1));
             stall.until = Some(label_of(plan, client, step));
             plan.stalls.push(stall);

@@ -4,8 +4,8 @@ use super::codes;
 use crate::facts::live::indexed_history::IndexedHistory;
 use crate::facts::live::log::{ClusterState, ReplayedLog};
 use crate::facts::live::requirements::CallAuthorisationCategory as Category;
-use crate::model::Refusal;
 use crate::model::inconclusive_errors::{LEARNER, is_inconclusive};
+use crate::model::{Refusal, adds_data};
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
 use crate::record::{Op, Outcome};
@@ -61,6 +61,7 @@ fn is_possible(indexed: &IndexedHistory<'_>, log: &ReplayedLog<'_>, call: &Call<
             !log.stability.had_to_serve(call.sent_us, call)
         }
         Some(Refusal::NoSpace) if is_queued => log.states.iter().any(ClusterState::has_alarm),
+        Some(Refusal::NoSpace) => adds_data(call.op.place().as_ref().unwrap_or(call.op)),
         Some(error) if is_queued => matches!(error, Refusal::LeaseNotFound | Refusal::Compacted),
         // These calls report a missing lease or a compaction in a response.
         Some(_) => {

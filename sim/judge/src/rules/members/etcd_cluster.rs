@@ -280,7 +280,7 @@ impl ClusterCall<'_, '_, '_> {
             .states_of(member)
             .iter()
             .map(|it| it.members.get(&member));
-        let quota = DEFAULT_QUOTA_BYTES;
+        let quota = status.planned_quota_bytes.unwrap_or(DEFAULT_QUOTA_BYTES);
         let reported_quota = status.quota_bytes.unwrap_or(quota);
         let leader = status
             .leader

@@ -1,6 +1,6 @@
 //! Tests of the checks of membership calls, alarms and Status.
 
-use super::Cluster;
+use super::{Cluster, get, put};
 use crate::model::Refusal;
 use crate::record::HistoryEventKind;
 use serde_json::{Value, json};
@@ -99,6 +99,17 @@ fn responses_list_the_members_and_alarms_of_the_log() {
             .ok(op)
             .reports(report)
             .finds_wrong(detail);
+    }
+}
+
+#[test]
+fn full_store_rejects_only_new_data() {
+    for (part, signature) in [(put("a", "2"), ""), (get("a"), "call/wrong-error/kv")] {
+        let (mut cluster, txn) = (Cluster::new(), json!({"do": "txn", "success": [part]}));
+        cluster.ok(&json!({"do": "alarm-raise", "of": 1}));
+        cluster
+            .refused(&txn, ("ResourceExhausted", Refusal::NoSpace.text()))
+            .finds(signature);
     }
 }
 
