@@ -137,9 +137,9 @@ fn fixed_grants(
 }
 
 fn changes(call: &Call<'_>) -> Vec<AuthOperation> {
-    let credentials = |user: &Text, password: Option<&Text>| Credentials {
+    let credentials = |user: &Text, password: Option<&str>| Credentials {
         user: user.clone(),
-        password: password.cloned(),
+        password: password.map(Text::from),
     };
     let membership = |member, role, is_given| match is_given {
         true => AuthOperation::GiveRole { member, role },
@@ -185,8 +185,9 @@ fn changes(call: &Call<'_>) -> Vec<AuthOperation> {
         }
         Op::UserAdd { user, .. } => AuthOperation::CreateUser(credentials(user, None)),
         Op::UserDelete { user } => AuthOperation::Delete(Grantee::User(user.clone())),
-        Op::ChangePassword { user, password } => {
-            AuthOperation::SetPassword(credentials(user, Some(password)))
+        // The description of a change is printed, and this password may be a real one.
+        Op::ChangePassword { user, .. } => {
+            AuthOperation::SetPassword(credentials(user, Some("(hidden)")))
         }
         Op::Login { user, .. } => AuthOperation::Login {
             credentials: credentials(user, None),
