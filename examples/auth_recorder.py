@@ -57,7 +57,9 @@ def run(
                 readers.race(lambda: record("logout", lambda: logout(readers.token), token=readers.label), False, settle)
                 readers.log_in(login)
                 readers.race(lambda: None, True, 0)
-            readers.race(lambda: record("revoke", revoke, **permission), False, settle)
+            delay = readers.race(lambda: record("revoke", revoke, **permission), False, settle)
+            # Without this pause, every round would begin in the same phase of a periodic expiry.
+            time.sleep(random.uniform(0, delay - settle))
     except _NotInEffect as error:
         print(f"auth_recorder: {error}", file=sys.stderr)
 
@@ -142,7 +144,8 @@ class _Readers:
         with ThreadPoolExecutor(len(self.nodes)) as pool:
             try:
                 pool.map(keep_reading, range(len(self.nodes)))
-                change()
+                if change() is False:
+                    raise Denied("the change was denied")
                 changed_at = _now()
                 while min(steady_for) < settle:
                     if _now() > changed_at + self.timeout + settle:
