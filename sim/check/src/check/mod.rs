@@ -132,8 +132,10 @@ pub fn read_history(
     if is_native && files::is_robustness_file(file) {
         return Err(files::robustness_error(file).into());
     }
-    // With --model, JSON that lacks a required field gets an error that names the field.
-    let has_header = String::from_utf8_lossy(&prefix).contains(FORMAT);
+    // JSON that resembles a call, or is read with --model, gets an error that names the field that it lacks.
+    let has = |text: &str| String::from_utf8_lossy(&prefix).contains(text);
+    let has_header = has(FORMAT);
+    let is_native = is_native && (has_header || !has("\"f\":") && !has("\"resource\":"));
     match (options.model, options.first_flag()) {
         (None, None) if is_native => Ok(AnyHistory::Native(Box::new(load_history_from(
             file,

@@ -15,6 +15,7 @@ pub(crate) fn assert_output(folder: &Path, arguments: &str, code: i32, expected:
         .unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(text.contains(expected), "{expected}: {text}");
+    assert!(!text.contains("s3cret"), "{text}");
     assert_eq!(output.status.code(), Some(code), "{text}");
 }
 

@@ -82,6 +82,16 @@ fn unit_that_cannot_be_detected_is_asked_for() {
     let files = [("h", text.as_bytes())];
     check(&files, "check --allow-stale=1s h", 2, "--time-unit");
     check(&files, "check --allow-stale=1s --time-unit ms h", 1, RANGE);
+    check(&files, "check --clock-tolerance 1ms h", 2, "--time-unit");
+    let text = text.replace("grant", "revoke");
+    check(
+        &[("h", text.as_bytes())],
+        "check --allow-stale=1s h",
+        1,
+        "violation",
+    );
+    let login = b"{:process 0 :type :invoke :f :login :value {:user a :ttl 1} :time 5}";
+    check(&[("h", login)], "check h", 2, "--time-unit");
     let text = logs(|ms| format!("{}", 1_800_000_000_000_000 + ms * 1000)).concat();
     check(
         &[("h", text.as_bytes())],
@@ -188,6 +198,14 @@ fn flaws_of_a_log_are_named() {
         ("TRUE,", "TRUE", 2, "h:5:1: the row has 8 cells"),
         ("true,,n1", "true,,\"n1", 2, "h:3:1: unclosed"),
         (TABLE, "f,start,end", 5, "as auth, 0 calls: undecided"),
+        ("5.0,5.5", "1.8e9,1.8e12", 2, "h:5:1: the times seem to mix"),
+        (".", ".0e-20", 2, "h:1:1: all times are equal"),
+        (".5", ".0", 1, "all times are whole seconds"),
+        (".5", ".000001", 1, "the unit of the times is uncertain"),
+        ("f,user", "f,name", 2, "`grant` needs exactly one of `user`"),
+        ("revoke", "grant", 1, "denied on n1 (line 6)"),
+        (TABLE, r#"{"resource": "k"}"#, 2, "the call has no `f`"),
+        (TABLE, r#"{"f": "read", "user": "a"}"#, 2, "has no `start`"),
         (".", "", 2, "cannot detect the unit"),
     ] {
         check(
@@ -197,6 +215,57 @@ fn flaws_of_a_log_are_named() {
             expected,
         );
     }
+}
+
+#[test]
+fn outcome_of_a_row_is_not_guessed() {
+    let call = ":user a :action read :resource k";
+    for (fields, code, expected) in [
+        (":f ask :status 403", 2, "`status` is not read"),
+        (":f ask :result s3cret", 2, "`result` is not read"),
+        (":f ask :Alowed false", 2, "`Alowed` is not read"),
+        (":f revoke :http_code 504", 2, "`http-code` is not read"),
+        (":f ask :status 200 :ms 403", 0, "2 allowed"),
+        (":f ask :status 403 :allowed false", 1, "P3"),
+        (":f ask :error Unauthorized", 5, "look like denials"),
+        (":f ask :error status=403", 5, "look like denials"),
+        (":f ask :error {:code 403}", 5, "look like denials"),
+        (":f ask :error 401 :allowed false", 1, "P3"),
+        (":f ask :error None :allowed false", 1, "P3"),
+        (":f ask :error s3cret", 0, "outcomes: 1 (first on line 4)"),
+        (":f ask :error Forbidden :type ok", 2, "a denial must have"),
+        (":f grant :error \"timeout after 403 ms\"", 0, "1 unknown"),
+    ] {
+        let rows = (0..).zip([":f ask :allowed false", ":f grant", ":f ask", fields]);
+        let text = String::from_iter(
+            rows.map(|(at, it)| format!("{{{it} {call} :start {at}.0 :end {at}.5}}\n")),
+        );
+        check(&[("h", text.as_bytes())], "check h", code, expected);
+    }
+}
+
+#[test]
+fn equal_times_order_only_a_process_whose_calls_never_overlap() {
+    let table = TABLE
+        .replace("node", "process")
+        .replace("3.5,,,", "5.0,,,n1");
+    check(&[("h", table.as_bytes())], "check h", 1, "P2");
+    let table = table.replace("2.5", "4.0");
+    check(&[("h", table.as_bytes())], "check h", 0, ": ok");
+}
+
+#[test]
+fn row_with_a_huge_name_is_checked() {
+    let name = "k".repeat(4 << 20);
+    let call = format!(r#""user": "a", "action": "read", "resource": "{name}""#);
+    let rows =
+        ["grant", "ask"].map(|f| format!(r#"{{"f": "{f}", {call}, "start": 1.0, "end": 2.0}}"#));
+    check(
+        &[("h", rows.concat().as_bytes())],
+        "check h",
+        5,
+        "1 allowed",
+    );
 }
 
 #[test]

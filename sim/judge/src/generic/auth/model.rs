@@ -43,6 +43,8 @@ pub(crate) struct Auth {
     pub(super) logins: BTreeMap<Text, Credentials>,
     /// All permissions and deny rules of the history, by resource or prefix.
     rules: BTreeMap<Text, BTreeSet<Permission>>,
+    /// The lengths of the keys of `rules`. Looking up every prefix of a name would take quadratic time.
+    lengths: BTreeSet<usize>,
 }
 
 #[derive(Clone, Default, PartialEq, Hash)]
@@ -130,6 +132,8 @@ impl Model for Auth {
             Some(_) if operation.is_decision() => format!("{operation}, allowed"),
             Some(_) => operation.to_string(),
         };
+        let node = call.node.iter().filter(|_| operation.is_access());
+        let text = node.fold(text, |text, node| format!("{text} on {node}"));
         text.replace(char::is_control, "\u{fffd}")
     }
 
@@ -150,6 +154,7 @@ impl Auth {
             keeps_old_values: level != Level::Linearizable,
             logins: BTreeMap::new(),
             rules: BTreeMap::new(),
+            lengths: BTreeSet::new(),
         };
         for call in &history.calls {
             model.keeps_old_values |= call.call.operation.is_event();
@@ -159,6 +164,7 @@ impl Auth {
             if let AuthOperation::Grant(_, rule) = &call.call.operation {
                 let rules = model.rules.entry(rule.resource.clone()).or_default();
                 rules.insert(rule.clone());
+                model.lengths.insert(rule.resource.len());
             }
         }
         model
@@ -174,7 +180,8 @@ impl Auth {
     /// Returns the permissions that cover all of `wanted`, and the deny rules that cover any of it.
     pub(super) fn rules_for(&self, wanted: &Permission) -> BTreeSet<&Permission> {
         let name = &wanted.resource;
-        let prefixes = (0..=name.len()).filter_map(|end| self.rules.get(name.get(..end)?));
+        let ends = self.lengths.range(..=name.len());
+        let prefixes = ends.filter_map(|end| self.rules.get(name.get(..*end)?));
         let covering = prefixes
             .flatten()
             .filter(|rule| rule.is_prefix || !wanted.is_prefix && rule.resource == *name);

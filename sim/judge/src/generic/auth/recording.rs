@@ -4,7 +4,7 @@ use super::call::{AuthCall, AuthOperation, AuthResponse, Caller, Phase};
 use super::model::{Auth, Level};
 use crate::generic::linearizability::{CallOutcome, History, RecordedCall};
 use crate::text::Text;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Name of the client of a call whose process was not recorded.
@@ -135,7 +135,12 @@ fn expiry(login: &TimedCall) -> Option<TimedCall> {
 fn number_events(calls: &mut [TimedCall], clock: Clock) -> Vec<Duration> {
     calls.sort_by_key(|call| (call.start, call.end));
     let mut events = Vec::new();
+    // Several threads or logs may share the name of a process.
+    let (mut busy_until, mut shared) = (BTreeMap::new(), BTreeSet::new());
     for (id, timed) in calls.iter().enumerate() {
+        if busy_until.insert(&timed.call.client, timed.end) > Some(timed.start) {
+            shared.insert(&timed.call.client);
+        }
         events.push((timed.start, id, false, timed.call.sent));
         if let CallOutcome::Answered { event, .. } = timed.call.end {
             events.push((timed.end, id, true, event));
@@ -145,6 +150,7 @@ fn number_events(calls: &mut [TimedCall], clock: Clock) -> Vec<Duration> {
     for tied in events.chunk_by_mut(|one, other| one.0 == other.0) {
         let client = &calls[tied[0].1].call;
         let is_sequential = !client.client.ends_with(UNNAMED_CLIENT)
+            && !shared.contains(&client.client)
             && !matches!(client.call.operation, AuthOperation::Expire(_))
             && tied
                 .iter()

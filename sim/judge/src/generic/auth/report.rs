@@ -132,7 +132,7 @@ impl AuthCheck {
         let sentence = format!("{headline}: {culprit}");
         let mut verdict = violation_of_calls(model, history, property, sentence, &race.calls);
         if race.calls.len() == 1 {
-            let advice = "the history must include the calls that set up permissions, passwords, tokens and values; names and values must match exactly, so 3 is not \"3\", and a prefix has no `*`";
+            let advice = "the history must include the calls that set up permissions, passwords, tokens and values (--merge joins several files); names and values must match exactly, so 3 is not \"3\", and a prefix has no `*`";
             verdict.explanation.push(advice.to_owned());
         }
         let span = |id: &usize| self.span_of(*id, *id == race.culprit);

@@ -184,22 +184,27 @@ pub(super) fn error_code<'t>(error: &EdnValueWithOffset<'t>) -> Option<&'t str> 
             .or_else(|| as_error_code(word))
             .or_else(|| as_likely_denial(word)),
         EdnValue::Text(text) => as_denial(text).or_else(|| as_likely_denial(text)),
-        _ => None,
+        _ => as_likely_denial(&first.canonical()),
     }
 }
 
-/// Returns the word that makes the error `text` look like a denial. "Unauthorized" is not one, because it also reports
-/// an expired token, which a history without lifetimes must ignore.
+/// The words that look like a denial, but may also report an expired token.
+pub(super) const UNAUTHENTICATED: [&str; 3] = ["unauthorized", "unauthenticated", "401"];
+
+/// Returns the word that makes the error `text` look like a denial. A timeout never does.
 pub(super) fn as_likely_denial(text: &str) -> Option<&'static str> {
     let text = text.to_lowercase();
-    let status = text
-        .split_whitespace()
-        .any(|word| word == "403")
-        .then_some("403");
-    ["forbidden", "denied"]
+    let words = text.split(|c: char| c.is_whitespace() || "=,;\"()[]{}".contains(c));
+    let has = |word: &&str| match word.parse::<u16>() {
+        Ok(_) => words.clone().any(|it| it.trim_matches([':', '.']) == *word),
+        Err(_) => text.contains(*word),
+    };
+    let mut signs = ["forbidden", "denied", "403"]
         .into_iter()
-        .find(|word| text.contains(word))
-        .or(status)
+        .chain(UNAUTHENTICATED);
+    signs
+        .find(has)
+        .filter(|_| !["timeout", "timed out", "deadline"].iter().any(has))
 }
 
 /// Returns `word` if it is a keyword or a number, and so can be an error code. Free text is never used as a code,

@@ -31,6 +31,14 @@ const ARGUMENTS: [&str; 13] = [
 /// The calls that report their outcome in the field `allowed`.
 const DECISIONS: [&str; 4] = ["login", "read", "write", "ask"];
 
+/// Endings of the names under which other logs record an outcome. `lowed` also matches misspellings.
+const OUTCOME_NAMES: &str = "status code result outcome decision verdict response error exception success failed allow lowed denied granted permitted authorized";
+
+/// The values of an error or a status that report no failure.
+const NO_ERROR: [&str; 9] = [
+    "", "-", "<nil>", "nil", "null", "none", "ok", "success", "allowed",
+];
+
 type Fields<'t> = BTreeMap<&'static str, EdnValueWithOffset<'t>>;
 
 /// Whether `form`, the first value in a file, is a row and not an event.
@@ -40,7 +48,8 @@ pub(super) fn is_row(form: &EdnValueWithOffset<'_>) -> bool {
     };
     let is =
         |form: &EdnValueWithOffset<'_>, word| name(form.clone(), "").is_ok_and(|it| it == word);
-    pairs.iter().any(|(key, _)| is(key, "start"))
+    let has = |field| pairs.iter().any(|(key, _)| is(key, field));
+    (has("start") || !has("type") && (has("user") || has("resource")))
         && !pairs.iter().any(|(key, value)| {
             is(key, "type") && is(value, "invoke") || is(key, "process") && is(value, "nemesis")
         })
@@ -52,7 +61,7 @@ pub(super) fn events<'t>(
     ignored: &mut BTreeSet<String>,
 ) -> Result<[JepsenEvent<'t>; 2], JepsenParseError> {
     let at = row.at;
-    let mut fields = fields(row, ignored)?;
+    let (mut fields, unread_outcome) = fields(row, ignored)?;
     let has_end_field = fields.contains_key("end");
     let [f, process, node, start, end, stage, allowed, error] = FIELDS.map(|it| fields.remove(it));
     let [f, process, node, start, end] =
@@ -62,8 +71,8 @@ pub(super) fn events<'t>(
         f.ok_or_else(|| missing("f"))?,
         start.ok_or_else(|| missing("start"))?,
     );
-    let [stage, error] =
-        [stage, error].map(|it| it.filter(|it| !it.is_nil() && it.canonical() != "\"\""));
+    let stage = stage.filter(|it| !is_one_of(it, &["", "nil"]));
+    let error = error.filter(|it| !is_one_of(it, &NO_ERROR) && !is_one_of(it, &["false", "0"]));
     let allowed = allowed.map(|it| boolean(&it, "allowed")).transpose()?;
     let code = error.as_ref().and_then(error_code);
     let stage = match stage {
@@ -74,7 +83,15 @@ pub(super) fn events<'t>(
         // Any other error may be a timeout.
         None if error.is_some() || has_end_field && end.is_none() => JepsenEventType::Info,
         None if allowed == Some(None) && DECISIONS.contains(&&*f) => JepsenEventType::Info,
-        None => JepsenEventType::Ok,
+        None => match unread_outcome.filter(|_| allowed.flatten().is_none()) {
+            Some(name) => {
+                let what = format!(
+                    "the field `{name}` is not read; give the call's outcome as `allowed` or `error`"
+                );
+                return Err(JepsenParseError::new(at, what));
+            }
+            None => JepsenEventType::Ok,
+        },
     };
     if stage == JepsenEventType::Invoke || stage != JepsenEventType::Info && end.is_none() {
         return Err(missing("end"));
@@ -110,18 +127,24 @@ pub(super) fn events<'t>(
     ])
 }
 
+/// Returns the known fields, and the name of an unknown one that may report a failure.
 fn fields<'t>(
     row: EdnValueWithOffset<'t>,
     ignored: &mut BTreeSet<String>,
-) -> Result<Fields<'t>, JepsenParseError> {
+) -> Result<(Fields<'t>, Option<String>), JepsenParseError> {
     let EdnValue::Map(pairs) = row.kind else {
         return Err(JepsenParseError::new(row.at, "a call must be a map"));
     };
-    let mut fields = Fields::new();
+    let (mut fields, mut unread_outcome) = (Fields::new(), None);
     for (key, value) in pairs {
         let (at, key) = (key.at, name(key, "the name of a field")?.replace('_', "-"));
         match FIELDS.iter().chain(&ARGUMENTS).find(|name| **name == key) {
-            None => _ = ignored.insert(abbreviate(&key)),
+            None => {
+                ignored.insert(abbreviate(&key));
+                if may_report_failure(&key.to_lowercase(), &value) {
+                    unread_outcome = Some(abbreviate(&key));
+                }
+            }
             Some(name) if fields.contains_key(name) => {
                 return Err(JepsenParseError::new(
                     at,
@@ -131,5 +154,16 @@ fn fields<'t>(
             Some(name) => _ = fields.insert(name, value),
         }
     }
-    Ok(fields)
+    Ok((fields, unread_outcome))
+}
+
+fn may_report_failure(name: &str, value: &EdnValueWithOffset<'_>) -> bool {
+    let is_outcome = name == "ok"
+        || name.starts_with("err")
+        || OUTCOME_NAMES.split(' ').any(|it| name.ends_with(it));
+    is_outcome && !is_one_of(value, &NO_ERROR) && !is_one_of(value, &["200", "201", "204"])
+}
+
+fn is_one_of(value: &EdnValueWithOffset<'_>, words: &[&str]) -> bool {
+    words.contains(&value.canonical().to_lowercase().trim_matches(['"', ':']))
 }

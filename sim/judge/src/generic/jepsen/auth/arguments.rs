@@ -213,8 +213,11 @@ impl<'e> Arguments<'e> {
 
     fn needs(&self, what: &str) -> JepsenParseError {
         let is_row = self.event.f_at == self.event.at;
-        let place = if is_row { "" } else { " in the map `:value`" };
-        let what = format!("`:{}` needs {what}{place}", self.event.f);
+        let what = format!("`:{}` needs {what}", self.event.f);
+        let what = match is_row {
+            true => what.replace("`:", "`"),
+            false => what + " in the map `:value`",
+        };
         JepsenParseError::new(self.event.at, what)
     }
 

@@ -20,7 +20,7 @@ use std::time::Duration;
 /// Maximum number of errors or fields that a warning lists.
 const LISTED_MAX: usize = 8;
 
-const DOUBTFUL_UNIT: &str = "the times may not be in nanoseconds; set their unit with --time-unit";
+const DOUBTFUL_UNIT: &str = "the unit of the times is uncertain; set it with --time-unit";
 
 #[derive(Default)]
 pub(in super::super) struct AuthReader {
@@ -32,6 +32,7 @@ pub(in super::super) struct AuthReader {
     time_units: BTreeSet<&'static str>,
     /// The first and the last time of each file.
     spans: Vec<(i128, i128)>,
+    longest_ttl: Option<Duration>,
     is_unordered: bool,
     is_unit_doubtful: bool,
 }
@@ -59,10 +60,12 @@ impl AuthReader {
         );
         let answered = history.calls.iter().filter(|it| it.answer().is_some());
         let answered = Vec::from_iter(answered.map(|it| (it.sent, it.interval().returned)));
-        let has_ttl = history
-            .calls
-            .iter()
-            .any(|it| matches!(it.call.operation, AuthOperation::Login { ttl: Some(_), .. }));
+        for call in &history.calls {
+            if let AuthOperation::Login { ttl, .. } = call.call.operation {
+                self.longest_ttl = self.longest_ttl.max(ttl);
+            }
+        }
+        let needs_times = needs_times || self.longest_ttl.is_some();
         self.is_unordered |= merged.is_some() || source.has_rows();
         let times = match Times::of(&events, &answered, unit, source.has_rows()) {
             Ok(Times {
@@ -77,7 +80,7 @@ impl AuthReader {
                 self.spans.extend(all.clone().min().zip(all.max()));
                 nanoseconds
             }
-            Err(error) if needs_times || has_ttl || self.is_unordered || !are_ordered(&events) => {
+            Err(error) if needs_times || self.is_unordered || !are_ordered(&events) => {
                 return Err(error);
             }
             Err(_) => {
@@ -123,18 +126,36 @@ impl AuthReader {
             Some(tolerance) => Clock::Unordered(tolerance),
             None => Clock::Ordered,
         };
+        let mut times = self.calls.iter().flat_map(|it| [it.start, it.end]);
+        let is_ordered_by_time = matches!(clock, Clock::Unordered(_));
+        if is_ordered_by_time && self.calls.len() > 1 && times.clone().min() == times.clone().max()
+        {
+            let what = "all times are equal, so the calls have no order; record more digits";
+            return Err(JepsenParseError::new(0, what));
+        }
+        let is_rounded = clock != Clock::Missing && times.all(|it| it % 1_000_000_000 == 0);
         let recording = Recording::new(self.calls, clock, self.position_unit, initial_value);
         let bound = level.bound().filter(|bound| *bound < Duration::MAX);
-        let is_short = bound
-            .zip(recording.times.last())
-            .is_some_and(|(bound, length)| bound >= *length);
-        if is_short && self.is_unit_doubtful {
-            let what = format!("the bound is longer than the history, and {DOUBTFUL_UNIT}");
-            return Err(JepsenParseError::new(0, what));
+        let length = recording
+            .times
+            .last()
+            .map(|it| it.saturating_sub(tolerance.unwrap_or_default()));
+        let is_too_long = |time| length.is_some_and(|length| time >= length);
+        let is_short = bound.is_some_and(is_too_long);
+        let unit_error = |subject| {
+            let what = format!("{subject} is longer than the history, and {DOUBTFUL_UNIT}");
+            Err(JepsenParseError::new(0, what))
+        };
+        if self.is_unit_doubtful && self.longest_ttl.max(tolerance).is_some_and(is_too_long) {
+            return unit_error("a `ttl` or the clock tolerance");
         }
         let (starts, ends): (Vec<_>, Vec<_>) = self.spans.into_iter().unzip();
         let warnings = [
             (self.is_unit_doubtful, DOUBTFUL_UNIT),
+            (
+                is_rounded && tolerance.is_none(),
+                "all times are whole seconds; if they are rounded, give their resolution as --clock-tolerance",
+            ),
             (
                 is_short,
                 "the bound is longer than the history, so no delay can exceed it",
@@ -150,7 +171,12 @@ impl AuthReader {
             .extend(warnings.map(|(_, text)| (*text).to_owned()));
         self.notes.times =
             (clock != Clock::Missing).then(|| Vec::from_iter(self.time_units).join(" and "));
-        Ok(AuthCheck::new(recording, level, self.notes))
+        let check = AuthCheck::new(recording, level, self.notes);
+        // A violation of a bound that covers the whole history is one in every unit.
+        if is_short && self.is_unit_doubtful && check.report().violations.is_empty() {
+            return unit_error("the bound");
+        }
+        Ok(check)
     }
 
     fn add_login(
@@ -196,12 +222,21 @@ impl AuthReader {
             format!("{count} {code} (first on line {})", source.line_of(*at))
         });
         let fields = source.ignored_fields.iter().take(LISTED_MAX).cloned();
+        let mut unknown = source
+            .events
+            .iter()
+            .filter(|it| source.has_rows() && it.has_error && it.stage == JepsenEventType::Info);
+        let unknown = unknown.next().map(|first| {
+            let (count, line) = (1 + unknown.count(), source.line_of(first.at));
+            format!("{count} (first on line {line})")
+        });
         for (what, list) in [
-            ("errors", Vec::from_iter(errors)),
-            ("fields", fields.collect()),
+            ("ignored errors", Vec::from_iter(errors)),
+            ("errors read as unknown outcomes", Vec::from_iter(unknown)),
+            ("ignored fields", fields.collect()),
         ] {
             if !list.is_empty() {
-                let warning = format!("{prefix}ignored {what}: {}", list.join(", "));
+                let warning = format!("{prefix}{what}: {}", list.join(", "));
                 self.notes.warnings.push(warning);
             }
         }

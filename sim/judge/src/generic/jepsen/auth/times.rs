@@ -13,6 +13,9 @@ const DATES: Range<i128> = BILLION * BILLION..4 * BILLION * BILLION;
 /// Longest history whose unit is inferred from its date, in nanoseconds.
 const WEEK: i128 = 7 * 86_400 * BILLION;
 
+/// Distance between two Unix times from which they are taken to have different units, in nanoseconds.
+const DECADE: i128 = 520 * WEEK;
+
 /// Shortest plausible duration of a typical call, in nanoseconds.
 const CALL_MIN: i128 = 20_000;
 
@@ -62,7 +65,7 @@ enum Notation {
 pub(super) struct Times {
     pub(super) nanoseconds: Vec<i128>,
     pub(super) description: &'static str,
-    /// Whether the times are read as nanoseconds although calls are then implausibly short, or another unit fits too.
+    /// Whether the unit is a default in which calls are implausibly short, or another unit fits too.
     pub(super) is_doubtful: bool,
 }
 
@@ -108,13 +111,25 @@ impl Times {
             let unit = unit
                 .or(is_default.then_some(TimeUnit::Nanoseconds))
                 .or(dated);
+            // A spreadsheet's dates are days with fractions.
+            is_doubtful = unit.is_none() && (1..CALL_MIN).contains(&typical);
             let unit = unit.or(has_fractions.then_some(TimeUnit::Seconds));
             if unit.is_none() && has_rows {
                 let what = "cannot detect the unit of the times; set it with --time-unit";
                 return Err(JepsenParseError::new(events[0].at, what));
             }
-            is_doubtful = unit.is_none() || is_default && dated == Some(TimeUnit::Microseconds);
+            is_doubtful |= unit.is_none() || is_default && dated == Some(TimeUnit::Microseconds);
             let unit = unit.unwrap_or(TimeUnit::Nanoseconds);
+            // Smaller numbers are no dates, as in calls that set up a test at time 0.
+            let mut dates = times.iter().zip(events).filter(|it| *it.0 >= DATES.start);
+            if let Some((first, _)) = dates.next()
+                && let Some((_, event)) =
+                    dates.find(|it| unit.nanoseconds(it.0 - first).abs() > DECADE)
+            {
+                let what =
+                    "the times seem to mix units; read each log from its own file with --merge";
+                return Err(JepsenParseError::new(event.at, what));
+            }
             times.iter_mut().for_each(|it| *it = unit.nanoseconds(*it));
             description = unit.name();
         }
