@@ -268,7 +268,7 @@ fn invalid_input_exits_2_with_an_error_message() {
             "did you mean \"token-lifetime\"?",
         ),
         (
-            &["replay", "1", "--bug", "token-lifetime/d"],
+            &["replay", "1", "--bug", "token-lifetime/z"],
             "did you mean \"token-lifetime/a\"?",
         ),
         (

@@ -277,23 +277,23 @@ fn token_must_not_expire_within_one_ttl_of_a_use() {
 }
 
 #[test]
-fn new_leader_must_restart_the_lifetime_of_tokens() {
-    let expired = |after_election_ms| {
+fn new_leader_does_not_restart_the_lifetime_of_tokens() {
+    let expired = |idle_ms| {
         let (mut script, _) = TestHistoryBuilder::with_auth_and_rules(rules());
         let alice = script.log_in("alice", 1, "alice", "old");
-        script.wait_ms(TTL_MS);
+        script.wait_ms(idle_ms);
         script.push(HistoryEventKind::Role {
             member: 1,
             term: 1,
             leader: true,
         });
-        script.wait_ms(after_election_ms);
+        script.wait_ms(TTL_MS / 2);
         script.expire(alice, 0);
         (script.history(), alice)
     };
-    assert_passes(&expired(75_000).0);
-    let (history, alice) = expired(74_000);
-    assert_violates(&history, "P7", &[alice], &["leader of term 1 was elected"]);
+    assert_passes(&expired(TTL_MS).0);
+    let (history, alice) = expired(TTL_MS / 4);
+    assert_violates(&history, "P7", &[alice], &[]);
 }
 
 #[test]
