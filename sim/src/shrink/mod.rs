@@ -27,7 +27,7 @@ const SEEDS_PER_PHASE: [u64; 2] = [1, 5];
 
 /// Number of further seeds with which a plan must fail to count as reliable. A regression test that fails with few seeds
 /// would soon stop showing its bug.
-const CONFIRMING_SEEDS: u64 = 3;
+const CONFIRMING_SEEDS: u64 = 5;
 
 /// Default time limit for minimising a plan. Most plans need less.
 pub const LONGEST: Duration = Duration::from_secs(60);
