@@ -453,7 +453,7 @@ fn overloaded_member_still_logs_in_clients_with_short_timeouts() {
         let members = Cluster::new(1).auth("pw").start(&handle).await;
         let mut logins = Vec::new();
         for _ in 0..400 {
-            let mut client = AuthClient::new(members.channel_to(1));
+            let mut client = AuthClient::new(members.tonic_channel_to(1));
             let mut request = Request::new(pb::AuthenticateRequest {
                 name: "root".into(),
                 password: "pw".into(),

@@ -58,7 +58,11 @@ const BUGS: [(&str, PlanFilter); 27] = [
     ("watch-resumes-too-early", |plan| {
         WATCHES(plan) && calls(plan, |op| *op == Op::AuthEnable {})
     }),
-    ("max-staleness/a", STALENESS),
+    ("max-staleness/a", |plan| {
+        STALENESS(plan)
+            && plan.setup.iter().all(|step| step.op != Op::AuthEnable {})
+            && calls(plan, |op| *op == Op::AuthEnable {})
+    }),
     ("max-staleness/b", STALENESS),
     ("max-staleness/c", |plan| {
         STALENESS(plan) && plan.cluster.v2_checked_by_receiver
