@@ -249,7 +249,7 @@ fn member_serves_tls_and_plaintext_listeners_together() {
     );
     let warnings = standalone.warnings();
     assert!(
-        matches!(&warnings[..], [only] if only.starts_with("--peer-auto-tls")),
+        matches!(&warnings[..], [plain, peers] if plain.contains("without TLS") && peers.starts_with("--peer-auto-tls")),
         "{warnings:?}"
     );
 }
