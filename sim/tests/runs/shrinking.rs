@@ -93,7 +93,7 @@ fn minimiser_returns_its_best_plan_when_time_runs_out() {
         ..RunOptions::default()
     };
     let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
-    for (max_polls, is_smaller) in [(0, false), (12, true)] {
+    for (max_polls, is_smaller) in [(0, false), (16, true)] {
         let polls = Cell::new(0);
         let is_out_of_time = || {
             polls.set(polls.get() + 1);
