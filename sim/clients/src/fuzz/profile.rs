@@ -114,9 +114,11 @@ impl FuzzProfile {
             | Bug::AuditSkipsStreamEnd => FuzzProfile::Jwt,
             // Every auth change wakes a waiting call, which hides the first bug. The second needs a key sequence.
             Bug::LockMissesItsTurn | Bug::ProgressRequestForgotten => FuzzProfile::Default,
-            Bug::V2DecidedByReceiver | Bug::V2WatchSkipsHistory | Bug::AuditSkipsV2WatchEnd => {
-                FuzzProfile::V2
-            }
+            // The first needs the backup sequence, which only this profile runs.
+            Bug::RestoreReusesRevisions
+            | Bug::V2DecidedByReceiver
+            | Bug::V2WatchSkipsHistory
+            | Bug::AuditSkipsV2WatchEnd => FuzzProfile::V2,
             Bug::AnonymousWritesProposed
             | Bug::RenewalsUnlimited
             | Bug::WatchScanBlocks
