@@ -563,7 +563,7 @@ async fn permit(
 
 /// Awaits `future` until `deadline`, and returns `None` if the deadline passes first. This function replaces
 /// `tokio::time::timeout_at`, which the simulator's replacement for tokio does not provide.
-pub(super) async fn timeout_at<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
+pub(crate) async fn timeout_at<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
     let left = deadline.saturating_duration_since(Instant::now());
     tokio::time::timeout(left, future).await.ok()
 }

@@ -49,6 +49,7 @@ pub use compaction::AutoCompactor;
 pub use conf_change::ProposalRejection;
 pub use corruption_check::CorruptionChecker;
 pub use failure::MemberError;
+pub(crate) use handle::timeout_at;
 pub use handle::{Node, NodeError};
 pub use join::first_start::{confirm_first_start, first_start_peer_router};
 pub use member::{RunningMember, StartOptions};

@@ -15,6 +15,7 @@ use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{AnnotationKind, History, HistoryEventKind};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use serde::Serialize;
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::mem;
@@ -127,8 +128,9 @@ impl PlanFailure {
             ..ending.clone()
         });
         let mut failures = PlanFailure::all_of(&report.findings, &ending, crash.as_ref());
+        let conditions = LazyCell::new(|| RunConditions::of(history));
         for failure in &mut failures {
-            failure.conditions = RunConditions::of(history);
+            failure.conditions.clone_from(&conditions);
         }
         // The other endings are among the failures, unless they are ignored.
         let is_finding = ending.kind == VerdictKind::Stuck

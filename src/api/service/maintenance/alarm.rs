@@ -5,7 +5,7 @@ use crate::api::service::call::CallContext;
 use crate::api::service::error::ApiError;
 use crate::api::service::identity::ResolvedCaller;
 use crate::audit::AuditedRequestResources;
-use crate::node::{NodeError, ReadView};
+use crate::node::{NodeError, ReadView, timeout_at};
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::alarm_request::AlarmAction;
 use crate::planted::{Bug, planted};
@@ -14,7 +14,7 @@ use crate::state::{
     State,
 };
 use crate::wire::{alarm_from_pb, alarm_to_pb};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 /// Maximum number of alarms that one rejected write proposes.
 const ALARM_ATTEMPTS_MAX: usize = 3;
@@ -149,7 +149,7 @@ impl Api {
             false => self.node.linearizable_view(deadline).await?.state.clone(),
         };
         let swept = self.node.await_compaction(state.meta().compact_revision);
-        let swept = timeout(deadline.saturating_duration_since(Instant::now()), swept).await;
+        let swept = timeout_at(deadline, swept).await;
         swept.unwrap_or(Err(NodeError::Timeout)).map(|()| state)
     }
 }
