@@ -64,7 +64,7 @@ mod wire;
 pub use hooks::mutant;
 pub use hooks::observer;
 #[doc(hidden)]
-pub use hooks::{message_hooks, planted, window};
+pub use hooks::{message_hooks, planted, preemption, window};
 
 // Former names of public items.
 mod deprecated;

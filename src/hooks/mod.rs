@@ -12,4 +12,6 @@ pub mod observer;
 #[doc(hidden)]
 pub mod planted;
 #[doc(hidden)]
+pub mod preemption;
+#[doc(hidden)]
 pub mod window;

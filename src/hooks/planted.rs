@@ -131,6 +131,9 @@ bugs! {
     /// A serializable read-only transaction is authorised against one version of the state, but reads its data from a
     /// later version.
     SerializableNoRecheckB = "serializable-no-recheck/b" [P4],
+    /// A range request checks the permission on one view, and reads from a view that it loads right afterwards. Only
+    /// preemption can separate the two loads.
+    ReadLoadsViewTwice = "read-loads-view-twice" [P4 P6],
     /// Deleting a role leaves its permissions in the permission cache of the users who had the role.
     RoleDeleteKeepsCache = "role-delete-keeps-cache" [P1 P2 P10],
     /// Deleting a role leaves it granted to its users, so they also hold any later role with the same name.
@@ -535,6 +538,8 @@ bugs! {
     LeaseTimingB = "lease-timing/b" [P17],
     /// The leader expires leases one second late.
     LeaseTimingC = "lease-timing/c" [P17],
+    /// LeaseTimeToLive reports that a lease exists and has no time left, if the lease is revoked during the call.
+    LeaseTimeRacesRevoke = "lease-time-races-revoke" [P17],
     /// A watch event does not name the lease of its key.
     WatchEventLacksLease = "watch-event-lacks-lease" [P11],
     /// The header of a login's response has a revision that does not exist yet.

@@ -14,6 +14,7 @@ use crate::metrics::MemberMetrics;
 use crate::observer::Observer;
 use crate::planted::{Bug, planted};
 use crate::platform::{BackgroundPool, WatchChannelReceiver};
+use crate::preemption;
 use crate::state::{
     Alarm, AlarmChange, Caller, Command, MemberOp, MemberPublish, Op, State, Version,
 };
@@ -154,12 +155,17 @@ impl Node {
     /// Returns a read-only snapshot of the state that this member has applied so far. The snapshot may be stale,
     /// because the member may lag behind the cluster.
     pub fn view(&self) -> Arc<ReadView> {
+        preemption::around(self.member_id(), || self.inner.view.get())
+    }
+
+    /// Like [`Node::view`], for a caller that holds a mutex, and so must not be preempted in a simulation.
+    pub(crate) fn view_under_lock(&self) -> Arc<ReadView> {
         self.inner.view.get()
     }
 
     /// Returns the member's current status, such as its raft term and the size of its store. The method never waits.
     pub fn status(&self) -> NodeStatus {
-        *self.inner.status.borrow()
+        preemption::around(self.member_id(), || *self.inner.status.borrow())
     }
 
     pub(crate) fn metrics(&self) -> &MemberMetrics {
@@ -197,16 +203,22 @@ impl Node {
     /// Returns the time until lease `id` expires, according to this member's clock. Returns `None` if the member does
     /// not know the lease.
     pub fn lease_time_left(&self, id: i64) -> Option<Duration> {
-        self.inner.common.lease_clock.remaining_time(id)
+        self.lease_times(id).map(|(_, left)| left)
     }
 
-    /// Like [`Node::lease_time_left`], but first asks the peers if this member's deadline may be too late.
-    pub(crate) async fn corrected_lease_time_left(&self, id: i64) -> Option<Duration> {
+    /// Returns the granted TTL of lease `id` in seconds, and its remaining time.
+    fn lease_times(&self, id: i64) -> Option<(i64, Duration)> {
+        let deadlines = &self.inner.common.lease_clock;
+        preemption::around(self.member_id(), || deadlines.ttl_and_remaining_time(id))
+    }
+
+    /// Like [`Node::lease_times`], but first asks the peers if this member's deadline may be too late.
+    pub(crate) async fn corrected_lease_times(&self, id: i64) -> Option<(i64, Duration)> {
         let (corrector, leader) = (&self.inner.lease_corrector, self.status().leader);
         corrector
             .correct(id, self.config(), &self.view(), leader)
             .await;
-        self.lease_time_left(id)
+        self.lease_times(id)
     }
 
     /// Acts as a read barrier: returns a snapshot of the state that contains every write that was acknowledged before
@@ -330,10 +342,7 @@ impl Node {
         index: u64,
         deadline: Instant,
     ) -> Result<Arc<ReadView>, NodeError> {
-        let reached = self
-            .inner
-            .view
-            .wait_for(|view| view.applied_index() >= index);
+        let reached = self.wait_for_view(|view| view.applied_index() >= index);
         match timeout_at(deadline, reached).await {
             Some(Some(view)) => Ok(view),
             Some(None) => Err(NodeError::Stopped),
@@ -348,7 +357,10 @@ impl Node {
         &self,
         mut predicate: impl FnMut(&ReadView) -> bool,
     ) -> Option<Arc<ReadView>> {
-        self.inner.view.wait_for(|view| predicate(view)).await
+        preemption::point(self.member_id());
+        let view = self.inner.view.wait_for(|view| predicate(view)).await;
+        preemption::point(self.member_id());
+        view
     }
 
     /// Returns the member's current state, together with a stream that produces a backup of that state. The stream is

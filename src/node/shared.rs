@@ -61,7 +61,11 @@ impl SharedNodeState {
             lease_clock: Arc::new(SharedLeaseDeadlines::new(clock.clone(), state)),
             peer_tls: peer_tls.cloned(),
             digests: Arc::new(StateHashHistory::new(&state.meta())),
-            watches: Arc::new(OpenWatches::new(first, config.watch.rechecks)),
+            watches: Arc::new(OpenWatches::new(
+                config.member_id,
+                first,
+                config.watch.rechecks,
+            )),
             metrics: Arc::default(),
             version,
             is_defragmenting: defragments,

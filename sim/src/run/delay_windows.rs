@@ -1,8 +1,8 @@
 //! Injects the plan's delays at the server's delay windows, which are named points between two steps of the server. It
 //! also counts how often each window is reached, and reports the counts as coverage of the run.
 
-use crate::run::delay_points;
 use crate::run::recorder::{DelaySubject, HistoryRecorder};
+use crate::run::{delay_points, preemption};
 use gatehouse::window::{ServerDelayPoint, set_delay_fn};
 use gatehouse_clients::plan::Plan;
 use gatehouse_clients::rng::{Rng, RngPurpose};
@@ -69,6 +69,11 @@ impl InjectedDelayTracker {
         let counter = tracker.clone();
         let mut rngs = BTreeMap::new();
         let held: Vec<_> = plan.windows.clone();
+        // Without this window, its points are not numbered, so that `explore` need not try them and stored schedules hold.
+        let preempts = ServerDelayPoint::SharedReadToNext.name();
+        if held.iter().any(|window| window.name == preempts) {
+            preemption::enable();
+        }
         // Delays can overload a member for as long as clients retry, so the cluster needs time to recover from them.
         let (duration, mut end) = (Duration::from_millis(plan.limit_ms / 2), None);
         let mut stalls = RecentStalls::default();

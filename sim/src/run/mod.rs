@@ -20,6 +20,7 @@ mod header;
 mod judge;
 pub mod log_lines;
 mod options;
+mod preemption;
 mod probes;
 mod recorder;
 mod simulation;

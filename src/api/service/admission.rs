@@ -10,7 +10,7 @@ use super::error::ApiError;
 use super::limits::acquire;
 use super::owner::Owner;
 use crate::credential::simple_token;
-use crate::node::NodeError;
+use crate::node::{NodeError, ReadView};
 use crate::platform::{CommonName, ConnectionId, Share};
 use crate::state::{ApplyError, MemberRole};
 use std::future::pending;
@@ -104,7 +104,10 @@ impl Api {
     }
 
     pub(super) fn is_learner(&self) -> bool {
-        let view = self.node.view();
+        self.is_learner_in(&self.node.view())
+    }
+
+    pub(super) fn is_learner_in(&self, view: &ReadView) -> bool {
         let own = view.state.member(self.node.member_id());
         own.is_some_and(|own| own.role == MemberRole::Learner)
     }

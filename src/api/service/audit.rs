@@ -25,7 +25,7 @@ impl Api {
         audit: &CallAuditRecorder,
         outcome: impl FnOnce() -> CallOutcome,
     ) {
-        audit.finish(outcome, || self.node.view().state.clone());
+        audit.finish(outcome, || self.node.view_under_lock().state.clone());
     }
 }
 

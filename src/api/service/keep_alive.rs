@@ -7,6 +7,7 @@ use super::error::ApiError;
 use crate::node::NodeError;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
+use crate::preemption;
 use futures_util::stream::{Stream, StreamExt as _};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -55,7 +56,7 @@ pub(in crate::api) fn keep_alive_responses<E: Send + 'static>(
         }
         // A separate task completes the renewal and releases its permits even if the client stops reading responses.
         // The box frees the future's memory at that time too.
-        let task = tokio::spawn(async move {
+        let task = preemption::spawn(async move {
             let renewed = Box::pin(api.renew(metadata, request?, &admission, turn));
             renewed.await.map_err(convert_error)
         });

@@ -29,8 +29,8 @@ impl Api {
         let serializable = message.serializable;
         let range = request::range_from_pb(message)?;
         let read_request = RangeOrReadOnlyTxn::Range(&range);
-        let ResolvedCaller { caller, view } =
-            self.resolve_read(call, serializable, read_request).await?;
+        let resolved = self.resolve_read(call, serializable, read_request).await?;
+        let ResolvedCaller { caller, view } = self.planted_load_view_again(resolved, &range);
         view.state.check_not_corrupt()?;
         self.report_served(call, &view);
         let found = self.read_range(call, &view, &caller, &range).await?;

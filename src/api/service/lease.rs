@@ -71,12 +71,22 @@ impl Api {
     ) -> Result<pb::LeaseTimeToLiveResponse, ApiError> {
         call.audit()
             .describe(|| AuditedRequestResources::lease(message.id, message.keys));
-        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
-        let lease = view.state.lease(&caller, message.id, message.keys)?;
-        let (ttl, granted_ttl, keys) = match lease {
-            Some((lease, keys)) if planted(Bug::LeaseTimingB) => (lease.ttl, lease.ttl, keys),
-            Some((lease, keys)) => (self.seconds_left(message.id).await, lease.ttl, keys),
-            None => (-1, 0, Vec::new()),
+        let ResolvedCaller {
+            mut caller,
+            mut view,
+        } = self.resolve_linearizable(call).await?;
+        let (ttl, granted_ttl, keys) = loop {
+            let Some((lease, keys)) = view.state.lease(&caller, message.id, message.keys)? else {
+                break (-1, 0, Vec::new());
+            };
+            if let Some(left) = self.seconds_left(message.id, lease.ttl).await {
+                break (left, lease.ttl, keys);
+            }
+            // The deadlines are ahead of the view, and the lease has ended in between.
+            let next = view.applied_index() + 1;
+            let newer = self.node.wait_applied(next, call.deadline()).await?;
+            ResolvedCaller { caller, view } = self.resolve_after_read_index(call, newer).await?;
+            self.report_served(call, &view);
         };
         Ok(pb::LeaseTimeToLiveResponse {
             header: Some(self.view_header(&view)),
@@ -101,11 +111,18 @@ impl Api {
         })
     }
 
-    /// Returns the remaining TTL of a lease in whole seconds. It is 0 for a lease that has
-    /// expired but is not revoked yet.
-    async fn seconds_left(&self, id: i64) -> i64 {
-        let left = self.node.corrected_lease_time_left(id).await;
-        i64::try_from(left.unwrap_or_default().as_secs()).unwrap_or(i64::MAX)
+    /// Returns the remaining TTL of lease `id` in whole seconds. It is 0 for a lease that has expired but is not revoked
+    /// yet. Returns `None` if the lease is gone, or if its id now belongs to a lease with another TTL than `granted_ttl`.
+    async fn seconds_left(&self, id: i64, granted_ttl: i64) -> Option<i64> {
+        if planted(Bug::LeaseTimingB) {
+            return Some(granted_ttl);
+        }
+        match self.node.corrected_lease_times(id).await {
+            Some((ttl, left)) if ttl == granted_ttl => {
+                Some(i64::try_from(left.as_secs()).unwrap_or(i64::MAX))
+            }
+            _ => planted(Bug::LeaseTimeRacesRevoke).then_some(0),
+        }
     }
 }
 

@@ -173,6 +173,22 @@ impl Api {
         Ok(resolved)
     }
 
+    /// Hook for the planted bug `read-loads-view-twice`. With no bug enabled, it returns `resolved` unchanged.
+    pub(super) fn planted_load_view_again(
+        &self,
+        resolved: ResolvedCaller,
+        range: &Range,
+    ) -> ResolvedCaller {
+        let ResolvedCaller { caller, view } = &resolved;
+        if !planted(Bug::ReadLoadsViewTwice) || view.state.permit_range(caller, range).is_err() {
+            return resolved;
+        }
+        ResolvedCaller {
+            caller: PLANTED_PRECHECKED_CALLER,
+            view: self.node.view(),
+        }
+    }
+
     /// Hook for the planted bug `old-revision-retry-spin`. With no bug enabled, it returns `resolved` unchanged.
     ///
     /// With the bug, the member identifies the caller of a read again and again, until the caller's auth revision

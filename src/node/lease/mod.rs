@@ -62,9 +62,12 @@ impl SharedLeaseDeadlines {
         SharedLeaseDeadlines { clock, deadlines }
     }
 
-    /// Returns the remaining time of lease `id` by this member's clock, or `None` if the lease is unknown.
-    pub(in crate::node) fn remaining_time(&self, id: i64) -> Option<Duration> {
-        self.deadlines().remaining_time(self.clock.mono(), id)
+    /// Returns the granted TTL of lease `id` in seconds and its remaining time by this member's clock, or `None` if the
+    /// lease is unknown.
+    pub(in crate::node) fn ttl_and_remaining_time(&self, id: i64) -> Option<(i64, Duration)> {
+        let deadlines = self.deadlines();
+        let left = deadlines.remaining_time(self.clock.mono(), id)?;
+        Some((deadlines.get(id)?.record.ttl, left))
     }
 
     fn deadlines(&self) -> MutexGuard<'_, LeaseDeadlines> {

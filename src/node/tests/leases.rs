@@ -126,7 +126,7 @@ fn remaining_time_after_a_rolling_restart_does_not_wait_for_a_member_that_is_dow
         sleep(5 * SECOND).await;
         for id in [1, 2] {
             let (node, start) = (cluster.node(id).await, Instant::now());
-            assert!(node.corrected_lease_time_left(LEASE).await.is_some());
+            assert!(node.corrected_lease_times(LEASE).await.is_some());
             assert!(start.elapsed() < 2 * HEARTBEAT, "{:?}", start.elapsed());
         }
     });

@@ -15,6 +15,7 @@ pub use queue::WatchUpdate;
 use super::ReadView;
 use crate::planted::{Bug, planted};
 use crate::platform::WatchChannelSender;
+use crate::preemption;
 use crate::state::{
     ApplyError, Caller, CallerIdentity, KeyAndRangeEnd, KvRecord, KvRevision, State, StoreWrite,
     UserName, Version,
@@ -47,6 +48,7 @@ pub(crate) struct WatchStats {
 
 /// All open watches of a member.
 pub struct OpenWatches {
+    member_id: u64,
     /// Whether a watch is cancelled when an auth change takes away its caller's permission to read the watched keys
     /// (`--watch-auth`).
     cancels_on_permission_loss: bool,
@@ -107,8 +109,9 @@ struct WatchStreamTaskNotifier {
 }
 
 impl OpenWatches {
-    pub(super) fn new(view: Arc<ReadView>, rechecks: bool) -> OpenWatches {
+    pub(super) fn new(member_id: u64, view: Arc<ReadView>, rechecks: bool) -> OpenWatches {
         OpenWatches {
+            member_id,
             cancels_on_permission_loss: rechecks,
             registry: Mutex::new(WatchRegistry {
                 view,
@@ -219,6 +222,7 @@ impl OpenWatches {
     }
 
     fn lock(&self) -> MutexGuard<'_, WatchRegistry> {
+        preemption::point(self.member_id);
         // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
         self.registry.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -16,6 +16,7 @@ use super::{HyperTimer, Keepalive, Listener, RedundantFlushSkippingStream, Serve
 use crate::planted::{Bug, planted};
 use crate::platform::traffic::{ByteCountingStream, TrafficCounters};
 use crate::platform::{WatchChannelReceiver, WatchChannelSender, watched};
+use crate::preemption;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -196,7 +197,7 @@ async fn accept(
                     let log = ProtocolErrorLog { peer, limit: Arc::clone(&warnings) };
                     let connection = serve_stream(stream, log, app, options, draining.clone());
                     let open = open.clone();
-                    tokio::spawn(async move {
+                    preemption::spawn(async move {
                         let _open = open;
                         if let Err(error) = connection.await {
                             tracing::debug!(%peer, %error, "connection ended");

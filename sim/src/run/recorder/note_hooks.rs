@@ -177,5 +177,6 @@ fn describe_window(window: ServerDelayPoint) -> &'static str {
         }
         ServerDelayPoint::SnapshotPartToNext => "between two parts of a snapshot",
         ServerDelayPoint::BackupChunkToNext => "between two chunks of a backup",
+        ServerDelayPoint::SharedReadToNext => "in a call, between two reads of shared state",
     }
 }

@@ -3,6 +3,7 @@
 
 use super::call::JsonGatewayCall;
 use super::dispatch::dispatch_call;
+use crate::preemption;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
@@ -67,7 +68,7 @@ pub(super) fn upgrade_connection(call: JsonGatewayCall, mut request: Request) ->
     if let Some(bearer) = bearer.and_then(|word| HeaderValue::from_str(word).ok()) {
         response_headers.insert(SEC_WEBSOCKET_PROTOCOL, bearer);
     }
-    tokio::spawn(async move {
+    preemption::spawn(async move {
         match upgrade.await {
             Ok(connection) => serve_socket(call, connection).await,
             Err(error) => tracing::debug!(%error, "WebSocket upgrade failed"),

@@ -123,8 +123,9 @@ impl Api {
             if member_has_alarm(&state, id, Alarm::NoSpace) || state.permit(caller, op).is_err() {
                 break;
             }
+            let bytes = self.node.status().kv_bytes;
             tracing::warn!(
-                bytes = self.node.status().kv_bytes,
+                bytes,
                 request_bytes = op.added_bytes(),
                 quota = self.node.config().quota_bytes,
                 "the store has reached its quota and rejects writes that add data: compact, then disarm the NOSPACE alarm"

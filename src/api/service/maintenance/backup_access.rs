@@ -12,6 +12,7 @@ use crate::node::{Node, NodeError};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
+use crate::preemption;
 use crate::state::{ApplyError, Caller, RpcAuthorisationRequirement, State};
 use std::pin::pin;
 use std::time::Duration;
@@ -45,7 +46,7 @@ impl SnapshotRpcResponseStream {
     ) -> SnapshotRpcResponseStream {
         let (call_id, audit) = (call.id().to_owned(), call.audit().clone());
         let (sender, receiver) = mpsc::channel(1);
-        tokio::spawn(async move {
+        preemption::spawn(async move {
             let denied = async {
                 match &revocable {
                     Some(caller) => wait_for_denial(&node, caller, &call_id, &audit).await,

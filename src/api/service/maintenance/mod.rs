@@ -64,6 +64,8 @@ impl Api {
                 id => format!("memberID:{id} alarm:{kind} "),
             }
         }));
+        // The status is published just after the view, so it can lag behind the view.
+        let applied_index = status.applied_index.max(view.applied_index());
         let bytes = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
         Ok(pb::StatusResponse {
             header: Some(self.view_header(&view)),
@@ -71,13 +73,12 @@ impl Api {
             version: self.version().etcd().to_owned(),
             db_size: bytes(status.db_size),
             leader: status.leader,
-            raft_index: status.last_index,
-            raft_term: status.term,
-            // The status is published just after the view, so it can lag behind the view.
-            raft_applied_index: status.applied_index.max(view.applied_index()),
+            raft_index: status.last_index.max(applied_index),
+            raft_term: status.term.max(view.term),
+            raft_applied_index: applied_index,
             errors,
             db_size_in_use: bytes(status.db_size_in_use),
-            is_learner: self.is_learner(),
+            is_learner: self.is_learner_in(&view),
             storage_version: view.state.version().etcd().to_owned(),
             // An unlimited quota is reported as -1, as in etcd's flag.
             db_size_quota: i64::try_from(self.node.config().quota_bytes).unwrap_or(-1),

@@ -9,6 +9,7 @@ use crate::audit::AuditedRequestResources;
 use crate::node::NodeError;
 use crate::pb::etcdserverpb::{LeaseGrantRequest, ResponseHeader};
 use crate::planted::{Bug, planted};
+use crate::preemption;
 use crate::state::{ApplyError, Caller, KeyAndRangeEnd, Op};
 use bytes::Bytes;
 use std::convert::Infallible;
@@ -100,7 +101,7 @@ impl Api {
             request,
         };
         let (reply, reply_receiver) = oneshot::channel();
-        tokio::spawn(attempt.run(reply));
+        preemption::spawn(attempt.run(reply));
         let reply = call.audit().record_if_cancelled(reply_receiver).await;
         // The task always replies, unless the member stops.
         let LockAcquisitionReply { result, receipt } = reply.map_err(|_| NodeError::Stopped)?;

@@ -3,6 +3,7 @@
 //! Each call has a task, which wakes the connection's task when it has a message. Tokio runs the most recently woken
 //! task first, so each message would otherwise cost its own system call, even if many other calls are ready to respond.
 
+use crate::preemption;
 use futures_util::FutureExt as _;
 use std::future::poll_fn;
 use std::pin::pin;
@@ -49,7 +50,7 @@ impl WriteCoalescingExecutor {
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for WriteCoalescingExecutor {
     fn execute(&self, call: F) {
         let open = Arc::downgrade(&self.calls);
-        tokio::spawn(call.map(move |()| drop(open)));
+        preemption::spawn(call.map(move |()| drop(open)));
     }
 }
 
