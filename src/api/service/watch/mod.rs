@@ -17,7 +17,7 @@ use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::wait_for_reads;
-use crate::state::{ApplyError, KeyAndRangeEnd};
+use crate::state::{ApplyError, Caller, KeyAndRangeEnd};
 use active::ActiveWatch;
 use bytes::Bytes;
 use futures_util::future::FutureExt as _;
@@ -166,7 +166,10 @@ where
             if self.stream.has_missed_auth_changes() {
                 return Err(ApiError::WatchInterrupted);
             }
-            self.token_validity.check()?;
+            // A watch that was accepted is confirmed to the client, even if its token has ended since.
+            if !self.ready.front().is_some_and(|next| next.message.created) {
+                self.token_validity.check()?;
+            }
             if let Some(response) = self.ready.pop_front() {
                 return Ok(Some(response));
             }
@@ -325,9 +328,14 @@ where
         let bytes = WATCH_BYTES + range.key.len() + range.range_end.len();
         let memory = limits::acquire(&self.api.limits.watch_bytes, call.owner(), bytes)?;
         let start = message.start_revision;
+        let token_was_ignored = resolved.caller == Caller::ANONYMOUS && call.token().is_some();
         let (view, opened) = self.stream.open(resolved.caller, range.clone(), start);
         self.api.report_served(call, &view);
-        let number = opened?;
+        let number = match opened {
+            // Auth has been enabled since the caller was resolved.
+            Err(ApplyError::UserEmpty) if token_was_ignored => Err(ApplyError::InvalidAuthToken),
+            opened => opened,
+        }?;
         let id = match self.assign_id(&message, &range) {
             Ok(id) => id,
             Err(text) => {
