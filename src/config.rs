@@ -435,6 +435,12 @@ impl Config {
     pub fn request_timeout(&self) -> Duration {
         Duration::from_secs(5) + 2 * self.election
     }
+
+    /// Returns the election timeout in heartbeat intervals. It is at least 2, as raft requires.
+    pub(crate) fn election_ticks(&self) -> u32 {
+        let ticks = self.election.as_nanos() / self.heartbeat.as_nanos().max(1);
+        u32::try_from(ticks).unwrap_or(u32::MAX).max(2)
+    }
 }
 
 #[cfg(test)]

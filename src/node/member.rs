@@ -392,12 +392,10 @@ fn start_raft(
     loaded: &LoadedStore,
     boot_nonce: u64,
 ) -> Result<RawNode<RaftLogStore>, MemberError> {
-    let ticks = config.election.as_nanos() / config.heartbeat.as_nanos().max(1);
     let raft_config = raft::Config {
         id: config.member_id,
         heartbeat_tick: 1,
-        // Raft requires the election timeout to be longer than the heartbeat interval.
-        election_tick: usize::try_from(ticks).unwrap_or(usize::MAX / 2).max(2),
+        election_tick: config.election_ticks() as usize,
         applied: loaded.image.meta.applied_index,
         max_size_per_msg: tuning::append_bytes() as u64,
         max_inflight_msgs: tuning::inflight_appends(),

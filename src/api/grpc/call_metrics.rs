@@ -2,7 +2,7 @@
 
 use crate::api::service::Api;
 use crate::metrics::{GrpcMethodId, RpcMetricsGuard};
-use crate::platform::grpc_timeout;
+use crate::platform::CallTimeout;
 use futures_util::stream::{Stream, StreamExt as _};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub(super) fn record_start<M>(
     method: GrpcMethodId,
     request: &Request<M>,
 ) -> RpcMetricsGuard {
-    let limit = grpc_timeout(request.metadata().as_ref());
+    let limit = CallTimeout::of(request.extensions());
     let version = request.metadata().get(CLIENT_VERSION_KEY);
     let version = version.and_then(|version| version.to_str().ok());
     api.calls()

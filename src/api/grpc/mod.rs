@@ -19,7 +19,7 @@ use super::service::watch::{WatchCancelReason, WatchResponseWithCancelReason, Wa
 use crate::audit::ClientAddressAndProtocol;
 use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
-use crate::platform::{ClientAddress, CommonName, ConnectionId, RequestRouter, grpc_timeout};
+use crate::platform::{CallTimeout, ClientAddress, CommonName, ConnectionId, RequestRouter};
 use crate::state::RpcAuthorisationRequirement;
 use call_metrics::{
     CLIENT_VERSION_KEY, ResponseStream, record_end, record_requests, record_start,
@@ -93,7 +93,7 @@ fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
         certificate: request.extensions().get::<CommonName>().cloned(),
         needs_leader: text(LEADER_KEY) == Some("true"),
         is_before_3_6: matches!(text(CLIENT_VERSION_KEY), Some("3.4" | "3.5")),
-        client_deadline: grpc_timeout(metadata.as_ref())
+        client_deadline: CallTimeout::of(request.extensions())
             .and_then(|limit| Instant::now().checked_add(limit)),
         origin: call_origin(request.extensions()),
         connection: ConnectionId::of(request.extensions()),

@@ -127,11 +127,13 @@ impl Api {
                 None => return self.resolve_invalid_token(call, view),
             }
         };
-        if view.state.token(&key).is_some() && !self.node.use_recent_token(key) {
+        let mut record = view.state.token(&key);
+        if record.is_some() && !self.node.use_recent_token(key) {
             drop(view);
             view = Box::pin(self.node.confirm_token(key, call.deadline())).await?;
+            record = view.state.token(&key);
         }
-        let Some(record) = view.state.token(&key) else {
+        let Some(record) = record else {
             return self.resolve_invalid_token(call, view);
         };
         call.set_user(&record.user);

@@ -47,16 +47,15 @@ pub(crate) struct PeerTimeouts {
 impl PeerTimeouts {
     pub(crate) fn new(config: &Config) -> PeerTimeouts {
         let planted_fixed_timeouts = planted(Bug::FixedPeerTimeouts);
-        let election = if planted_fixed_timeouts {
-            Duration::ZERO
+        let (election, ticks) = if planted_fixed_timeouts {
+            (Duration::ZERO, 0)
         } else {
-            config.election
+            (config.election, config.election_ticks())
         };
-        let ticks = election.as_nanos() / config.heartbeat.as_nanos().max(1);
         PeerTimeouts {
             connect: TIMEOUT_MIN.max(2 * election),
             first_response: TIMEOUT_MIN.max(3 * election),
-            election_ticks: ELECTION_TICKS_MIN.max(u32::try_from(ticks).unwrap_or(u32::MAX)),
+            election_ticks: ELECTION_TICKS_MIN.max(ticks),
             counts_progress: !planted_fixed_timeouts,
             keepalive: Keepalive {
                 interval: PEER_KEEPALIVE.interval.max(election / 2),

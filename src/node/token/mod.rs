@@ -67,7 +67,6 @@ impl TokenLifetimeManager {
         shared: SharedTokenState,
         request_ids: &Arc<RequestIdGenerator>,
     ) -> TokenLifetimeManager {
-        let election_ticks = config.election.as_nanos() / config.heartbeat.as_nanos().max(1);
         TokenLifetimeManager {
             member_id: config.member_id,
             lifetime: config.token_ttl,
@@ -75,10 +74,7 @@ impl TokenLifetimeManager {
             shared,
             proposer: InternalProposer::new(config, request_ids),
             reports: TokenUseReporter::new(config.token_ttl),
-            grace: ExpiryGrace::new(
-                u32::try_from(election_ticks).unwrap_or(u32::MAX),
-                config.token_ttl,
-            ),
+            grace: ExpiryGrace::new(config.election_ticks(), config.token_ttl),
             term: 0,
             leader: 0,
             barrier: None,

@@ -13,6 +13,17 @@ const SLACK: Duration = Duration::from_millis(20);
 /// Status message for a call whose deadline expired on the server.
 const SERVER_DEADLINE: &str = "the call's deadline passed at the server";
 
+/// The `grpc-timeout` of a call, which the router adds to the extensions of its request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CallTimeout(pub(super) Duration);
+
+impl CallTimeout {
+    /// Returns the timeout of the request that has `extensions`, if its client has sent one.
+    pub(crate) fn of(extensions: &http::Extensions) -> Option<Duration> {
+        extensions.get().map(|CallTimeout(limit)| *limit)
+    }
+}
+
 /// Parses the `grpc-timeout` header, whose value consists of at most eight digits followed by a unit. Returns `None` if
 /// the header is missing or malformed. The gRPC specification allows a server to ignore a malformed value.
 pub fn grpc_timeout(headers: &http::HeaderMap) -> Option<Duration> {

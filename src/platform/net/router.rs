@@ -4,7 +4,7 @@
 //! middleware that gRPC does not need.
 
 use super::client_address::ClientAddress;
-use super::deadline::{grpc_timeout, within_deadline};
+use super::deadline::{CallTimeout, grpc_timeout, within_deadline};
 use super::extra_call::ExtraCall;
 use super::tls::CommonName;
 use crate::platform::Clock;
@@ -111,6 +111,9 @@ impl RequestRouter {
             return Box::pin(async { Ok(with_date(response.await?.map(Body::new))) });
         };
         let limit = grpc_timeout(request.headers());
+        if let Some(limit) = limit {
+            request.extensions_mut().insert(CallTimeout(limit));
+        }
         let response = handler(request.map(Body::new));
         match limit {
             Some(limit) => Box::pin(async move {

@@ -12,7 +12,7 @@ use super::super::protocol_errors;
 use super::hpack::AuthorityEntries;
 use crate::planted::{Bug, planted};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Size of a frame header: length (3 bytes), type, flags and stream id (4 bytes).
 const FRAME_HEADER_BYTES: usize = 9;
@@ -114,7 +114,12 @@ impl AuthorityFilter {
                     _ => break,
                 }
             } else if small_payloads(rest).nth(1).is_some() && !planted(Bug::LoneUserRejectedH) {
-                break;
+                let Some(size) = size_unless_joinable(rest) else {
+                    break;
+                };
+                // All of these frames pass at once, so that none is inspected again.
+                self.to_pass = size;
+                continue;
             }
             self.to_pass = FRAME_HEADER_BYTES + frame.length;
         }
@@ -205,6 +210,18 @@ fn small_payloads(mut bytes: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
         bytes = rest.get(frame.length..)?;
         Some((frame.stream, &rest[..frame.length]))
     })
+}
+
+/// Returns the size of the small DATA frames at the start of `bytes`, or `None` if two of them are of the same stream.
+fn size_unless_joinable(bytes: &[u8]) -> Option<usize> {
+    let mut streams = BTreeSet::new();
+    small_payloads(bytes)
+        .map(|(stream, payload)| {
+            streams
+                .insert(stream)
+                .then_some(FRAME_HEADER_BYTES + payload.len())
+        })
+        .sum()
 }
 
 /// Writes the small DATA frames at the start of `bytes` as one frame for each stream. Returns their size in `bytes`.
@@ -304,6 +321,18 @@ mod tests {
         let headers = frame(HEADERS, END_HEADERS, b"\x83\x41\x03h:1\x40\x01a\x01b");
         let again = frame(HEADERS, END_HEADERS, b"\x83\xbf\xbe");
         let sent = [headers, frame(0, END_STREAM, &[1; 200]), again].concat();
+        let unchanged = AuthorityFilter::default().feed(&sent, &mut VecDeque::new());
+        assert_eq!(unchanged, sent.len());
+    }
+
+    #[test]
+    fn small_data_frames_of_different_streams_are_not_copied() {
+        let frames = [5, 1, 3].map(|stream| {
+            let mut small = frame(DATA, 0, b"ab");
+            small[FRAME_HEADER_BYTES - 1] = stream;
+            small
+        });
+        let sent = frames.concat();
         let unchanged = AuthorityFilter::default().feed(&sent, &mut VecDeque::new());
         assert_eq!(unchanged, sent.len());
     }
