@@ -1,9 +1,9 @@
-//! Records the members, alarms and status in the responses of a simulated etcd.
+//! Records the members, alarms, status and hashes in the responses of a simulated etcd.
 
 use super::CallContext;
 use crate::plan::EtcdLimit;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::record::{ClusterReport, HistoryEventKind, ReportedStatus};
+use gatehouse_judge::record::{ClusterReport, HistoryEventKind, ReportedHash, ReportedStatus};
 
 impl CallContext<'_> {
     pub(super) fn report_members(&self, members: &[pb::Member]) {
@@ -57,6 +57,13 @@ impl CallContext<'_> {
             status.quota_bytes = (!lacks_quota).then_some(response.db_size_quota);
             let planned = self.environment.plan().etcd.get(&EtcdLimit::QuotaKib);
             status.planned_quota_bytes = planned.map(|kib| (kib << 10).cast_signed());
+        });
+    }
+
+    pub(super) fn report_hash(&self, response: &pb::HashKvResponse) {
+        self.report(|report| {
+            let hash = report.hash.insert(ReportedHash::default());
+            (hash.value, hash.compact_revision) = (response.hash, response.compact_revision);
         });
     }
 

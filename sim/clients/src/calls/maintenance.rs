@@ -26,7 +26,7 @@ impl CallContext<'_> {
                 })
             }
             Op::Snapshot {} => self.snapshot().await,
-            Op::Hash {} | Op::HashKv {} => self.hash(op).await,
+            Op::Hash {} | Op::HashKv {} | Op::HashKvAt { .. } => self.hash(op).await,
             Op::Compact { revision } => {
                 let message = pb::CompactionRequest {
                     revision: *revision,
@@ -75,15 +75,21 @@ impl CallContext<'_> {
         }
     }
 
-    /// Calls Hash or HashKV, as `op` says, and discards the hash.
+    /// Calls Hash or HashKV, as `op` says.
     async fn hash(&self, op: &Op) -> Result<Reply, Status> {
         let mut maintenance = self.maintenance.clone();
         let header = if matches!(op, Op::Hash {}) {
             let response = maintenance.hash(self.request(pb::HashRequest {}));
             self.await_response(response).await?.header
         } else {
-            let response = maintenance.hash_kv(self.request(pb::HashKvRequest::default()));
-            self.await_response(response).await?.header
+            let revision = match op {
+                Op::HashKvAt { revision } => *revision,
+                _ => 0,
+            };
+            let response = maintenance.hash_kv(self.request(pb::HashKvRequest { revision }));
+            let response = self.await_response(response).await?;
+            self.report_hash(&response);
+            response.header
         };
         Ok(reply::header(header.as_ref()))
     }

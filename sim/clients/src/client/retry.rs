@@ -59,7 +59,8 @@ fn is_idempotent(op: &Op) -> bool {
         | Op::Alarms {}
         | Op::Defragment {}
         | Op::Hash {}
-        | Op::HashKv {} => true,
+        | Op::HashKv {}
+        | Op::HashKvAt { .. } => true,
         Op::V2 { ask, .. } => ask.is_read(),
         Op::V2Extended(call) => call.ask.is_read(),
         _ => op.is_get() || op.is_watch(),

@@ -30,7 +30,7 @@ impl SeenRevisions {
     }
 }
 
-/// Returns `op` with `new` as the revision that it compacts, reads or watches from.
+/// Returns `op` with `new` as the revision that it compacts, hashes, reads or watches from.
 pub(super) fn with_revision(op: &Op, new: i64) -> Op {
     let mut op = op.clone();
     match &mut op {
@@ -40,6 +40,7 @@ pub(super) fn with_revision(op: &Op, new: i64) -> Op {
         Op::Compact { revision } | Op::Get { revision, .. } | Op::GetWith { revision, .. } => {
             *revision = new
         }
+        Op::HashKv {} | Op::HashKvAt { .. } => op = Op::HashKvAt { revision: new },
         Op::Txn {
             success, failure, ..
         } => {

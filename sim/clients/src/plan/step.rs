@@ -85,7 +85,7 @@ pub struct StepOptions {
     /// attributes the forged token to the rejected login, so the checker knows that the cluster never issued it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub forge_token: Option<TokenForgery>,
-    /// Replaces the revision of a compaction, of a read or of the reads in a transaction, or the start of a watch.
+    /// Replaces the revision of a compaction, a read, a HashKV call or the reads in a transaction, or the start of a watch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at_revision: Option<RelativeRevision>,
     /// Time after the creation of a watch in which the client does not read its stream, in milliseconds. The watch's

@@ -434,6 +434,7 @@ fn is_protected_read(op: &Op) -> bool {
             | Op::Defragment {}
             | Op::Hash {}
             | Op::HashKv {}
+            | Op::HashKvAt { .. }
             | Op::V2 { .. }
             | Op::V2Extended(_)
     );

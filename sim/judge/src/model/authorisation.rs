@@ -89,7 +89,8 @@ pub(crate) fn maintenance_role_for(op: &Op) -> Option<&'static str> {
         | Op::AlarmDisarm { .. }
         | Op::MoveLeader { .. }
         | Op::Hash {}
-        | Op::HashKv {} => Some("gatehouse:maintain"),
+        | Op::HashKv {}
+        | Op::HashKvAt { .. } => Some("gatehouse:maintain"),
         _ => None,
     }
 }

@@ -264,6 +264,7 @@ impl ReferenceModel {
             | Op::Defragment {}
             | Op::Hash {}
             | Op::HashKv {}
+            | Op::HashKvAt { .. }
             | Op::V2 { .. }
             | Op::V2Extended(_)
             | Op::Observe { .. }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The members, alarms and status in one response of a simulated etcd. Fields that the response lacks are empty.
+/// The members, alarms, status and hash in one response of a simulated etcd. Fields that the response lacks are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
@@ -23,6 +23,20 @@ pub struct ClusterReport {
     /// Remaining fields of a response to Status.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<ReportedStatus>,
+    /// Remaining fields of a response to HashKV.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hash: Option<ReportedHash>,
+}
+
+/// A response to HashKV, without its header.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct ReportedHash {
+    /// Hash of the keys.
+    pub value: u32,
+    /// Revision of the compaction from which the hash covers all versions of the keys, or -1.
+    pub compact_revision: i64,
 }
 
 /// A response to Status, without its revision, applied index and alarms.

@@ -37,7 +37,7 @@ pub mod words;
 pub mod workload;
 
 pub use annotation::{Annotation, AnnotationKind};
-pub use cluster_report::{ClusterReport, ReportedStatus};
+pub use cluster_report::{ClusterReport, ReportedHash, ReportedStatus};
 pub use compare::{Compare, CompareOperatorKind, CompareTargetValue, RangeOrInequalityCompare};
 #[doc(hidden)]
 pub use fault::FaultEvent;

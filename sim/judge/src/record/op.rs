@@ -400,8 +400,13 @@ pub enum Op {
     },
     /// Hash: returns a hash of a member's state. The history stores only the response's revision.
     Hash {},
-    /// HashKV: returns a hash of a member's keys at the newest revision. The history stores only that revision.
+    /// HashKV: returns a hash of a member's keys at the newest revision.
     HashKv {},
+    /// HashKV: returns a hash of a member's keys at a given revision.
+    HashKvAt {
+        /// Key-value revision up to which the keys are hashed, or 0 for the newest.
+        revision: i64,
+    },
 }
 
 /// An endpoint that reports a member's health.
@@ -542,6 +547,7 @@ impl Op {
                 | Op::Defragment {}
                 | Op::Hash {}
                 | Op::HashKv {}
+                | Op::HashKvAt { .. }
                 | Op::Status {}
                 | Op::Snapshot {}
                 | Op::Health { .. }

@@ -78,6 +78,7 @@ pub fn op_name(op: &Op) -> &'static str {
         Op::Health { .. } => "health",
         Op::Hash {} => "hash",
         Op::HashKv {} => "hash-kv",
+        Op::HashKvAt { .. } => "hash-kv-at",
     }
 }
 
@@ -180,6 +181,7 @@ fn describe_without_options(op: &Op) -> String {
         }
         Op::V2Extended(call) => format!("v2 {}{}", call.ask.describe(), user_suffix(&call.user)),
         Op::Compact { revision } => format!("{kind} below revision {revision}"),
+        Op::HashKvAt { revision } => format!("{kind} revision {revision}"),
         Op::AuthEnable {}
         | Op::AuthDisable {}
         | Op::AuthStatus {}

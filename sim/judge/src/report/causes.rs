@@ -74,7 +74,7 @@ pub(crate) const DETAILS: &[(&str, &[&str])] = &[
     ("watch/wrong-progress", &["before-events out-of-order unexpected overdue"]),
     ("watch/wrong-response", &["duplicate-id not-open not-cancelled compact-revision header metadata"]),
     ("watch/wrong-end", &["? overdue"]),
-    ("members/wrong-response", &["accepted rejected list alarms id leader term index learner size quota"]),
+    ("members/wrong-response", &["accepted rejected list alarms id leader term index learner size quota hash"]),
     ("lease/wrong-keys", &["? missing-key"]),
 ];
 

@@ -50,9 +50,12 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
     }
     let has_revision = step.op.is_get()
         || step.op.is_watch() && !when.resume
-        || matches!(step.op, Op::Compact { .. } | Op::Txn { .. });
+        || matches!(
+            step.op,
+            Op::Compact { .. } | Op::Txn { .. } | Op::HashKv {} | Op::HashKvAt { .. }
+        );
     if when.at_revision.is_some() && !has_revision {
-        let problem = "needs a compaction, a read, a transaction, or a watch without `resume`";
+        let problem = "needs a compaction, a read, a transaction, a hash of keys, or a watch without `resume`";
         return invalid(format!("{field}, at_revision"), problem);
     }
     let for_ms = step.op.as_watch().map_or(0, |watch| watch.for_ms);

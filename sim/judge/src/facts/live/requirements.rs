@@ -52,7 +52,11 @@ impl CallAuthorisationCategory {
                 CallAuthorisationCategory::Administration(causes::MEMBERSHIP)
             }
             Op::Snapshot {} => CallAuthorisationCategory::Administration(causes::SNAPSHOT),
-            Op::Defragment {} | Op::Hash {} | Op::HashKv {} | Op::MoveLeader { .. } => {
+            Op::Defragment {}
+            | Op::Hash {}
+            | Op::HashKv {}
+            | Op::HashKvAt { .. }
+            | Op::MoveLeader { .. } => {
                 CallAuthorisationCategory::Administration(causes::MAINTENANCE)
             }
             Op::Login { .. }

@@ -92,16 +92,21 @@ impl Keyspace {
             op => self.leases.check(op),
         })?;
         self.check_each(op, &|op| match op {
-            _ if let Some(get) = op.as_get() => match get.revision {
-                at if at > self.revision => Err(Refusal::FutureRevision),
-                at if at > 0 && at < self.compacted => Err(Refusal::Compacted),
-                _ => Ok(()),
-            },
+            _ if let Some(get) = op.as_get() => self.check_readable(get.revision),
+            Op::HashKvAt { revision } => self.check_readable(*revision),
             Op::Compact { revision } if *revision > self.revision => Err(Refusal::FutureRevision),
             Op::Leader { name } if self.holder(name).is_none() => Err(Refusal::NobodyElected),
             Op::Compact { revision } if *revision <= self.compacted => Err(Refusal::Compacted),
             _ => Ok(()),
         })
+    }
+
+    fn check_readable(&self, revision: i64) -> Result<(), Refusal> {
+        match revision {
+            at if at > self.revision => Err(Refusal::FutureRevision),
+            at if at > 0 && at < self.compacted => Err(Refusal::Compacted),
+            _ => Ok(()),
+        }
     }
 
     /// Calls the closure `check` on each operation that `op` would execute, and stops at the first error. For a

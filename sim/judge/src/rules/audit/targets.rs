@@ -58,7 +58,7 @@ pub(super) fn rpc_name_and_level(op: &Op) -> Option<(&'static str, AuditLevel)> 
         Op::Status {} => ("Status", Reads),
         Op::Snapshot {} => ("Snapshot", Reads),
         Op::Hash {} => ("Hash", Reads),
-        Op::HashKv {} => ("HashKV", Reads),
+        Op::HashKv {} | Op::HashKvAt { .. } => ("HashKV", Reads),
         Op::Health { .. } | Op::V2 { .. } | Op::V2Extended(_) => return None,
     })
 }

@@ -60,6 +60,10 @@ fn is_possible(indexed: &IndexedHistory<'_>, log: &ReplayedLog<'_>, call: &Call<
         Some(error) if error.is_about_leadership() => {
             !log.stability.had_to_serve(call.sent_us, call)
         }
+        Some(error) if matches!(call.op, Op::HashKvAt { .. }) => {
+            let mut states = log.states_during(local).iter();
+            states.any(|state| state.check(call.op) == Err(error))
+        }
         Some(Refusal::NoSpace) if is_queued => log.states.iter().any(ClusterState::has_alarm),
         Some(Refusal::NoSpace) => adds_data(call.op.place().as_ref().unwrap_or(call.op)),
         Some(error) if is_queued => matches!(error, Refusal::LeaseNotFound | Refusal::Compacted),

@@ -86,6 +86,7 @@ impl<'h> UsersRolesAndKeysToShow<'h> {
             | Op::Defragment {}
             | Op::Hash {}
             | Op::HashKv {}
+            | Op::HashKvAt { .. }
             | Op::V2 { .. }
             | Op::V2Extended(_)
             | Op::Leases {}

@@ -79,7 +79,7 @@ pub(super) fn is_explained(
     let entry = log.index_of(call).map(|index| log.entry(index));
     let is_checked = match call.op {
         Op::Lock { .. } | Op::Campaign { .. } | Op::Observe { .. } => false,
-        Op::Login { .. } | Op::Health { .. } | Op::Status {} => false,
+        Op::Login { .. } | Op::Health { .. } | Op::Status {} | Op::HashKvAt { .. } => false,
         Op::LeaseKeepAlive { .. } | Op::LeaseTimeToLive { .. } | Op::Leases {} => false,
         // Before 3.7, AuthStatus needs a token: `auth-status-anonymous` in `docs/differences.md`.
         Op::AuthStatus {} => call.reply().is_some(),

@@ -21,5 +21,6 @@ pub(super) fn check(
     leases::etcd_lifetimes::check(indexed, log, findings);
     locks::etcd_queues::check(indexed, log, findings);
     members::etcd_cluster::check(indexed, log, findings);
+    members::etcd_hashes::check(indexed, log, findings);
     errors::etcd_timeouts::check(indexed, log, findings);
 }

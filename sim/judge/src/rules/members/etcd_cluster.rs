@@ -45,7 +45,7 @@ pub(crate) fn check(
             let checked = ClusterCall { indexed, log, call };
             if is_membership_change(call.op) || matches!(call.op, Op::MemberList { .. }) {
                 add(call, "list", checked.wrong_members(cluster));
-            } else {
+            } else if cluster.hash.is_none() {
                 add(call, "alarms", checked.wrong_alarms(cluster));
             }
             for (field, objection) in cluster
@@ -228,6 +228,11 @@ impl ClusterCall<'_, '_, '_> {
                 "it listed an alarm other than NOSPACE for {}",
                 names(&report.other_alarms)
             ));
+        }
+        // The entry of a client's alarm has the request of its call instead.
+        let mut entries = self.log.entries().filter_map(|(_, entry)| entry.op);
+        if report.no_space.contains(&0) && entries.any(|op| *op == Op::AlarmRaise { of: 0 }) {
+            return Some("a member raised an alarm for an ID that no member has had".to_owned());
         }
         let states = match self.call.op {
             Op::Status {} => self.states_of(self.call.member),

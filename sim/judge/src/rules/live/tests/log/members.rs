@@ -136,3 +136,49 @@ fn each_field_of_a_status_is_checked() {
             .finds_wrong(detail);
     }
 }
+
+#[test]
+fn alarm_that_a_member_raises_names_a_member() {
+    for (of, detail) in [(1, ""), (0, "alarms")] {
+        Cluster::new()
+            .commit("", &json!({"do": "alarm-raise", "of": of}))
+            .ok(&json!({"do": "alarms"}))
+            .reports(json!({"no_space": [of]}))
+            .finds_wrong(detail);
+    }
+}
+
+#[test]
+fn hash_fails_only_for_an_unreadable_revision_and_is_repeatable() {
+    let at = |revision| json!({"do": "hash-kv-at", "revision": revision});
+    let hash = |value, compacted| json!({"hash": {"value": value, "compact_revision": compacted}});
+    let mut cluster = Cluster::new();
+    cluster.ok(&json!({"do": "compact", "revision": 2}));
+    cluster.ok(&json!({"do": "hash-kv"})).reports(hash(7, 2));
+    for (revision, report, detail) in [
+        (2, hash(7, 2), ""),
+        (2, hash(8, -1), ""),
+        (2, hash(8, 2), "hash"),
+        (2, hash(7, 1), "hash"),
+        (1, hash(7, 2), "hash"),
+        (3, hash(7, 2), "hash"),
+    ] {
+        let mut cluster = cluster.clone();
+        cluster
+            .ok(&at(revision))
+            .reports(report)
+            .finds_wrong(detail);
+    }
+    for (revision, error, signature) in [
+        (1, Refusal::Compacted, ""),
+        (3, Refusal::FutureRevision, ""),
+        (2, Refusal::Compacted, "call/wrong-error/maintenance"),
+        (2, Refusal::FutureRevision, "call/wrong-error/maintenance"),
+    ] {
+        let error = ("OutOfRange", error.text());
+        cluster
+            .clone()
+            .refused(&at(revision), error)
+            .finds(signature);
+    }
+}
