@@ -161,9 +161,24 @@ impl Etcd {
                 EtcdLimit::QuotaKib => {
                     command.arg(format!("--quota-backend-bytes={}", value << 10))
                 }
+                EtcdLimit::LeaseCheckpointMs => self
+                    .enable_checkpoints(command)
+                    .env("GATEHOUSE_LEASE_CHECKPOINT", format!("{value}ms")),
                 _ => unreachable!("every limit is listed above"),
             };
         }
+    }
+
+    /// Makes a member checkpoint its leases, and store the checkpoints if its release can.
+    fn enable_checkpoints<'c>(&self, command: &'c mut Command) -> &'c mut Command {
+        if !self.binary.has_experimental_flags {
+            return command.arg("--feature-gates=LeaseCheckpoint=true,LeaseCheckpointPersist=true");
+        }
+        // The first releases of 3.5 lack this flag, but only warn about an unknown variable. Setting both is an error.
+        if !self.has_user_flag("enable-lease-checkpoint-persist") {
+            command.env("ETCD_EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT_PERSIST", "true");
+        }
+        command.arg("--experimental-enable-lease-checkpoint")
     }
 
     /// Returns the election timeout in milliseconds, if one of the user's flags sets it.

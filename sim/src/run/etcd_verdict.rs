@@ -3,7 +3,7 @@
 use super::cluster::MemberFailure;
 use crate::etcd::Etcd;
 use gatehouse_clients::fuzz::adapt_scenario_to_etcd;
-use gatehouse_clients::plan::{Plan, scenarios};
+use gatehouse_clients::plan::{EtcdLimit, Plan, scenarios};
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::ClusterTiming;
@@ -20,10 +20,12 @@ const RETRANSMISSIONS_MS: u64 = 20_000;
 
 pub(super) fn timing(plan: &Plan, etcd: &Etcd) -> ClusterTiming {
     let retransmissions_ms = RETRANSMISSIONS_MS * u64::from(plan.network.loss > 0.0);
-    ClusterTiming::new(
+    let mut timing = ClusterTiming::new(
         etcd.election_ms().unwrap_or(plan.cluster.election_ms),
         TIMERS_MS + ROUND_TRIPS * plan.round_trip_ms() + retransmissions_ms,
-    )
+    );
+    timing.lease_checkpoint_ms = plan.etcd.get(&EtcdLimit::LeaseCheckpointMs).copied();
+    timing
 }
 
 /// Names the parts that `plan` lacks, if it is a built-in scenario that has been adapted to etcd.

@@ -28,6 +28,8 @@ pub enum EtcdLimit {
     RequestBytes,
     /// Size of the database from which etcd rejects new data, in KiB.
     QuotaKib,
+    /// Time between two checkpoints of a lease's remaining time, in milliseconds. Without it, etcd makes none.
+    LeaseCheckpointMs,
 }
 
 /// Makes goroutines of etcd sleep at some sites. A *site* is a call of a lock or a sync, and is named by its function

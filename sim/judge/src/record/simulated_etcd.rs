@@ -60,14 +60,18 @@ pub struct ClusterTiming {
     pub election_ms: u64,
     /// Time in which a cluster without faults must answer a call or deliver an event, in milliseconds.
     pub response_ms: u64,
+    /// Time between two checkpoints of a lease, in milliseconds, if the plan has enabled them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease_checkpoint_ms: Option<u64>,
 }
 
 impl ClusterTiming {
-    /// Creates a timing from its fields.
+    /// Creates the timing of a cluster without lease checkpoints.
     pub fn new(election_ms: u64, response_ms: u64) -> ClusterTiming {
         ClusterTiming {
             election_ms,
             response_ms,
+            lease_checkpoint_ms: None,
         }
     }
 }
@@ -91,4 +95,7 @@ pub struct CommittedEntry {
     /// empty if the entry does not reveal it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub op: Option<Op>,
+    /// The leases that the entry checkpoints, each with its remaining seconds. 0 stands for the whole TTL.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub checkpoints: Vec<(i64, i64)>,
 }

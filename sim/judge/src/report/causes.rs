@@ -76,6 +76,8 @@ pub(crate) const DETAILS: &[(&str, &[&str])] = &[
     ("watch/wrong-end", &["? overdue"]),
     ("members/wrong-response", &["accepted rejected list alarms id leader term index learner size quota hash"]),
     ("lease/wrong-keys", &["? missing-key"]),
+    ("lease/wrong-ttl", &["? checkpoint-lost"]),
+    ("lease/overdue", &["? checkpoint-lost checkpoint-missing"]),
 ];
 
 /// The details that can end any signature.

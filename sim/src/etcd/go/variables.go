@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 	"unsafe"
 )
 
@@ -29,6 +30,9 @@ var watchBatch int
 //go:linkname watchBatchBefore36 go.etcd.io/etcd/server/v3/mvcc.watchBatchMaxRevs
 var watchBatchBefore36 int
 
+//go:linkname checkpointInterval go.etcd.io/etcd/server/v3/lease.defaultLeaseCheckpointInterval
+var checkpointInterval time.Duration
+
 // Returns the last index of the last batch that this process has applied completely, or 0 if that is unknown.
 func lastAppliedBatch() uint64 {
 	if appliedGauge.value == nil {
@@ -41,6 +45,13 @@ func lastAppliedBatch() uint64 {
 func setLimits() {
 	setLimit("watch_buffer", "chanBufLen", &watchBuffer, &watchBufferBefore36)
 	setLimit("watch_batch", "watchBatchMaxRevs", &watchBatch, &watchBatchBefore36)
+	if text := os.Getenv("GATEHOUSE_LEASE_CHECKPOINT"); text != "" {
+		if checkpointInterval == 0 {
+			println("the plan sets etcd.lease_checkpoint_ms, but this etcd has no variable lease.defaultLeaseCheckpointInterval")
+			os.Exit(2)
+		}
+		checkpointInterval, _ = time.ParseDuration(text)
+	}
 }
 
 func setLimit(field, variable string, current, before36 *int) {

@@ -20,8 +20,8 @@ struct LoggedRequest {
     header: Option<RequestHeader>,
     #[prost(
         oneof = "Request",
-        tags = "4, 5, 6, 7, 8, 9, 10, 1000, 1011, 1012, 1013, 1100, 1101, 1102, 1103, 1104, 1105, 1106, 1107, 1200, \
-                1201, 1202, 1203, 1204"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 1000, 1011, 1012, 1013, 1100, 1101, 1102, 1103, 1104, 1105, 1106, 1107, \
+                1200, 1201, 1202, 1203, 1204"
     )]
     request: Option<Request>,
 }
@@ -44,6 +44,20 @@ struct Named {
     name: String,
 }
 
+#[derive(Message)]
+struct Checkpoints {
+    #[prost(message, repeated, tag = "1")]
+    leases: Vec<Checkpoint>,
+}
+
+#[derive(Message)]
+struct Checkpoint {
+    #[prost(int64, tag = "1")]
+    id: i64,
+    #[prost(int64, tag = "2")]
+    remaining_s: i64,
+}
+
 #[derive(Oneof)]
 enum Request {
     #[prost(message, tag = "4")]
@@ -60,6 +74,8 @@ enum Request {
     LeaseRevoke(pb::LeaseRevokeRequest),
     #[prost(message, tag = "10")]
     Alarm(pb::AlarmRequest),
+    #[prost(message, tag = "11")]
+    Checkpoints(Checkpoints),
     #[prost(message, tag = "1000")]
     AuthEnable(Named),
     #[prost(message, tag = "1011")]
@@ -154,6 +170,9 @@ impl EntryTranslator {
             let proposer = machines.find(|(id, _)| **id << 48 == header.id >> 48 << 48);
             entry.member = proposer.map(|(_, machine)| *machine);
             (entry.user, entry.auth_revision) = (text(&header.user), header.auth_revision);
+            if let Request::Checkpoints(Checkpoints { leases }) = &request {
+                entry.checkpoints = leases.iter().map(|it| (it.id, it.remaining_s)).collect();
+            }
             entry.op = self.op(request);
         }
         entry
@@ -187,6 +206,7 @@ impl EntryTranslator {
             Request::LeaseGrant(it) => Op::LeaseGrant { lease: it.id, ttl: it.ttl },
             Request::LeaseRevoke(it) => Op::LeaseRevoke { lease: it.id },
             Request::Alarm(alarm) => self.alarm(&alarm)?,
+            Request::Checkpoints(_) => return None,
             Request::AuthEnable(_) => Op::AuthEnable {},
             Request::AuthDisable(_) => Op::AuthDisable {},
             Request::Login(it) => Op::Login { user: it.name.into(), password: Text::default() },

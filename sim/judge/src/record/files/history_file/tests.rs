@@ -259,6 +259,7 @@ fn etcd_events() -> Vec<HistoryEventKind> {
         user: "u".into(),
         auth_revision: 3,
         op: Some(Op::AuthEnable {}),
+        checkpoints: vec![(4, 5)],
     });
     let reached = HistoryEventKind::Reached {
         member: 1,

@@ -1,5 +1,6 @@
 //! Tests of the checks that need etcd's committed log. Each has a correct history, and a wrong one that differs little.
 
+mod checkpoints;
 mod members;
 mod watches;
 
@@ -88,6 +89,7 @@ impl Cluster {
             user: user.into(),
             auth_revision: 1_000,
             op: Some(parse(op).in_shortest_form()),
+            checkpoints: Vec::new(),
         });
         self.push(HistoryEventKind::Committed { entry });
         for member in 1..=2 - u64::from(self.is_follower_lagging) {

@@ -3,6 +3,8 @@
 //! etcd's log has the grant and the end of a lease, but no renewals: the leader keeps those in memory, and answers
 //! LeaseTimeToLive from its own state. An expiry is a revocation that belongs to no call.
 
+mod checkpoints;
+
 use crate::facts::clocks::drift_bounds;
 use crate::facts::evidence::leases::shortest_ttl;
 use crate::facts::live::indexed_history::IndexedHistory;
@@ -34,6 +36,7 @@ pub(crate) fn check(
     for lease in &leases {
         lease.check_not_early(findings);
         lease.check_not_overdue(leases.len() as u64, findings);
+        lease.check_checkpoints(leases.len() as u64, findings);
     }
     for call in indexed.calls.values() {
         let wrong = call.reply().and_then(|reply| match call.op {
@@ -131,7 +134,9 @@ fn check_report(
             live[0]
         ));
     }
-    let lists = log.states[indices].iter().map(|it| names_in(it, call.op));
+    let lists = log.states[indices.clone()]
+        .iter()
+        .map(|it| names_in(it, call.op));
     let lists: Vec<Vec<Text>> = lists.filter(|_| !is_renewal).collect();
     if let Some(last) = lists.last()
         && !lists
@@ -150,7 +155,10 @@ fn check_report(
         ));
     }
     match live[..] {
-        [lease] if !is_renewal => wrong_ttl(lease.check_remaining(call, reply.count)?),
+        [lease] if !is_renewal => match lease.check_remaining(call, reply.count) {
+            Some(objection) => wrong_ttl(objection),
+            None => lease.check_against_checkpoints(call, *indices.start(), reply.count),
+        },
         _ => None,
     }
 }
@@ -219,11 +227,28 @@ impl<'l, 'h> Lease<'l, 'h> {
 
     /// Returns the shortest and the longest time that the lease lives without a renewal, in microseconds.
     fn lifetime_us(&self) -> (u64, u64) {
-        let bounds = |ttl: &i64| {
-            let own_us = u128::from(ttl.unsigned_abs()) * u128::from(SECOND_US);
-            drift_bounds(own_us, self.indexed.history.header.tokens)
-        };
-        (bounds(self.ttls.start()).0, bounds(self.ttls.end()).1)
+        (
+            self.true_us(*self.ttls.start()).0,
+            self.true_us(*self.ttls.end()).1,
+        )
+    }
+
+    /// Returns the shortest and the longest time in which a member's clock advances by `seconds`, in microseconds.
+    fn true_us(&self, seconds: i64) -> (u64, u64) {
+        let own_us = u128::from(seconds.unsigned_abs()) * u128::from(SECOND_US);
+        drift_bounds(own_us, self.indexed.history.header.tokens)
+    }
+
+    /// Returns the time by which the expiry may be late, if it has to wait for `others`.
+    fn margin_us(&self, others: u64) -> u64 {
+        let stability = &self.log.stability;
+        stability.election_us.saturating_add(
+            EXPIRY_MARGIN_US_MIN.max(stability.response_us) + others * EXPIRY_INTERVAL_US,
+        )
+    }
+
+    fn end_us(&self) -> u64 {
+        self.end.map_or(self.indexed.end_us(), |end| end.at_us)
     }
 
     /// Returns the last renewal that had been confirmed at `event`, and a time that is not after it, or after the grant.
@@ -338,11 +363,8 @@ impl<'l, 'h> Lease<'l, 'h> {
     /// Checks that the lease expired in time. It may have had to wait for `others`.
     fn check_not_overdue(&self, others: u64, findings: &mut CheckFindings) {
         let stability = &self.log.stability;
-        let end_us = self.end.map_or(self.indexed.end_us(), |end| end.at_us);
-        let margin_us = stability.election_us.saturating_add(
-            EXPIRY_MARGIN_US_MIN.max(stability.response_us) + others * EXPIRY_INTERVAL_US,
-        );
-        let length_us = self.lifetime_us().1.saturating_add(margin_us);
+        let end_us = self.end_us();
+        let length_us = self.lifetime_us().1.saturating_add(self.margin_us(others));
         let mut since_us = self.grant.at_us;
         for (from_us, to_us) in self.possible_renewals().chain([(end_us, end_us)]) {
             let due_us = stability.network.first_stable_for(since_us, length_us);
