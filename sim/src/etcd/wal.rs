@@ -59,6 +59,8 @@ pub(crate) struct WalFollower {
     entries: BTreeMap<u64, RaftEntry>,
     /// Index of the last snapshot that the member has received, as opposed to having taken it.
     pub(crate) received_snapshot: u64,
+    /// Index of the first entry that has been read since this field was last cleared.
+    pub(crate) first_appended: Option<u64>,
 }
 
 impl WalFollower {
@@ -68,11 +70,19 @@ impl WalFollower {
             position: None,
             entries: BTreeMap::new(),
             received_snapshot: 0,
+            first_appended: None,
         }
     }
 
     pub(crate) fn entry(&self, index: u64) -> Option<&RaftEntry> {
         self.entries.get(&index)
+    }
+
+    /// Whether the last entry is not a membership change.
+    pub(crate) fn ends_with_request(&self) -> bool {
+        self.entries
+            .last_key_value()
+            .is_some_and(|(_, entry)| entry.kind == 0)
     }
 
     /// Reads the records that have been written since the last call.
@@ -129,6 +139,7 @@ impl WalFollower {
     fn add(&mut self, record: Record) -> Result<(), prost::DecodeError> {
         if record.kind == ENTRY_RECORD {
             let entry = RaftEntry::decode(record.data)?;
+            self.first_appended.get_or_insert(entry.index);
             // A new leader overwrites the end of a follower's log.
             self.entries.split_off(&entry.index);
             self.entries.insert(entry.index, entry);

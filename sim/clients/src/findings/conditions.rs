@@ -19,6 +19,7 @@ pub(super) enum RunCondition {
     Compaction,
     Defragmentation,
     Promotion,
+    ForcedNewCluster,
     /// A grant of a permission that covers no key.
     EmptyGrant,
     /// A watch from a revision that its member had not reached.
@@ -43,6 +44,8 @@ impl RunConditions {
                     let is_restart = matches!(FaultEvent::parse(what), FaultEvent::Restart { .. });
                     met.extend(is_restart.then_some(RunCondition::Restart));
                     met.insert(RunCondition::Fault);
+                    let survivor = FaultEvent::parse(what).survivor();
+                    met.extend(survivor.map(|_| RunCondition::ForcedNewCluster));
                 }
                 HistoryEventKind::Annotations { annotations } => {
                     let is_delayed = annotations

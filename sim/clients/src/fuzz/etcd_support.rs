@@ -1,7 +1,7 @@
 //! The parts of a plan that can run on etcd in the simulator, and the removal of the others.
 
 use crate::plan::{
-    ClusterSpec, FaultKind, JwtConfig, Plan, PlanStep, RunExpectations, SimpleTokenConfig,
+    ClusterSpec, Fault, FaultKind, JwtConfig, Plan, PlanStep, RunExpectations, SimpleTokenConfig,
 };
 use crate::plural::counted;
 use gatehouse_judge::record::{HealthProbe, Op};
@@ -54,7 +54,7 @@ pub(super) fn remove_unsupported(plan: &mut Plan) -> usize {
         ..SimpleTokenConfig::default()
     };
     plan.faults
-        .retain(|fault| unsupported_fault(&fault.kind).is_none());
+        .retain(|fault| unsupported_fault(fault).is_none());
     for client in &mut plan.clients {
         client.certificate = None;
     }
@@ -200,10 +200,7 @@ pub fn unsupported_on_etcd(plan: &Plan) -> Vec<&'static str> {
     let features = features
         .into_iter()
         .filter_map(|(is_used, name)| is_used.then_some(name));
-    let faults = plan
-        .faults
-        .iter()
-        .filter_map(|fault| unsupported_fault(&fault.kind));
+    let faults = plan.faults.iter().filter_map(unsupported_fault);
     let mut names: Vec<_> = features
         .chain(faults)
         .chain(steps.filter_map(unsupported_step))
@@ -213,8 +210,9 @@ pub fn unsupported_on_etcd(plan: &Plan) -> Vec<&'static str> {
     names
 }
 
-fn unsupported_fault(kind: &FaultKind) -> Option<&'static str> {
-    match kind {
+fn unsupported_fault(fault: &Fault) -> Option<&'static str> {
+    let has_end = fault.when.for_ms.is_some();
+    match &fault.kind {
         FaultKind::PowerCut { .. }
         | FaultKind::DiskRot { .. }
         | FaultKind::DiskLoss { .. }
@@ -223,7 +221,9 @@ fn unsupported_fault(kind: &FaultKind) -> Option<&'static str> {
         | FaultKind::DiskStall { .. }
         | FaultKind::DiskSlow { .. } => Some("disk faults"),
         FaultKind::Messages { .. } => Some("faults of single raft messages"),
-        FaultKind::ForceNewCluster { .. } => Some("a forced new cluster"),
+        FaultKind::ForceNewCluster { .. } if has_end => {
+            Some("former members that return after a forced new cluster")
+        }
         FaultKind::Restart {
             version: Some(_), ..
         } => Some("versions of Gatehouse"),

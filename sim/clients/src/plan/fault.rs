@@ -213,7 +213,8 @@ pub enum FaultKind {
     },
     /// Cuts the power of all members, and restarts one of them with `--force-new-cluster`. That member keeps the flag
     /// on later restarts too. The other members boot again after `for_ms`, and must not disturb the new cluster. The
-    /// fault does nothing if the chosen member has no usable data.
+    /// fault does nothing if the chosen member has no usable data. On etcd, the member must be a voter and loses the flag
+    /// again, and the others stay down.
     ForceNewCluster {
         /// The member that restarts with `--force-new-cluster`.
         member: MemberSelector,

@@ -81,7 +81,7 @@ impl ClusterTiming {
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct CommittedEntry {
-    /// Log index. A history has every entry from index 1 on, in order.
+    /// Log index. A history has every entry from index 1 on, in order. A forced new cluster can repeat indices.
     pub index: u64,
     /// Number of the member that proposed the request, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -4,6 +4,7 @@
 //! no further checks. The file reader runs this validation and adds the event's position in the file to the error. The
 //! checker runs it for histories that were built in memory.
 
+use super::FaultEvent;
 use crate::finding::RunFinding;
 use crate::property::Property;
 use crate::record::operations::leaf_ops;
@@ -90,6 +91,8 @@ pub(crate) struct EventValidator {
     logins: BTreeSet<u64>,
     /// Index of the last entry of etcd's log.
     committed: u64,
+    /// Whether a new cluster has been forced and has no entry yet. Its first entry may have an earlier index.
+    may_fork: bool,
 }
 
 impl EventValidator {
@@ -104,6 +107,7 @@ impl EventValidator {
             applied: 0,
             logins: BTreeSet::new(),
             committed: 0,
+            may_fork: false,
         }
     }
 
@@ -132,6 +136,10 @@ impl EventValidator {
             HistoryEventKind::Applied(applied) => self.on_applied(applied),
             HistoryEventKind::Signed(signed) => self.on_signed(signed),
             HistoryEventKind::Committed { entry } => self.on_committed(entry),
+            HistoryEventKind::Fault { what } => {
+                self.may_fork |= FaultEvent::parse(what).survivor().is_some();
+                Ok(())
+            }
             HistoryEventKind::Reached { index, .. } if *index > self.committed => invalid(
                 "index",
                 format!("log entry {index} is applied before it is committed"),
@@ -326,6 +334,9 @@ impl EventValidator {
 
     fn on_committed(&mut self, entry: &CommittedEntry) -> Result<(), InvalidEvent> {
         self.committed += 1;
+        if std::mem::take(&mut self.may_fork) {
+            self.committed = entry.index.clamp(1, self.committed);
+        }
         let (index, expected) = (entry.index, self.committed);
         if index != expected {
             let what = format!("log entry {index} is committed, but the next one is {expected}");

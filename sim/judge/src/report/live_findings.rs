@@ -31,6 +31,11 @@ impl CheckFindings {
         is_tolerated
     }
 
+    /// Forgets the counts of judged and tolerated cases, but not the findings.
+    pub(crate) fn clear_counts(&mut self) {
+        (self.coverage, self.tolerated) = Default::default();
+    }
+
     pub(crate) fn add(&mut self, cause: ViolationCause, verdict: Verdict) {
         self.add_with_headline(cause, cause.headline, verdict, None);
     }

@@ -57,6 +57,8 @@ struct Processes {
     failure: Option<MemberFailure>,
     /// Present while members may stall.
     stalls: Option<StallInjector>,
+    /// The member that starts with `--force-new-cluster`. It loses the flag once it has stored its first election.
+    forcing: Option<u64>,
 }
 
 /// The first unexpected event among the processes of a run.
@@ -105,6 +107,22 @@ impl EtcdMembers {
     /// Lets no further stall begin, and returns the time at which the last one ends.
     pub(crate) fn stop_stalls(&self) -> Option<Instant> {
         Some(self.state().stalls.take()?.end)
+    }
+
+    /// Gives `member`, which must be down, the flag `--force-new-cluster`.
+    pub(super) fn force_new_cluster(&self, member: u64) {
+        let Processes {
+            logs,
+            failure,
+            forcing,
+            ..
+        } = &mut *self.state();
+        if let Some((wal, _)) = logs.get_mut(&member) {
+            if let Err(error) = wal.catch_up() {
+                failure.get_or_insert(MemberFailure::Log(member, error));
+            }
+            (wal.first_appended, *forcing) = (None, Some(member));
+        }
     }
 
     /// Kills all processes, removes their files, and returns the first failure.
@@ -175,22 +193,28 @@ impl EtcdMembers {
             mut applied,
             is_stalled,
         } = progress;
-        let Processes { logs, failure, .. } = &mut *self.state();
+        let Processes {
+            logs,
+            failure,
+            forcing,
+            ..
+        } = &mut *self.state();
         let Some((wal, recorded)) = logs.get_mut(&member) else {
             return;
         };
-        let read =
-            wal.catch_up()
-                .and_then(|()| match self.recorder.etcd_committed(wal, committed) {
-                    last if is_stalled => {
-                        applied = applied.min(last);
-                        Ok(())
-                    }
-                    last if last < applied => {
-                        Err(io::Error::other(format!("it lacks entry {}", last + 1)))
-                    }
-                    _ => Ok(()),
-                });
+        let read = wal.catch_up();
+        if let Some(first) = wal.first_appended.filter(|_| *forcing == Some(member)) {
+            self.recorder.etcd_forked(first);
+            forcing.take_if(|_| wal.ends_with_request());
+        }
+        let read = read.and_then(|()| match self.recorder.etcd_committed(wal, committed) {
+            last if is_stalled => {
+                applied = applied.min(last);
+                Ok(())
+            }
+            last if last < applied => Err(io::Error::other(format!("it lacks entry {}", last + 1))),
+            _ => Ok(()),
+        });
         if let Err(error) = read {
             failure.get_or_insert(MemberFailure::Log(member, error));
         } else if applied != *recorded {
@@ -221,7 +245,10 @@ impl EtcdMembers {
         let wal = WalFollower::new(directory.0.join(format!("n{member}")));
         state.logs.entry(member).or_insert((wal, 0));
         let place = (directory.0.as_path(), &*format!("n{member}"));
-        let configure = |command: &mut Command| self.configure(member, command);
+        let configure = |command: &mut Command| {
+            self.configure(member, command);
+            command.args((state.forcing == Some(member)).then_some("--force-new-cluster"));
+        };
         let seed = u64::from_le_bytes(timing_bytes(format_args!("process")));
         let process = EtcdProcess::start(&self.etcd, place, seed, configure)?;
         state.by_member.insert(member, process);

@@ -12,7 +12,11 @@ impl SimulatedCluster {
     ///
     /// A spare machine that never belonged to the old cluster can still be added to the new one.
     pub(crate) fn force_new_cluster(&self, survivor: u64) -> Option<Vec<(u64, EffectId)>> {
-        if self.is_out_of_service(survivor) || self.recorder.applied_index(survivor) == 0 {
+        let has_data = match self.etcd() {
+            Some(_) => self.recorder.is_established_voter(survivor),
+            None => self.recorder.applied_index(survivor) > 0,
+        };
+        if self.is_out_of_service(survivor) || !has_data {
             return None;
         }
         let is_former =
@@ -30,6 +34,9 @@ impl SimulatedCluster {
         }
         self.kill(survivor);
         self.recorder.begin_recovery(survivor, &former);
+        if let Some(etcd) = self.etcd() {
+            etcd.force_new_cluster(survivor);
+        }
         self.restart(survivor);
         Some(returning)
     }

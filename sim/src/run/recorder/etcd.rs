@@ -1,9 +1,9 @@
 //! Records what the simulator sees of an etcd member: its output, its log position, its role and the membership.
 
-use super::{HistoryRecorder, nanos, time_and_message_count};
+use super::{HistoryRecorder, RecordedRun, nanos, time_and_message_count};
 use crate::etcd::process::RaftStatus;
 use crate::etcd::wal::WalFollower;
-use gatehouse_judge::record::HistoryEventKind;
+use gatehouse_judge::record::{CommittedEntry, HistoryEventKind, Op};
 
 impl HistoryRecorder {
     /// Adds `hash`, which covers the output of one step of `member`, to the trace hash.
@@ -48,5 +48,58 @@ impl HistoryRecorder {
     /// Records the raft ID that a MemberAdd call has returned for `machine`.
     pub(crate) fn member_added(&self, machine: u64, id: u64) {
         self.record().members.started(id, machine);
+    }
+
+    /// Notes that the log of a forced new cluster replaces the recorded one from the index `first` on. Only the first call
+    /// has an effect.
+    pub(crate) fn etcd_forked(&self, first: u64) {
+        let mut record = self.record();
+        if !std::mem::replace(&mut record.etcd_entries.has_forked, true) {
+            let shared = record.etcd_entries.last_index.min(first.saturating_sub(1));
+            record.etcd_entries.last_index = shared;
+            record.members.rewind(shared);
+        }
+    }
+
+    /// Whether `machine` is a voter, and has applied an entry after the one that made it a voter.
+    pub(crate) fn is_established_voter(&self, machine: u64) -> bool {
+        let record = self.record();
+        let since = record.last_etcd_entry(
+            |op| matches!(op, Op::MemberAdd { new, .. } | Op::MemberPromote { new } if *new == machine),
+        );
+        record.members.is_voter(machine) && record.etcd_applied(machine) > since
+    }
+}
+
+impl RecordedRun {
+    /// Returns the committed entries from the last to the first, without those that a forced new cluster has lost.
+    fn etcd_log_backwards(&self) -> impl Iterator<Item = &CommittedEntry> {
+        let mut end = self.etcd_entries.last_index + 1;
+        self.events
+            .iter()
+            .rev()
+            .filter_map(move |event| match &event.what {
+                HistoryEventKind::Committed { entry } if entry.index < end => {
+                    end = entry.index;
+                    Some(&**entry)
+                }
+                _ => None,
+            })
+    }
+
+    /// Returns the index of the last entry whose request `matches`, or 0.
+    fn last_etcd_entry(&self, matches: impl Fn(&Op) -> bool) -> u64 {
+        let entry = self
+            .etcd_log_backwards()
+            .find(|entry| entry.op.as_ref().is_some_and(&matches));
+        entry.map_or(0, |entry| entry.index)
+    }
+
+    fn etcd_applied(&self, machine: u64) -> u64 {
+        let index = self.events.iter().rev().find_map(|event| match event.what {
+            HistoryEventKind::Reached { member, index, .. } if member == machine => Some(index),
+            _ => None,
+        });
+        index.unwrap_or(0)
     }
 }

@@ -140,6 +140,8 @@ struct ConfChangeContext {
 pub(super) struct EntryTranslator {
     /// Index of the last translated entry.
     pub(super) last_index: u64,
+    /// Whether a forced new cluster has set `last_index` back.
+    pub(super) has_forked: bool,
     /// The machine of each raft ID that an entry has added.
     machines: BTreeMap<u64, u64>,
     /// The password ids that calls have set, by user.

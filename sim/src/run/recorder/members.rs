@@ -71,6 +71,12 @@ impl MembershipTracker {
         self.learners.clear();
     }
 
+    /// Accepts the memberships that etcd reports after the log index `shared`, from which a forced new cluster continues.
+    pub(super) fn rewind(&mut self, shared: u64) {
+        let survivor = self.survivor.and_then(|machine| self.id_of(machine));
+        self.configuration = (shared, survivor.into_iter().collect());
+    }
+
     pub(super) fn started(&mut self, id: u64, machine: u64) {
         self.machines.insert(id, machine);
     }

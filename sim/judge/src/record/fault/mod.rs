@@ -6,7 +6,7 @@ mod template;
 #[cfg(test)]
 mod tests;
 
-use super::{HistoryEventKind, StallFault};
+use super::{History, HistoryEventKind, StallFault};
 use std::fmt::{self, Display, Formatter};
 use template::{Field, captures};
 
@@ -190,6 +190,12 @@ impl<'t> FaultEvent<'t> {
             Self::ForceNewCluster { survivor } => Some(survivor),
             _ => None,
         }
+    }
+
+    /// Returns the position of the event that forces a new cluster, and the survivor.
+    pub(crate) fn new_cluster(history: &'t History) -> Option<(usize, u64)> {
+        let mut events = history.events.iter().enumerate();
+        events.find_map(|(position, event)| Some((position, Self::of(&event.what)?.survivor()?)))
     }
 }
 

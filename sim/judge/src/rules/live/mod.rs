@@ -34,6 +34,7 @@ use crate::record::validation::ensure_checkable;
 use crate::record::{History, HistoryEventKind};
 use crate::report::findings::CheckFindings;
 use crate::report::live_findings;
+use crate::rules::members::etcd_recovery::ForcedCluster;
 use crate::rules::{access, leases, locks, watches};
 use crate::verdict::{Verdict, VerdictKind};
 
@@ -63,7 +64,10 @@ pub fn check(history: &History, rules: RuleSet) -> Report {
             ..Verdict::violation("history", sentence.to_owned(), Vec::new())
         });
     } else {
-        check_calls(&IndexedHistory::of(history, rules), &mut findings);
+        match ForcedCluster::find(history) {
+            Some(forced) => check_both_clusters(&forced, rules, &mut findings),
+            None => check_calls(&IndexedHistory::of(history, rules), &mut findings),
+        }
         if let Some(finding) = crate::facts::disturbances::check_faults_are_known(history) {
             findings.add_undecided(finding.verdict);
         }
@@ -72,6 +76,16 @@ pub fn check(history: &History, rules: RuleSet) -> Report {
         }
     }
     findings.into_report(history)
+}
+
+fn check_both_clusters(forced: &ForcedCluster<'_>, rules: RuleSet, findings: &mut CheckFindings) {
+    let former = forced.former_history();
+    let former = IndexedHistory::of(&former, rules);
+    check_calls(&former, findings);
+    forced.check_kept(&former, findings);
+    // The second history repeats most calls of the first.
+    findings.clear_counts();
+    check_calls(&IndexedHistory::of(&forced.new_history(), rules), findings);
 }
 
 fn check_calls(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {

@@ -9,7 +9,7 @@ use crate::model::Refusal;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
-use crate::record::{ClusterReport, HistoryEventKind, Op, ReportedStatus};
+use crate::record::{ClusterReport, FaultEvent, HistoryEventKind, Op, ReportedStatus};
 use crate::report::causes;
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeSet;
@@ -99,9 +99,12 @@ impl ClusterCall<'_, '_, '_> {
         machine <= self.indexed.history.header.members && additions.count() == 1
     }
 
-    /// Returns the term and the winner of each election before the response.
+    /// Returns the term and the winner of each election before the response. A forced new cluster can repeat terms.
     fn elections(&self) -> impl Iterator<Item = (u64, u64)> {
-        let events = self.indexed.history.events.iter().take(self.call.ended);
+        let history = self.indexed.history;
+        let forced = FaultEvent::new_cluster(history).filter(|(event, _)| *event < self.call.ended);
+        let events = history.events.iter().take(self.call.ended);
+        let events = events.skip(forced.map_or(0, |(event, _)| event));
         events.filter_map(|event| match event.what {
             HistoryEventKind::Role {
                 member,

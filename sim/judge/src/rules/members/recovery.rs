@@ -44,13 +44,11 @@ struct ForceNewClusterRestart<'h> {
 impl<'h> ForceNewClusterRecovery<'h> {
     /// Finds the `--force-new-cluster` recovery in `history`. Returns `None` if the history has none.
     pub(crate) fn find(history: &'h History) -> Option<ForceNewClusterRecovery<'h>> {
-        let mut events = history.events.iter().enumerate();
-        events.find_map(|(stopped_at, event)| {
-            Some(ForceNewClusterRecovery {
-                history,
-                stopped_at,
-                survivor: FaultEvent::of(&event.what)?.survivor()?,
-            })
+        let (stopped_at, survivor) = FaultEvent::new_cluster(history)?;
+        Some(ForceNewClusterRecovery {
+            history,
+            stopped_at,
+            survivor,
         })
     }
 

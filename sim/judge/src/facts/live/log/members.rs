@@ -54,6 +54,10 @@ impl MemberProgress {
                         let member = members.entry(member).or_default();
                         member.starts.push((event, timed.at_us));
                         member.roles.push((event, false));
+                    } else if FaultEvent::parse(what).survivor().is_some() {
+                        for member in members.values_mut() {
+                            member.roles.push((event, false));
+                        }
                     }
                 }
                 _ => {}
@@ -78,6 +82,12 @@ impl MemberProgress {
 
     pub(crate) fn lowest_applied(&self, member: u64, when: HistoryEventInterval) -> usize {
         self.applied(member, when).min().unwrap_or(0)
+    }
+
+    /// Returns the applied index that `member` had at the history event `event`.
+    pub(crate) fn applied_before(&self, member: u64, event: usize) -> usize {
+        let (from, to) = (event, event);
+        self.lowest_applied(member, HistoryEventInterval { from, to })
     }
 
     pub(crate) fn highest_applied(&self, member: u64, when: HistoryEventInterval) -> usize {

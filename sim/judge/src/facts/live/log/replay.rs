@@ -8,7 +8,7 @@ use crate::model::Refusal;
 use crate::model::reply_comparison::replies_match;
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
-use crate::record::{CommittedEntry, History, HistoryEventKind, Op, Reply};
+use crate::record::{CommittedEntry, FaultEvent, History, HistoryEventKind, Op, Reply};
 use std::collections::BTreeMap;
 
 /// A committed entry, with the result of applying it.
@@ -57,11 +57,16 @@ pub(super) fn replay<'h>(
     let mut entries: Vec<ReplayedEntry<'h>> = entries.collect();
     let mut waiting = proposals(history, calls);
     let (mut state, mut states) = (ClusterState::default(), Vec::new());
+    let mut forced = FaultEvent::new_cluster(history);
     for position in 0..entries.len() {
         states.push(state.clone());
         let (entry, later) = entries[position..]
             .split_first_mut()
             .expect("the position is within the entries");
+        // The removals that follow in the log are etcd's claim, so they must not decide who remains.
+        if let Some((_, survivor)) = forced.take_if(|(event, _)| *event < entry.event) {
+            state.members.retain(|member, _| *member == survivor);
+        }
         let Some(logged) = entry.op else { continue };
         entry.refusal = state.decide(entry.committed, logged).err();
         entry.is_executed = entry.refusal.is_none();

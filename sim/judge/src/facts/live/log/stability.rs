@@ -44,6 +44,7 @@ impl Stability {
         let transfers =
             transfers.map(|call| (call.sent_us, call.ended_us.saturating_add(election_us)));
         let mut others: Vec<(u64, u64)> = transfers.collect();
+        others.extend(lost_period(history));
         let (mut first_fault_us, mut elections) = (u64::MAX, 0);
         for event in &history.events {
             let is_fault = match &event.what {
@@ -121,6 +122,14 @@ impl Stability {
             false => self.delivered_by(call.ended_us).unwrap_or(u64::MAX),
         }
     }
+}
+
+/// Returns the period before a forced new cluster in which the former one may have committed entries that are lost.
+fn lost_period(history: &History) -> Option<(u64, u64)> {
+    let (stopped, _) = FaultEvent::new_cluster(history)?;
+    let mut earlier = history.events[..stopped].iter();
+    let last = earlier.rfind(|it| matches!(it.what, HistoryEventKind::Committed { .. }))?;
+    Some((last.at_us, history.events[stopped].at_us))
 }
 
 pub(crate) struct ClusterInstabilityPeriods {

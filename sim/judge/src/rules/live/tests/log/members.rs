@@ -182,3 +182,31 @@ fn hash_fails_only_for_an_unreadable_revision_and_is_repeatable() {
             .finds(signature);
     }
 }
+
+#[test]
+fn forced_new_cluster_has_one_member_and_what_that_had_stored() {
+    let lost = "order/none/lost-write";
+    for (kept, voters, signature) in [
+        (2, json!([1]), ""),
+        (1, json!([1]), ""),
+        (0, json!([1]), lost),
+        (2, json!([1, 2]), "members/wrong-response/list"),
+    ] {
+        let mut cluster = Cluster::new();
+        let (index, revision) = (cluster.index, cluster.revision);
+        cluster.ok(&put("b", "1")).ok(&put("c", "1"));
+        for what in [
+            "kill n2",
+            "kill n1",
+            "force a new cluster from n1",
+            "restart n1",
+        ] {
+            cluster.push(HistoryEventKind::Fault { what: what.into() });
+        }
+        (cluster.index, cluster.revision) = (index + kept, revision + kept.cast_signed());
+        cluster.is_follower_lagging = true;
+        let names = json!({"names": ["n1"]});
+        cluster.log_in().call(&json!({"do": "member-list"}), &names);
+        cluster.reports(json!({"voters": voters})).finds(signature);
+    }
+}
