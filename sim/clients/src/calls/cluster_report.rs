@@ -1,6 +1,6 @@
 //! Records the members, alarms, status and hashes in the responses of a simulated etcd.
 
-use super::CallContext;
+use super::{CallContext, split_peer_urls};
 use crate::plan::EtcdLimit;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::record::{ClusterReport, HistoryEventKind, ReportedHash, ReportedStatus};
@@ -10,8 +10,10 @@ impl CallContext<'_> {
         self.report(|report| {
             for member in members {
                 let mut machines = 1..=self.environment.plan().cluster.machines();
-                let machine =
-                    machines.find(|it| member.peer_ur_ls == [self.environment.peer_url(*it)]);
+                let (usual, second) = split_peer_urls(&member.peer_ur_ls);
+                let machine = machines.find(|it| usual == self.environment.peer_url(*it));
+                report.second_urls.extend(machine.zip(second));
+                report.second_urls.sort_unstable();
                 let list = if member.is_learner {
                     &mut report.learners
                 } else {

@@ -37,9 +37,10 @@ impl CallContext<'_> {
             Op::Put { .. } => reply.kvs.extend(body.get("prev_kv").map(pair)),
             Op::Status {} => reply.count = number(&body["raftAppliedIndex"]),
             Op::MemberList { .. } => {
-                let urls = list(&body["members"])
-                    .map(|member| member["peerURLs"][0].as_str().unwrap_or_default());
-                reply.names = self.member_names(urls);
+                let urls = list(&body["members"]).map(|member| member["peerURLs"].clone());
+                let urls = urls.map(|urls| serde_json::from_value(urls).unwrap_or_default());
+                let urls: Vec<Vec<String>> = urls.collect();
+                reply.names = self.member_names(urls.iter().map(Vec::as_slice));
             }
             _ => {
                 (reply.kvs, reply.count) = (

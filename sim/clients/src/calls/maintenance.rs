@@ -1,11 +1,12 @@
 //! Maintenance calls: status, snapshot, hashes, compaction, alarms, leader transfer, defragmentation and the member list.
 
 use super::request::unsupported_op;
-use super::{CallContext, reply};
+use super::{CallContext, reply, split_peer_urls};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::etcdserverpb::alarm_request::AlarmAction;
 use gatehouse_judge::record::{Op, Reply};
 use gatehouse_judge::text::Text;
+use gatehouse_judge::words::listed_member;
 use tonic::{Response, Status};
 
 impl CallContext<'_> {
@@ -103,10 +104,7 @@ impl CallContext<'_> {
             .await_response(cluster.member_list(self.request(message)))
             .await?;
         self.report_members(&response.members);
-        let urls = response
-            .members
-            .iter()
-            .map(|member| member.peer_ur_ls.first().map_or("", String::as_str));
+        let urls = response.members.iter().map(|member| &member.peer_ur_ls[..]);
         Ok(Reply {
             names: self.member_names(urls),
             ..reply::header(response.header.as_ref())
@@ -115,14 +113,18 @@ impl CallContext<'_> {
 
     /// Maps peer URLs to member names such as `n1`, and sorts the names. A URL that belongs to no known member is kept
     /// unchanged.
-    pub(super) fn member_names<'u>(&self, urls: impl Iterator<Item = &'u str>) -> Vec<Text> {
+    pub(super) fn member_names<'u>(&self, urls: impl Iterator<Item = &'u [String]>) -> Vec<Text> {
         // Ignore the scheme, which differs when members use TLS.
         let address = |url: &str| url.rsplit("://").next().map(ToOwned::to_owned);
-        let name = |url: &str| {
+        let name = |urls: &[String]| {
+            let (url, second) = split_peer_urls(urls);
             let mut machines = 1..=self.environment.plan().cluster.machines();
             let machine = machines
                 .find(|machine| address(&self.environment.peer_url(*machine)) == address(url));
-            machine.map_or_else(|| url.into(), |machine| format!("n{machine}").into())
+            machine.map_or_else(
+                || url.into(),
+                |machine| listed_member(machine, second).into(),
+            )
         };
         let mut names: Vec<Text> = urls.map(name).collect();
         names.sort();

@@ -26,6 +26,7 @@ mod v2;
 mod watch;
 
 use election_revisions::ElectionLeaderKeyCreateRevisions;
+pub use member::{peer_urls, split_peer_urls};
 pub use metrics::fetch_metrics;
 pub use outcome::code_name;
 pub use password::is_logged_as;

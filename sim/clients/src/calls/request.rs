@@ -39,9 +39,10 @@ impl CallContext<'_> {
             Op::Campaign { .. } | Op::Proclaim { .. } | Op::Resign { .. } | Op::Leader { .. } => {
                 self.election(op).await.map(|reply| (reply, None))
             }
-            Op::MemberAdd { .. } | Op::MemberRemove { .. } | Op::MemberPromote { .. } => {
-                self.member(op).await.map(|reply| (reply, None))
-            }
+            Op::MemberAdd { .. }
+            | Op::MemberRemove { .. }
+            | Op::MemberPromote { .. }
+            | Op::MemberUpdate { .. } => self.member(op).await.map(|reply| (reply, None)),
             Op::Compact { .. }
             | Op::AlarmRaise { .. }
             | Op::AlarmDisarm { .. }

@@ -124,6 +124,7 @@ impl ClientRunner {
         }
         if let Op::MemberRemove { old: member }
         | Op::MemberPromote { new: member }
+        | Op::MemberUpdate { of: member, .. }
         | Op::AlarmRaise { of: member }
         | Op::AlarmDisarm { of: member }
         | Op::MoveLeader { to: member } = &step.op

@@ -275,6 +275,7 @@ fn make_checkable(op: &mut Op) -> bool {
         | Op::V2Extended(_)
         | Op::MemberAdd { .. }
         | Op::MemberPromote { .. }
+        | Op::MemberUpdate { .. }
         | Op::MemberRemove { .. }
         | Op::AlarmRaise { .. }
         | Op::AlarmDisarm { .. } => false,

@@ -409,6 +409,7 @@ fn is_write(op: &Op) -> bool {
         | Op::MemberAdd { .. }
         | Op::MemberRemove { .. }
         | Op::MemberPromote { .. }
+        | Op::MemberUpdate { .. }
         | Op::Compact { .. }
         | Op::AlarmRaise { .. }
         | Op::AlarmDisarm { .. } => true,

@@ -3,8 +3,9 @@
 use super::refusal::Refusal;
 use crate::record::Op;
 use crate::record::operations::leaf_ops;
+use crate::record::words::listed_member;
 use crate::text::Text;
-use imbl::OrdSet;
+use imbl::{OrdMap, OrdSet};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Membership {
@@ -14,6 +15,7 @@ pub(super) struct Membership {
     /// Added members that have not been promoted to voters.
     learners: OrdSet<u64>,
     removed: OrdSet<u64>,
+    second_urls: SecondUrls,
     /// Nodes that have an active NOSPACE alarm. A node in this set need not be a member of the cluster, because an
     /// alarm can be raised for any node.
     no_space: OrdSet<u64>,
@@ -38,7 +40,7 @@ impl Membership {
         let members = initial.union(self.added.clone());
         members
             .iter()
-            .map(|member| format!("n{member}").into())
+            .map(|member| self.second_urls.name_of(*member))
             .collect()
     }
 
@@ -50,13 +52,15 @@ impl Membership {
             Op::MemberAdd { learner: true, .. } if !self.learners.is_empty() => {
                 Err(Refusal::TooManyLearners)
             }
-            Op::MemberRemove { old: member } | Op::MemberPromote { new: member }
+            Op::MemberRemove { old: member }
+            | Op::MemberPromote { new: member }
+            | Op::MemberUpdate { of: member, .. }
                 if self.removed.contains(member) =>
             {
                 Err(Refusal::MemberNotFound)
             }
             Op::MemberPromote { new } if !self.learners.contains(new) => Err(Refusal::NotALearner),
-            _ => Ok(()),
+            _ => self.second_urls.check(op),
         }
     }
 
@@ -84,6 +88,7 @@ impl Membership {
 
     /// Applies an accepted membership or alarm change.
     pub(super) fn perform(&mut self, op: &Op) {
+        self.second_urls.perform(op);
         match op {
             Op::MemberAdd { new, learner } => {
                 self.added.insert(*new);
@@ -109,6 +114,42 @@ impl Membership {
             Op::AlarmDisarm { of } => {
                 self.no_space.remove(of);
             }
+            _ => {}
+        }
+    }
+}
+
+/// The second peer URL of each member that has one.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SecondUrls(pub(crate) OrdMap<u64, u8>);
+
+impl SecondUrls {
+    pub(crate) fn name_of(&self, member: u64) -> Text {
+        listed_member(member, self.0.get(&member).copied()).into()
+    }
+
+    pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
+        match op {
+            Op::MemberUpdate { of, second_url }
+                if self
+                    .0
+                    .iter()
+                    .any(|(other, url)| other != of && url == second_url) =>
+            {
+                Err(Refusal::MemberKnown)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) fn perform(&mut self, op: &Op) {
+        match *op {
+            Op::MemberUpdate {
+                of: member,
+                second_url: 0,
+            }
+            | Op::MemberRemove { old: member } => drop(self.0.remove(&member)),
+            Op::MemberUpdate { of, second_url } => drop(self.0.insert(of, second_url)),
             _ => {}
         }
     }

@@ -27,7 +27,7 @@ pub(crate) use authorisation::maintenance_role_for;
 pub(crate) use fingerprint::FingerprintHasher;
 pub(crate) use keyspace::Keyspace;
 pub(crate) use malformed_requests::{may_have_defect, why_unexplained};
-pub(crate) use members::adds_data;
+pub(crate) use members::{SecondUrls, adds_data};
 pub(crate) use passwords::PasswordHistory;
 pub use refusal::Refusal;
 pub use span::KeyRange;
@@ -276,6 +276,7 @@ impl ReferenceModel {
             Op::MemberAdd { .. }
             | Op::MemberRemove { .. }
             | Op::MemberPromote { .. }
+            | Op::MemberUpdate { .. }
             | Op::AlarmRaise { .. }
             | Op::AlarmDisarm { .. } => {
                 self.members.perform(op);

@@ -56,7 +56,7 @@ pub enum Refusal {
     LeaseTooLong,
     /// A membership call named a member that does not exist or has been removed.
     MemberNotFound,
-    /// MemberAdd named a node that is already a member.
+    /// MemberAdd or MemberUpdate named a peer URL of another member.
     MemberKnown,
     /// MemberPromote named a member that is already a voter.
     NotALearner,

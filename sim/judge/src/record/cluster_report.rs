@@ -14,6 +14,9 @@ pub struct ClusterReport {
     /// Learners in the list of members, in ascending order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub learners: Vec<u64>,
+    /// Each member in the list that has a second peer URL, in ascending order, with the number of that URL.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub second_urls: Vec<(u64, u8)>,
     /// Members with a NOSPACE alarm.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub no_space: BTreeSet<u64>,

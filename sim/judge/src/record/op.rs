@@ -407,6 +407,15 @@ pub enum Op {
         /// Key-value revision up to which the keys are hashed, or 0 for the newest.
         revision: i64,
     },
+    /// MemberUpdate: sets the peer URLs of a member. They are its usual URL, and perhaps a second one that nobody serves.
+    /// Two members cannot have the same URL.
+    MemberUpdate {
+        /// Number of the member to update.
+        of: u64,
+        /// Number that stands for the second URL, or 0 for none.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        second_url: u8,
+    },
 }
 
 /// An endpoint that reports a member's health.

@@ -117,11 +117,14 @@ pub fn is_auth_change(op: &Op) -> bool {
     )
 }
 
-/// Whether `op` adds, promotes or removes a member.
+/// Whether `op` adds, promotes, updates or removes a member.
 pub(crate) fn is_membership_change(op: &Op) -> bool {
     matches!(
         op,
-        Op::MemberAdd { .. } | Op::MemberPromote { .. } | Op::MemberRemove { .. }
+        Op::MemberAdd { .. }
+            | Op::MemberPromote { .. }
+            | Op::MemberUpdate { .. }
+            | Op::MemberRemove { .. }
     )
 }
 

@@ -99,8 +99,8 @@ pub struct ReceivedWatchEvent {
     pub value: Option<Text>,
 }
 
-pub(super) fn is_zero(number: &i64) -> bool {
-    *number == 0
+pub(super) fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
+    *number == N::default()
 }
 
 /// A key-value pair with its revisions and version.

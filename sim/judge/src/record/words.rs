@@ -58,6 +58,7 @@ pub fn op_name(op: &Op) -> &'static str {
         Op::MemberAdd { .. } => "member-add",
         Op::MemberRemove { .. } => "member-remove",
         Op::MemberPromote { .. } => "member-promote",
+        Op::MemberUpdate { .. } => "member-update",
         Op::Compact { .. } => "compact",
         Op::AlarmRaise { .. } => "alarm-raise",
         Op::AlarmDisarm { .. } => "alarm-disarm",
@@ -170,15 +171,14 @@ fn describe_without_options(op: &Op) -> String {
             format!("{kind} {} with lease {lease}", name.escape_debug())
         }
         Op::MemberAdd { new, learner: true } => format!("{kind} n{new} as a learner"),
+        Op::MemberUpdate { of, second_url } => format!("{kind} n{of}, second URL {second_url}"),
         Op::MemberAdd { new: member, .. }
         | Op::MemberRemove { old: member }
         | Op::MemberPromote { new: member }
         | Op::AlarmRaise { of: member }
         | Op::AlarmDisarm { of: member }
         | Op::MoveLeader { to: member } => format!("{kind} n{member}"),
-        Op::V2 { user, ask, .. } => {
-            format!("{kind} {}{}", describe_v2_request(ask), user_suffix(user))
-        }
+        Op::V2 { user, ask, .. } => format!("v2 {}{}", describe_v2_request(ask), user_suffix(user)),
         Op::V2Extended(call) => format!("v2 {}{}", call.ask.describe(), user_suffix(&call.user)),
         Op::Compact { revision } => format!("{kind} below revision {revision}"),
         Op::HashKvAt { revision } => format!("{kind} revision {revision}"),
@@ -195,6 +195,15 @@ fn describe_without_options(op: &Op) -> String {
         | Op::Hash {}
         | Op::HashKv {}
         | Op::Defragment {} => kind.to_owned(),
+    }
+}
+
+/// Returns the name by which a member list has a member: `n2`, or `n2+5` if it has the second peer URL 5.
+#[doc(hidden)]
+pub fn listed_member(member: u64, second_url: Option<u8>) -> String {
+    match second_url {
+        Some(url) => format!("n{member}+{url}"),
+        None => format!("n{member}"),
     }
 }
 

@@ -10,6 +10,7 @@ use crate::etcd::{Etcd, RunDirectory};
 use crate::run::credentials::jwt_signing_key;
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, peer_url};
 use gatehouse::platform::{Clock, SimClock, timing_bytes};
+use gatehouse_clients::calls::peer_urls;
 use gatehouse_clients::plan::{ClusterSpec, Plan};
 use gatehouse_judge::record::{AnnotationKind, FaultEvent, HistoryEventKind};
 use gatehouse_madsim::CLIENT_PORT;
@@ -267,9 +268,14 @@ impl EtcdMembers {
             }
         };
         let listed = (1..=cluster.machines()).filter(is_listed);
-        let listed: Vec<_> = listed
-            .map(|other| format!("n{other}={}", peer_url(other)))
-            .collect();
+        // A joining member must list all peer URLs that the cluster has.
+        let second_urls = self.recorder.second_urls();
+        let listed = listed.flat_map(|other| {
+            let second = second_urls.get(&other).filter(|_| !is_initial);
+            let urls = peer_urls(peer_url(other), second.copied().unwrap_or(0));
+            urls.into_iter().map(move |url| format!("n{other}={url}"))
+        });
+        let listed = Vec::from_iter(listed);
         let (peer, client) = (
             peer_url(member),
             format!("http://10.0.0.{member}:{CLIENT_PORT}"),

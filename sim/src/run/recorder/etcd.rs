@@ -4,6 +4,7 @@ use super::{HistoryRecorder, RecordedRun, nanos, time_and_message_count};
 use crate::etcd::process::RaftStatus;
 use crate::etcd::wal::WalFollower;
 use gatehouse_judge::record::{CommittedEntry, HistoryEventKind, Op};
+use std::collections::BTreeMap;
 
 impl HistoryRecorder {
     /// Adds `hash`, which covers the output of one step of `member`, to the trace hash.
@@ -59,6 +60,27 @@ impl HistoryRecorder {
             record.etcd_entries.last_index = shared;
             record.members.rewind(shared);
         }
+    }
+
+    /// Returns the number of the second peer URL of each member of etcd, or 0.
+    pub(crate) fn second_urls(&self) -> BTreeMap<u64, u8> {
+        let (record, mut urls) = (self.record(), BTreeMap::new());
+        let ops = record
+            .etcd_log_backwards()
+            .filter_map(|entry| entry.op.as_ref());
+        for op in Vec::from_iter(ops).into_iter().rev() {
+            match *op {
+                Op::MemberAdd { new, .. } => drop(urls.entry(new).or_default()),
+                Op::MemberRemove { old } => drop(urls.remove(&old)),
+                Op::MemberUpdate { of, second_url }
+                    if second_url == 0 || !urls.values().any(|url| *url == second_url) =>
+                {
+                    urls.entry(of).and_modify(|url| *url = second_url);
+                }
+                _ => {}
+            }
+        }
+        urls
     }
 
     /// Whether `machine` is a voter, and has applied an entry after the one that made it a voter.

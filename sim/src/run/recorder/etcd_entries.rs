@@ -5,7 +5,7 @@ use crate::etcd::wal::RaftEntry;
 use crate::run::credentials::password::password;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_clients::calls::decode::{self, text};
-use gatehouse_clients::calls::is_logged_as;
+use gatehouse_clients::calls::{is_logged_as, split_peer_urls};
 use gatehouse_clients::plan::MEMBERS_MAX;
 use gatehouse_judge::record::{CommittedEntry, Op};
 use gatehouse_judge::text::Text;
@@ -124,6 +124,7 @@ struct ConfChange {
 
 const ADD_VOTER: i32 = 0;
 const REMOVE: i32 = 1;
+const UPDATE: i32 = 2;
 const ADD_LEARNER: i32 = 3;
 
 #[derive(Default, Deserialize)]
@@ -184,7 +185,9 @@ impl EntryTranslator {
         let ConfChange { kind, id, context } = ConfChange::decode(raw.data.clone())?;
         let context: ConfChangeContext = serde_json::from_slice(&context).unwrap_or_default();
         let urls = context.peer_urls.unwrap_or_default();
-        if let Some(machine) = (1..=MEMBERS_MAX).find(|it| urls.contains(&peer_url(*it))) {
+        if kind != UPDATE
+            && let Some(machine) = (1..=MEMBERS_MAX).find(|it| urls.contains(&peer_url(*it)))
+        {
             self.machines.insert(id, machine);
         }
         Ok(self.machines.get(&id).and_then(|&member| match kind {
@@ -194,6 +197,10 @@ impl EntryTranslator {
                 learner: kind == ADD_LEARNER,
             }),
             REMOVE => Some(Op::MemberRemove { old: member }),
+            UPDATE => Some(Op::MemberUpdate {
+                of: member,
+                second_url: split_peer_urls(&urls).1.unwrap_or(0),
+            }),
             _ => None,
         }))
     }

@@ -420,8 +420,8 @@ impl Plan {
     }
 
     /// Validates the member number in `op`. A call that adds or promotes a member must name a spare machine, that is, a
-    /// machine that is not a member at the start. A call that removes a member, transfers leadership, or raises or
-    /// disarms an alarm may name any machine.
+    /// machine that is not a member at the start. The other calls that name a member
+    /// may name any machine.
     fn check_target_member(&self, field: &str, op: &Op) -> CheckResult {
         let path = |name: &str| format!("{field}, {name}");
         match op {
@@ -430,7 +430,9 @@ impl Plan {
             }
             Op::MemberRemove { old } => self.check_member(&path("old"), *old),
             Op::MoveLeader { to } => self.check_member(&path("to"), *to),
-            Op::AlarmRaise { of } | Op::AlarmDisarm { of } => self.check_member(&path("of"), *of),
+            Op::AlarmRaise { of } | Op::AlarmDisarm { of } | Op::MemberUpdate { of, .. } => {
+                self.check_member(&path("of"), *of)
+            }
             _ => Ok(()),
         }
     }

@@ -48,7 +48,10 @@ impl CallAuthorisationCategory {
             Op::AlarmRaise { .. } | Op::AlarmDisarm { .. } => {
                 CallAuthorisationCategory::Administration(causes::ALARM)
             }
-            Op::MemberAdd { .. } | Op::MemberRemove { .. } | Op::MemberPromote { .. } => {
+            Op::MemberAdd { .. }
+            | Op::MemberRemove { .. }
+            | Op::MemberPromote { .. }
+            | Op::MemberUpdate { .. } => {
                 CallAuthorisationCategory::Administration(causes::MEMBERSHIP)
             }
             Op::Snapshot {} => CallAuthorisationCategory::Administration(causes::SNAPSHOT),

@@ -44,6 +44,7 @@ pub(super) fn rpc_name_and_level(op: &Op) -> Option<(&'static str, AuditLevel)> 
         Op::MemberAdd { .. } => ("MemberAdd", Writes),
         Op::MemberPromote { .. } => ("MemberPromote", Writes),
         Op::MemberRemove { .. } => ("MemberRemove", Writes),
+        Op::MemberUpdate { .. } => ("MemberUpdate", Writes),
         Op::Compact { .. } => ("Compact", Writes),
         Op::MoveLeader { .. } => ("MoveLeader", Writes),
         Op::Defragment {} => ("Defragment", Writes),
@@ -110,6 +111,7 @@ fn require_options(record: &mut ExpectedRecord, op: &Op) {
         Op::Alarms {} => record.require([("action", json!("get"))]),
         Op::AlarmRaise { .. } => record.require(alarm("activate")),
         Op::AlarmDisarm { .. } => record.require(alarm("deactivate")),
+        Op::MemberUpdate { .. } => record.require_present("peer_urls"),
         Op::MemberAdd { learner, .. } => {
             record.require([("learner", json!(learner.then_some(true)))]);
             record.require_present("peer_urls");
@@ -123,6 +125,7 @@ fn require_options(record: &mut ExpectedRecord, op: &Op) {
             | Op::AlarmDisarm { .. }
             | Op::MemberAdd { .. }
             | Op::MemberPromote { .. }
+            | Op::MemberUpdate { .. }
             | Op::MemberRemove { .. }
             | Op::MoveLeader { .. }
     ) {

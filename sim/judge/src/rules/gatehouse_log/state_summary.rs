@@ -77,6 +77,7 @@ impl<'h> UsersRolesAndKeysToShow<'h> {
             | Op::MemberAdd { .. }
             | Op::MemberRemove { .. }
             | Op::MemberPromote { .. }
+            | Op::MemberUpdate { .. }
             | Op::Compact { .. }
             | Op::AlarmRaise { .. }
             | Op::AlarmDisarm { .. }

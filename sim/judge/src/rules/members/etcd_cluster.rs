@@ -174,6 +174,10 @@ impl ClusterCall<'_, '_, '_> {
             (Op::MemberAdd { new, .. }, Refusal::MemberKnown) => {
                 states.any(|it| it.members.contains_key(new))
             }
+            (Op::MemberUpdate { of, .. }, Refusal::MemberKnown | Refusal::MemberNotFound) => {
+                error == Refusal::MemberNotFound && !self.has_constant_id(*of)
+                    || states.any(|it| it.check(self.call.op) == Err(error))
+            }
             (Op::MemberAdd { learner, .. }, Refusal::TooManyLearners) => {
                 *learner && states.any(|it| it.members.values().any(|is_learner| *is_learner))
             }
@@ -205,20 +209,33 @@ impl ClusterCall<'_, '_, '_> {
             None if self.call.op.is_local() => self.states_of(self.call.member),
             None => self.log.states_during(self.call.interval()),
         };
-        let lists = |state: &ClusterState| -> (Vec<u64>, Vec<u64>) {
-            state.members.keys().partition(|it| state.is_voter(**it))
+        let lists = |state: &ClusterState| -> (Vec<u64>, Vec<u64>, Vec<(u64, u8)>) {
+            let (voters, learners) = state.members.keys().partition(|it| state.is_voter(**it));
+            (
+                voters,
+                learners,
+                state.second_urls.0.clone().into_iter().collect(),
+            )
         };
         let (listed, last) = (
-            (report.voters.clone(), report.learners.clone()),
+            (
+                report.voters.clone(),
+                report.learners.clone(),
+                report.second_urls.clone(),
+            ),
             lists(states.last()?),
         );
         let is_right = states.iter().any(|state| lists(state) == listed);
         (!is_right).then(|| {
-            let [listed, last] = [listed, last].map(|(voters, learners)| {
+            let [listed, last] = [listed, last].map(|(voters, learners, urls)| {
+                let urls = urls
+                    .iter()
+                    .map(|(member, url)| format!(", n{member} with the second URL {url}"));
                 format!(
-                    "voters {} and learners {}",
+                    "voters {} and learners {}{}",
                     names(&voters),
-                    names(&learners)
+                    names(&learners),
+                    String::from_iter(urls)
                 )
             });
             format!("it listed {listed} instead of {last}")

@@ -6,7 +6,7 @@
 use crate::facts::live::requirements::{
     self, CallAuthorisationCategory, LeasedKey, RequiredPermission,
 };
-use crate::model::{ReferenceModel, Refusal};
+use crate::model::{ReferenceModel, Refusal, SecondUrls};
 use crate::record::operations::{is_membership_change, leaf_ops};
 use crate::record::{CommittedEntry, Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +17,7 @@ pub(crate) struct ClusterState {
     pub(crate) model: ReferenceModel,
     /// Whether each member is a learner.
     pub(crate) members: BTreeMap<u64, bool>,
+    pub(crate) second_urls: SecondUrls,
     /// The machines with a NOSPACE alarm. Unlike in the reference model, an alarm outlasts the removal of its member.
     pub(crate) alarms: BTreeSet<u64>,
 }
@@ -95,7 +96,10 @@ impl ClusterState {
             Op::MemberPromote { new } if self.members.get(new) != Some(&true) => {
                 Err(Refusal::NotALearner)
             }
-            _ if is_membership_change(op) => Ok(()),
+            Op::MemberUpdate { of, .. } if !self.members.contains_key(of) => {
+                Err(Refusal::MemberNotFound)
+            }
+            _ if is_membership_change(op) => self.second_urls.check(op),
             _ => self.model.check(op),
         }
     }
@@ -111,18 +115,21 @@ impl ClusterState {
             revision: self.model.kv_revision(),
             ..Reply::default()
         };
+        self.second_urls.perform(op);
         match op {
             Op::MemberAdd { new, learner } => drop(self.members.insert(*new, *learner)),
             Op::MemberPromote { new } => drop(self.members.insert(*new, false)),
             Op::MemberRemove { old } => drop(self.members.remove(old)),
             Op::MemberList { .. } => {
-                let names = self.members.keys().map(|member| format!("n{member}"));
-                reply.names = names.map(Into::into).collect();
+                let members = self.members.keys();
+                reply.names = members
+                    .map(|member| self.second_urls.name_of(*member))
+                    .collect();
             }
             Op::AlarmRaise { of } => drop(self.alarms.insert(*of)),
             Op::AlarmDisarm { of } => drop(self.alarms.remove(of)),
             Op::GrantPermission { role, grant } => self.model.grant_as_etcd(role, grant),
-            Op::Login { .. } => {}
+            Op::Login { .. } | Op::MemberUpdate { .. } => {}
             // The model needs the log index only for Gatehouse's tokens and renewals.
             _ => return self.model.perform(0, op),
         }

@@ -210,3 +210,31 @@ fn forced_new_cluster_has_one_member_and_what_that_had_stored() {
         cluster.reports(json!({"voters": voters})).finds(signature);
     }
 }
+
+#[test]
+fn update_needs_a_member_and_a_free_url_and_shows_in_the_list() {
+    let update = |of| json!({"do": "member-update", "of": of, "second_url": 5});
+    let mut cluster = Cluster::new();
+    cluster.ok(&update(1)).wait(1);
+    for (urls, detail) in [(json!([[1, 5]]), ""), (json!([]), "list")] {
+        let report = json!({"voters": [1, 2], "second_urls": urls});
+        cluster.clone().reports(report).finds_wrong(detail);
+    }
+    for (of, accepted, taken, missing) in [
+        (1, "", "rejected", "rejected"),
+        (2, "accepted", "", "rejected"),
+        (3, "accepted", "rejected", ""),
+    ] {
+        cluster.clone().ok(&update(of)).finds_wrong(accepted);
+        for (error, detail) in [
+            (Refusal::MemberKnown, taken),
+            (Refusal::MemberNotFound, missing),
+        ] {
+            let error = ("FailedPrecondition", error.text());
+            cluster
+                .clone()
+                .refused(&update(of), error)
+                .finds_wrong(detail);
+        }
+    }
+}
