@@ -88,10 +88,15 @@ pub fn etcd_only_parts(plan: &Plan) -> Vec<&'static str> {
     let has_unread_watch = plan
         .located_steps()
         .any(|(_, step)| step.when.unread_ms.is_some());
+    let is_initial = |machine: u64| machine <= plan.cluster.members;
+    let returns = plan.located_steps().any(|(_, step)| {
+        matches!(step.op, Op::MemberAdd { new, .. } | Op::MemberPromote { new } if is_initial(new))
+    }) || plan.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Join { member } if is_initial(member)));
     let parts = [
         (!plan.stalls.is_empty()).then_some("[[stall]]"),
         (!plan.etcd.is_empty()).then_some("[etcd]"),
         has_unread_watch.then_some("unread_ms"),
+        returns.then_some("an initial member that joins again"),
     ];
     parts.into_iter().flatten().collect()
 }
@@ -215,11 +220,11 @@ fn unsupported_fault(fault: &Fault) -> Option<&'static str> {
     match &fault.kind {
         FaultKind::PowerCut { .. }
         | FaultKind::DiskRot { .. }
-        | FaultKind::DiskLoss { .. }
         | FaultKind::DiskError { .. }
         | FaultKind::DiskFull { .. }
         | FaultKind::DiskStall { .. }
         | FaultKind::DiskSlow { .. } => Some("disk faults"),
+        FaultKind::DiskLoss { .. } if has_end => Some("a restart without data"),
         FaultKind::Messages { .. } => Some("faults of single raft messages"),
         FaultKind::ForceNewCluster { .. } if has_end => {
             Some("former members that return after a forced new cluster")

@@ -174,7 +174,7 @@ pub enum FaultKind {
     },
     /// Cuts a member's power and erases its disk. After `for_ms`, the member restarts with its old identity but an
     /// empty disk. It must then detect that it has lost its data. Detection is possible because the peers remember that
-    /// this member has run before.
+    /// this member has run before. On etcd, the machine becomes a spare instead.
     DiskLoss {
         /// The member whose disk is erased.
         member: MemberSelector,

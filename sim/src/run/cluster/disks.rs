@@ -85,11 +85,15 @@ impl SimulatedCluster {
     }
 
     /// Wipes the disk of a member without power. The member takes no further part in the run, because its peers correctly
-    /// reject a member that has lost its data.
+    /// reject a member that has lost its data. A machine of etcd becomes a spare, which can be added again.
     pub(crate) fn lose_disk(&self, member: u64) {
         let server = self.server(member);
         server.out_of_service.store(true, Ordering::Relaxed);
         server.machine.disk().wipe();
+        if let Some(etcd) = self.etcd() {
+            etcd.wipe(member);
+            server.spare.store(true, Ordering::Relaxed);
+        }
         self.record(FaultEvent::DiskWiped { member });
     }
 

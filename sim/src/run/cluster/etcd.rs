@@ -14,7 +14,7 @@ use gatehouse_clients::calls::peer_urls;
 use gatehouse_clients::plan::{ClusterSpec, Plan};
 use gatehouse_judge::record::{AnnotationKind, FaultEvent, HistoryEventKind};
 use gatehouse_madsim::CLIENT_PORT;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,8 +50,10 @@ struct Processes {
     by_member: BTreeMap<u64, EtcdProcess>,
     /// Number of processes that each member has had.
     starts: BTreeMap<u64, u64>,
-    /// The members whose raft node has started, in this or an earlier process.
-    joined: BTreeSet<u64>,
+    /// The members whose raft node has started with their present data, each with its raft ID.
+    joined: BTreeMap<u64, u64>,
+    /// The members whose data has been erased, each with the raft ID that it had.
+    wiped: BTreeMap<u64, Option<u64>>,
     /// The log of each member, and the applied index that the history has for it.
     logs: BTreeMap<u64, (WalFollower, u64)>,
     directory: Option<RunDirectory>,
@@ -89,7 +91,45 @@ impl EtcdMembers {
     }
 
     pub(super) fn is_initial(&self, member: u64) -> bool {
-        member <= self.plan.cluster.members
+        member <= self.plan.cluster.members && !self.state().wiped.contains_key(&member)
+    }
+
+    /// Erases the data of `member`, which must be down.
+    pub(super) fn wipe(&self, member: u64) {
+        let state = &mut *self.state();
+        state.by_member.remove(&member);
+        state.logs.remove(&member);
+        state.wiped.insert(member, state.joined.remove(&member));
+        if let Some(directory) = &state.directory
+            && let Err(error) = std::fs::remove_dir_all(directory.0.join(format!("n{member}")))
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            state.failure.get_or_insert(MemberFailure::Host(error));
+        }
+        let (index, snapshot) = (0, false);
+        self.recorder.event(HistoryEventKind::Reached {
+            member,
+            index,
+            snapshot,
+        });
+    }
+
+    /// Whether `member` has been wiped, and not added again since. etcd must not start then.
+    pub(super) fn lacks_identity(&self, member: u64) -> bool {
+        let former = self.state().wiped.get(&member).copied();
+        former.is_some_and(|id| {
+            id == self.recorder.raft_id(member) || self.recorder.is_removed(member)
+        })
+    }
+
+    /// Whether `member` is about to join, and a voter that has not applied its removal could give it its former ID.
+    fn may_get_former_id(&self, member: u64) -> bool {
+        let Processes { joined, wiped, .. } = &*self.state();
+        let is_joining = wiped.contains_key(&member) && !joined.contains_key(&member);
+        is_joining
+            && joined
+                .keys()
+                .any(|peer| self.recorder.has_missed_removal(*peer, member))
     }
 
     pub(crate) fn start_stalls(&self, stalls: StallInjector) {
@@ -143,6 +183,9 @@ impl EtcdMembers {
     ) {
         // The listeners of the previous boot close when the executor drops its tasks.
         sleep(Duration::from_millis(1)).await;
+        while self.may_get_former_id(member) {
+            sleep(JOIN_RETRY_DELAY).await;
+        }
         let failure = loop {
             if let Err(error) = self.start(member) {
                 break MemberFailure::Host(error);
@@ -150,16 +193,15 @@ impl EtcdMembers {
             let (network, inputs) = ProcessNetwork::new();
             let exit = self.drive(member, &clock, &network, inputs).await;
             network.shut_down();
-            let (is_orderly, has_joined) = (
-                exit.kind == ExitKind::Orderly,
-                self.state().joined.contains(&member),
-            );
+            let id = self.state().joined.get(&member).copied();
+            let (is_orderly, has_joined) = (exit.kind == ExitKind::Orderly, id.is_some());
+            let is_replaced = has_joined && id != self.recorder.raft_id(member);
             if exit.kind == ExitKind::Host {
                 let lines = std::iter::once(format!("n{member} {}", exit.event))
                     .chain(exit.log.into_iter().take(1));
                 break MemberFailure::Host(io::Error::other(lines.collect::<Vec<_>>().join(": ")));
             }
-            if is_orderly && self.recorder.is_removed(member) {
+            if is_orderly && (is_replaced || self.recorder.is_removed(member)) {
                 out_of_service.store(true, Ordering::Relaxed);
                 self.recorder
                     .start_outage(LinkOrMemberOutage::DownOrPaused(member));
@@ -229,6 +271,7 @@ impl EtcdMembers {
     }
 
     fn start(&self, member: u64) -> io::Result<()> {
+        let is_initial = self.is_initial(member);
         let state = &mut *self.state();
         // The previous process holds locks on the member's files.
         state.by_member.remove(&member);
@@ -247,7 +290,7 @@ impl EtcdMembers {
         state.logs.entry(member).or_insert((wal, 0));
         let place = (directory.0.as_path(), &*format!("n{member}"));
         let configure = |command: &mut Command| {
-            self.configure(member, command);
+            self.configure(member, is_initial, command);
             command.args((state.forcing == Some(member)).then_some("--force-new-cluster"));
         };
         let seed = u64::from_le_bytes(timing_bytes(format_args!("process")));
@@ -256,9 +299,8 @@ impl EtcdMembers {
         Ok(())
     }
 
-    fn configure(&self, member: u64, command: &mut Command) {
+    fn configure(&self, member: u64, is_initial: bool, command: &mut Command) {
         let cluster = &self.plan.cluster;
-        let is_initial = self.is_initial(member);
         let is_listed = |other: &u64| match is_initial {
             true => *other <= cluster.members,
             false => {
@@ -370,7 +412,7 @@ impl EtcdMembers {
                     Output::Close(number) => network.close(number),
                     Output::Progress(progress) => self.record_progress(member, progress),
                     Output::Status(status) => {
-                        self.state().joined.insert(member);
+                        self.state().joined.insert(member, status.id);
                         self.recorder.etcd_status(member, &status);
                     }
                 }

@@ -105,7 +105,7 @@ impl SimulatedCluster {
         installed.fetch_max(parsed.number(), Ordering::Relaxed);
     }
 
-    /// Whether a machine is a spare that has never been started.
+    /// Whether a machine is a spare that has never been started, or a wiped machine of etcd.
     pub(crate) fn is_spare(&self, member: u64) -> bool {
         self.server(member).spare.load(Ordering::Relaxed)
     }
@@ -113,7 +113,8 @@ impl SimulatedCluster {
     /// Starts a spare machine, which is not an initial member of the cluster, for the first time.
     pub(crate) fn start_spare(&self, spare: u64) -> bool {
         let server = self.server(spare);
-        let is_spare = server.spare.swap(false, Ordering::Relaxed);
+        let may_start = !self.etcd().is_some_and(|etcd| etcd.lacks_identity(spare));
+        let is_spare = may_start && server.spare.swap(false, Ordering::Relaxed);
         if is_spare {
             server.out_of_service.store(false, Ordering::Relaxed);
             self.boot_unless_held(spare);

@@ -203,9 +203,13 @@ impl Injection<'_> {
         if cluster.is_spare(member) {
             return;
         }
-        self.note(cluster.disk_activity(member).used_bytes > 0);
+        self.note(cluster.etcd().is_some() || cluster.disk_activity(member).used_bytes > 0);
         let outage = cluster.begin_destructive_outage(member);
         cluster.lose_disk(member);
+        if cluster.is_spare(member) {
+            cluster.end(outage);
+            return;
+        }
         if self.context.recorder.is_removed(member) {
             return self.end_in_time(outage).await;
         }

@@ -83,6 +83,13 @@ impl HistoryRecorder {
         urls
     }
 
+    /// Whether `peer` is a voter that has not applied the last removal of `machine`.
+    pub(crate) fn has_missed_removal(&self, peer: u64, machine: u64) -> bool {
+        let record = self.record();
+        let removal = record.last_etcd_entry(|op| *op == Op::MemberRemove { old: machine });
+        record.members.is_voter(peer) && record.etcd_applied(peer) < removal
+    }
+
     /// Whether `machine` is a voter, and has applied an entry after the one that made it a voter.
     pub(crate) fn is_established_voter(&self, machine: u64) -> bool {
         let record = self.record();

@@ -420,7 +420,7 @@ impl Plan {
     }
 
     /// Validates the member number in `op`. A call that adds or promotes a member must name a spare machine, that is, a
-    /// machine that is not a member at the start. The other calls that name a member
+    /// machine that is not a member at the start, or one that a `disk-loss` names. The other calls that name a member
     /// may name any machine.
     fn check_target_member(&self, field: &str, op: &Op) -> CheckResult {
         let path = |name: &str| format!("{field}, {name}");
@@ -439,7 +439,11 @@ impl Plan {
 
     fn check_spare(&self, field: &str, member: u64) -> CheckResult {
         let cluster = &self.cluster;
-        if (cluster.members + 1..=cluster.machines()).contains(&member) {
+        let wipe = FaultKind::DiskLoss {
+            member: super::MemberSelector::One(member),
+        };
+        let is_wiped = self.faults.iter().any(|fault| fault.kind == wipe);
+        if is_wiped || (cluster.members + 1..=cluster.machines()).contains(&member) {
             return Ok(());
         }
         invalid(

@@ -115,6 +115,13 @@ impl<'h> ClusterStabilityTracker<'h> {
                 }
                 self.disturb((at_us, at_us), Some(*member), Reach::Everything);
             }
+            // A wiped machine of etcd has joined again.
+            HistoryEventKind::Reached { member, .. } if self.wiped.remove(member) => {
+                for members in [&mut self.absent, &mut self.removed, &mut self.outside] {
+                    members.remove(member);
+                }
+                self.disturb((at_us, at_us), Some(*member), Reach::Everything);
+            }
             HistoryEventKind::Applied(entry) => {
                 self.applied_us.insert(entry.member, at_us);
                 return;
