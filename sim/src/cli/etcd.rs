@@ -30,6 +30,7 @@ pub(crate) fn prepare(
     settings.flags.clone_from(&options.etcd_flag);
     settings.ignored.clone_from(&options.ignore);
     settings.rules = options.rules;
+    settings.upgrade_from.clone_from(&options.upgrade_from);
     let etcd = Arc::new(Etcd::build(settings, cache, &print_stderr)?);
     if options.etcd_flag.is_empty() {
         return Ok(etcd);
@@ -73,7 +74,7 @@ pub(crate) fn prepare_baseline(
 /// Returns a message that names the parts which cannot run.
 pub(crate) fn adapted<'e>(
     plan: &Plan,
-    mut builds: impl Iterator<Item = &'e Arc<Etcd>>,
+    builds: impl Iterator<Item = &'e Arc<Etcd>>,
 ) -> Result<Plan, String> {
     let (name, mut plan) = (&plan.name, plan.clone());
     let unsupported = |reason: String| Err(format!("{name} cannot run on etcd: {reason}"));
@@ -86,7 +87,9 @@ pub(crate) fn adapted<'e>(
         return unsupported(format!("it needs {}", features.join("; ")));
     }
     if let Some(step) = range_stream_step(&plan)
-        && let Some(etcd) = builds.find(|etcd| !etcd.has_range_stream())
+        && let Some(etcd) = builds
+            .flat_map(|etcd| [etcd.initial(), &**etcd])
+            .find(|etcd| !etcd.has_range_stream())
     {
         let version = etcd.description().version;
         return unsupported(format!(

@@ -41,6 +41,9 @@ pub(crate) struct EtcdOptions {
     /// Simulates unmodified etcd instead of Gatehouse: a release such as 3.7.4, or a checkout. Needs Go
     #[arg(long, value_name = "VERSION|PATH", conflicts_with = "bug")]
     pub(crate) etcd: Option<String>,
+    /// Starts the members with this release of etcd. The fault `restart` upgrades a member to the tested etcd
+    #[arg(long, value_name = "VERSION", requires = "etcd")]
+    pub(crate) upgrade_from: Option<String>,
     /// Passes a flag to every etcd member, as in --etcd-flag=--max-txn-ops=64; can be repeated
     #[arg(
         long,

@@ -131,7 +131,10 @@ fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r>
 /// Returns the triage of each finding of a run on etcd.
 pub(crate) fn triage_of(run: &FinishedRun) -> BTreeMap<&str, Triage> {
     let etcd = run.history.header.etcd.as_ref();
-    triage_all(&run.notes.failures, etcd.map(|etcd| etcd.version.as_str()))
+    triage_all(
+        &run.notes.failures,
+        etcd.map(|etcd| etcd.versions()).as_deref(),
+    )
 }
 
 /// Prints a verdict with its cause and its race. The proof is left out if the race shows the calls, unless `with_proof`.

@@ -137,7 +137,7 @@ pub(super) fn build(
 }
 
 /// Returns the release that `source` names, without a leading `v`, or `None` if it is a path.
-fn release_of(source: &str) -> Result<Option<&str>, EtcdBuildError> {
+pub(super) fn release_of(source: &str) -> Result<Option<&str>, EtcdBuildError> {
     let release = source.strip_prefix('v').unwrap_or(source);
     let is_version_text = |c: char| c.is_ascii_alphanumeric() || ".-".contains(c);
     if !release.starts_with(|c: char| c.is_ascii_digit()) || !release.chars().all(is_version_text) {

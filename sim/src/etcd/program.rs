@@ -1,6 +1,6 @@
 //! A built etcd with the user's settings, and the temporary directory in which its members run.
 
-use super::build::{EtcdBinary, build};
+use super::build::{EtcdBinary, build, release_of};
 use super::error::EtcdBuildError;
 use gatehouse_clients::findings::{CRASH, STUCK};
 use gatehouse_clients::plan::EtcdLimit;
@@ -50,12 +50,16 @@ pub struct EtcdSettings {
     pub ignored: Vec<String>,
     /// The rules by which runs are checked. The default is etcd's.
     pub rules: Option<RuleSet>,
+    /// The release that the initial members run until the fault `restart` upgrades them.
+    pub upgrade_from: Option<String>,
 }
 
 /// A build of etcd that runs can use as their server.
 pub struct Etcd {
     pub(crate) settings: EtcdSettings,
     binary: EtcdBinary,
+    /// The build of [`EtcdSettings::upgrade_from`].
+    earlier: Option<Box<Etcd>>,
     directory: PathBuf,
     /// Process that removes `directory` when its standard input closes, which even SIGKILL of this process causes.
     cleaner: Child,
@@ -78,6 +82,7 @@ impl Etcd {
             .iter()
             .try_for_each(|flag| check_flag(flag))?;
         (settings.ignored.iter()).try_for_each(|name| check_ignored(name))?;
+        let earlier = Etcd::build_earlier(&settings, cache, progress)?;
         let binary = build(&settings.source, cache, progress)?;
         let unique = gatehouse::platform::random_u64();
         let directory = std::env::temp_dir().join(format!("gatehouse-etcd-{unique:016x}"));
@@ -94,6 +99,7 @@ impl Etcd {
         let etcd = Etcd {
             settings,
             binary,
+            earlier,
             directory,
             cleaner,
             runs: AtomicU64::new(0),
@@ -106,6 +112,30 @@ impl Etcd {
             ))
         })?;
         Ok(etcd)
+    }
+
+    fn build_earlier(
+        settings: &EtcdSettings,
+        cache: &Path,
+        progress: &dyn Fn(&str),
+    ) -> Result<Option<Box<Etcd>>, EtcdBuildError> {
+        let mut settings = settings.clone();
+        let Some(source) = settings.upgrade_from.take() else {
+            return Ok(None);
+        };
+        // Stored histories and cached results name it only by this text.
+        if !matches!(release_of(&source), Ok(Some(_))) {
+            return Err(EtcdBuildError::Input(format!(
+                "--upgrade-from {source}: expected a complete version of etcd 3.5 or later, such as 3.6.8"
+            )));
+        }
+        settings.source = source;
+        Ok(Some(Box::new(Etcd::build(settings, cache, progress)?)))
+    }
+
+    /// Returns the etcd with which the initial members start.
+    pub fn initial(&self) -> &Etcd {
+        self.earlier.as_deref().unwrap_or(self)
     }
 
     /// Whether this etcd was built from a checkout instead of a release.
@@ -206,8 +236,11 @@ impl Etcd {
             .map(|name| format!("--ignore={name}"));
         let source = ["--etcd".to_owned(), settings.source.clone()];
         let rules = settings.rules.map(|rules| format!("--rules={rules}"));
+        let earlier =
+            (self.earlier.iter()).map(|it| format!("--upgrade-from={}", it.binary.version));
         let arguments = source
             .into_iter()
+            .chain(earlier)
             .chain(flags)
             .chain(ignored)
             .chain(rules)

@@ -125,7 +125,7 @@ impl HtmlReportData {
         let mut explanation = verdict.explanation.clone();
         if let (Some(etcd), Some(report)) = (&header.etcd, report) {
             for failure in PlanFailure::of_simulated_etcd(history, report).0 {
-                let advice = failure.triage(&etcd.version).advice;
+                let advice = failure.triage(&etcd.versions()).advice;
                 let text = format!("{}: {advice}", failure.signature);
                 summary.details.push(("triage".to_owned(), text));
                 // The ending of an older history has no stack trace.

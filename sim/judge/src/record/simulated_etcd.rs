@@ -34,6 +34,15 @@ impl SimulatedEtcd {
         }
     }
 
+    /// Returns the version, followed by `, ` and the release from which the members were upgraded, if there is one.
+    pub fn versions(&self) -> String {
+        let earlier = self
+            .arguments
+            .iter()
+            .filter_map(|it| it.strip_prefix("--upgrade-from="));
+        Vec::from_iter([&*self.version].into_iter().chain(earlier)).join(", ")
+    }
+
     /// Whether the user has passed the flag `name` to the members.
     pub(crate) fn has_flag(&self, name: &str) -> bool {
         let mut flags = self

@@ -60,7 +60,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
         let directory = ReportDirectory::new(args.report.clone())?;
         let jobs = u32::try_from(args.jobs.min(runs).max(1)).unwrap_or(1);
         let mut findings = FindingTable::default();
-        findings.etcd_version = args.simulated_etcd().map(|etcd| etcd.version);
+        findings.etcd_version = args.simulated_etcd().map(|etcd| etcd.versions());
         Ok(RunReporter {
             args,
             out,
@@ -272,7 +272,7 @@ pub(super) fn describe_run(
             )?;
             // The table of findings has the triage of a batch.
             if let Some(etcd) = run.history.header.etcd.as_ref().filter(|_| with_triage) {
-                let advice = failure.triage(&etcd.version).advice;
+                let advice = failure.triage(&etcd.versions()).advice;
                 writeln!(out, "    triage:  {advice}")?;
             }
         }

@@ -14,7 +14,7 @@ use gatehouse_clients::calls::peer_urls;
 use gatehouse_clients::plan::{ClusterSpec, Plan};
 use gatehouse_judge::record::{AnnotationKind, FaultEvent, HistoryEventKind};
 use gatehouse_madsim::CLIENT_PORT;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -48,6 +48,8 @@ pub(crate) struct EtcdMembers {
 #[derive(Default)]
 struct Processes {
     by_member: BTreeMap<u64, EtcdProcess>,
+    /// The initial members that have moved to the tested etcd.
+    upgraded: BTreeSet<u64>,
     /// Number of processes that each member has had.
     starts: BTreeMap<u64, u64>,
     /// The members whose raft node has started with their present data, each with its raft ID.
@@ -92,6 +94,15 @@ impl EtcdMembers {
 
     pub(super) fn is_initial(&self, member: u64) -> bool {
         member <= self.plan.cluster.members && !self.state().wiped.contains_key(&member)
+    }
+
+    /// Makes the next process of `member` one of the tested etcd, if it has run another release.
+    pub(crate) fn upgrade(&self, member: u64) {
+        let is_earlier = self.etcd.settings.upgrade_from.is_some() && self.is_initial(member);
+        if is_earlier && self.state().upgraded.insert(member) {
+            let version = &self.etcd.description().version;
+            self.recorder.fault(FaultEvent::Install { version, member });
+        }
     }
 
     /// Erases the data of `member`, which must be down.
@@ -289,12 +300,17 @@ impl EtcdMembers {
         let wal = WalFollower::new(directory.0.join(format!("n{member}")));
         state.logs.entry(member).or_insert((wal, 0));
         let place = (directory.0.as_path(), &*format!("n{member}"));
+        let etcd = match is_initial && !state.upgraded.contains(&member) {
+            true => self.etcd.initial(),
+            false => &*self.etcd,
+        };
         let configure = |command: &mut Command| {
             self.configure(member, is_initial, command);
+            etcd.set_limits(&self.plan.etcd, command);
             command.args((state.forcing == Some(member)).then_some("--force-new-cluster"));
         };
         let seed = u64::from_le_bytes(timing_bytes(format_args!("process")));
-        let process = EtcdProcess::start(&self.etcd, place, seed, configure)?;
+        let process = EtcdProcess::start(etcd, place, seed, configure)?;
         state.by_member.insert(member, process);
         Ok(())
     }
@@ -349,7 +365,6 @@ impl EtcdMembers {
                 "--auth-token=jwt,sign-method={method},priv-key={KEY_FILE},ttl={ttl}s"
             ));
         }
-        self.etcd.set_limits(&self.plan.etcd, command);
         if cluster.snapshot_count != ClusterSpec::default().snapshot_count {
             command.arg(format!("--snapshot-count={}", cluster.snapshot_count));
             // etcd 3.5 lacks this flag, but only warns about an unknown variable. Setting both is an error.

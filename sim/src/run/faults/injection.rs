@@ -150,6 +150,9 @@ impl Injection<'_> {
         if let Some(version) = version {
             cluster.upgrade(member, version);
         }
+        if let Some(etcd) = cluster.etcd() {
+            etcd.upgrade(member);
+        }
         self.note_if(cluster.restart(member) || version.is_some());
     }
 

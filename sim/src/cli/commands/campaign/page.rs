@@ -78,8 +78,8 @@ impl Campaign {
         }
         if let Some(signature) = group.finding {
             let builds = group.runs.iter().filter_map(|run| run.etcd.as_ref());
-            for version in BTreeSet::from_iter(builds.map(|etcd| &etcd.version)) {
-                let advice = Triage::in_run(signature, version, &conditions).advice;
+            for version in BTreeSet::from_iter(builds.map(|etcd| etcd.versions())) {
+                let advice = Triage::in_run(signature, &version, &conditions).advice;
                 example.headline += &format!(". On {version}: {advice}");
             }
         }
