@@ -81,6 +81,7 @@ pub(super) fn is_explained(
         Op::Lock { .. } | Op::Campaign { .. } | Op::Observe { .. } => false,
         Op::Login { .. } | Op::Health { .. } | Op::Status {} | Op::HashKvAt { .. } => false,
         Op::LeaseKeepAlive { .. } | Op::LeaseTimeToLive { .. } | Op::Leases {} => false,
+        Op::MemberList { .. } => call.reply().is_none(),
         // Before 3.7, AuthStatus needs a token: `auth-status-anonymous` in `docs/differences.md`.
         Op::AuthStatus {} => call.reply().is_some(),
         op => !op.is_watch() && !is_membership_change(op),

@@ -205,8 +205,7 @@ fn forced_new_cluster_has_one_member_and_what_that_had_stored() {
         }
         (cluster.index, cluster.revision) = (index + kept, revision + kept.cast_signed());
         cluster.is_follower_lagging = true;
-        let names = json!({"names": ["n1"]});
-        cluster.log_in().call(&json!({"do": "member-list"}), &names);
+        cluster.log_in().ok(&json!({"do": "member-list"}));
         cluster.reports(json!({"voters": voters})).finds(signature);
     }
 }
