@@ -152,7 +152,8 @@ impl RunningMember {
         let tls = peer_tls.as_ref();
         let (storage, loaded, commits) =
             prepare_store(&mut config, options, tls, &disk, observer.as_ref(), &audit).await?;
-        let (own, cluster) = (options.version_config.version, loaded.image.meta.version);
+        let own = options.version_config.version;
+        let cluster = loaded.image.meta.cluster_version();
         if own < cluster {
             return Err(MemberError::Outdated { own, cluster });
         }

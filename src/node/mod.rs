@@ -60,7 +60,6 @@ pub use proposal::ProposalOutcome;
 pub(crate) use root_password::reset_root_password;
 pub use snapshot::offline_backup::back_up;
 pub use snapshot::restore::{RestoredMemberConfig, restore, restore_etcd_member};
-#[cfg(simulated)]
 pub use snapshot::stored_state::stored_state;
 pub use view::{NodeStatus, ReadView};
 pub use watch::{OpenWatches, WatchStream, WatchUpdate};

@@ -77,7 +77,7 @@ impl State {
             caller,
             op,
         } = command;
-        if self.is_newly_restored() {
+        if std::mem::take(&mut self.is_newly_restored) {
             self.auth.begin_incarnation(request_id);
         }
         // Check permissions before the operation's own validation.

@@ -73,6 +73,7 @@ pub struct State {
     applied_term: u64,
     digest: u64,
     version: Version,
+    is_newly_restored: bool,
     auth: AuthStore,
     kv: KvIndex,
     members: MemberTable,
@@ -110,7 +111,8 @@ impl State {
             applied_index: meta.applied_index,
             applied_term: meta.applied_term,
             digest: meta.digest,
-            version: meta.version,
+            version: meta.cluster_version(),
+            is_newly_restored: meta.version == Version::RESTORED,
             auth: AuthStore::restore(&meta, users, roles, tokens),
             kv: KvIndex::restore(
                 meta.kv_revision,
@@ -178,7 +180,10 @@ impl State {
         let position = |state: &State| (state.applied_index, state.applied_term, state.digest);
         let parts = [
             ("the applied index", position(self) != position(other)),
-            ("the cluster version", self.version != other.version),
+            (
+                "the cluster version",
+                self.meta().version != other.meta().version,
+            ),
             ("keys or leases", self.kv != other.kv),
             ("members or alarms", self.members != other.members),
             ("the v2 store", self.v2 != other.v2),
@@ -198,7 +203,10 @@ impl State {
             kv_revision: self.kv.revision,
             compact_revision: self.kv.compact_revision,
             digest: self.digest,
-            version: self.version,
+            version: match self.is_newly_restored {
+                true => Version::RESTORED,
+                false => self.version,
+            },
             ..StateMeta::default()
         };
         self.auth.fill_meta(&mut meta);
@@ -546,10 +554,7 @@ impl State {
 
     /// Whether the next command is the first since a restore, and so changes the auth revision.
     pub(crate) fn is_newly_restored(&self) -> bool {
-        // A release up to 0.6.0 may have run the restored cluster. It keeps the epoch, but sets the version and the URLs.
-        incarnation::is_from_restore(self.meta().epoch_floor)
-            && (self.version == Version::OLDEST
-                || self.members().all(|(_, it)| it.client_urls.is_empty()))
+        self.is_newly_restored
     }
 
     /// Returns the simple tokens whose last refresh was at or before log index `index`. These tokens are candidates for

@@ -1,6 +1,7 @@
 //! The record types that the store persists, and [`Image`], the complete stored state.
 
 use super::command::{Alarm, Permission, SimpleTokenId};
+use super::incarnation::RESTORE_STEP;
 use super::maintenance_role::{MaintenanceRole, MaintenanceRoleSet};
 use super::name::{RoleName, UserName};
 use super::password::PasswordHash;
@@ -162,7 +163,8 @@ pub struct StateMeta {
     pub epoch_floor: u64,
     /// Running hash over every applied log entry and its outcome. It is equal on all members at the same applied index.
     pub digest: u64,
-    /// The cluster version: the version of Gatehouse that all members support.
+    /// The cluster version: the version of Gatehouse that all members support. After a restore, it is a marker until
+    /// the first command has been applied (see `incarnation.rs`).
     pub version: Version,
     /// The maintenance roles, such as `gatehouse:backup`, that currently allow their holders to call maintenance RPCs.
     /// A role is in this set if it exists and was created at cluster version 0.5 or later.
@@ -170,23 +172,27 @@ pub struct StateMeta {
 }
 
 impl StateMeta {
+    /// Returns the cluster version that is in force. The members of a restored cluster determine it again, so it starts
+    /// as low as the maintenance roles allow: earlier releases would reject the calls that these roles permit.
+    pub(crate) fn cluster_version(&self) -> Version {
+        match self.version {
+            Version::RESTORED if self.maintenance_roles.is_empty() => Version::OLDEST,
+            Version::RESTORED => MaintenanceRole::SINCE,
+            version => version,
+        }
+    }
+
     /// Returns the initial metadata for a cluster that is restored from a backup. The metadata invalidates all existing
     /// credentials:
     /// - A credential issued after the backup was taken must not work in the restored cluster.
     /// - A credential issued before the backup was taken may have been revoked since.
     pub(crate) fn restored(self) -> StateMeta {
-        let auth_revision = super::incarnation::after_restore(self.auth_revision);
+        let auth_revision = self.auth_revision.saturating_add(RESTORE_STEP);
         StateMeta {
             auth_revision,
             epoch_floor: auth_revision,
             generation: self.generation + 1,
-            // The cluster version is reset, so that the members of the new cluster determine it again. If maintenance
-            // roles are in use, it starts at the version that introduced them. This keeps out earlier releases, which
-            // would reject the compactions and alarm changes that those roles allow.
-            version: match self.maintenance_roles.is_empty() {
-                true => Version::OLDEST,
-                false => MaintenanceRole::SINCE,
-            },
+            version: Version::RESTORED,
             ..self
         }
     }

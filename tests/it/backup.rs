@@ -4,7 +4,10 @@ use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::cluster::assert_members_agree;
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, gatehouse, run_to_exit};
+use gatehouse::node::stored_state;
 use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::Disk;
+use gatehouse::state::Version;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -101,6 +104,29 @@ fn cluster_restored_from_backup_has_the_data_but_rejects_old_tokens() {
         assert!(status.auth_revision > 1 << 32, "{status:?}");
         assert_members_agree(&roots).await;
     });
+}
+
+/// Releases up to 0.6.0 do not start on a store whose cluster version is above 0.5.
+#[test]
+fn restored_directory_keeps_earlier_releases_out_until_it_has_run() {
+    let mut cluster = GatehouseCluster::prepare(1, &[]);
+    let member = &mut cluster.members[0];
+    let backup = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/testdata/etcd/3.6.db");
+    let restored = run_to_exit(restore_command(member, &backup));
+    assert!(restored.status.success(), "{restored:?}");
+    let stored = |member: &GatehouseMember| {
+        let disk = Disk::file(member.data_dir.join("member.redb"));
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        runtime.block_on(stored_state(&disk)).unwrap().meta
+    };
+    let before = stored(member);
+    assert!(before.version > Version::V0_5, "{before:?}");
+    member.start();
+    member.wait_until_ready(1);
+    assert!(member.terminate().success());
+    let after = stored(member);
+    assert!(after.version <= Version::CURRENT, "{after:?}");
+    assert!(after.auth_revision > before.auth_revision, "{after:?}");
 }
 
 /// The test file `testdata/gatehouse-6.backup` was written by an earlier Gatehouse version. That version used a backup

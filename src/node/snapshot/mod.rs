@@ -6,5 +6,4 @@ pub(in crate::node) mod offers;
 pub(in crate::node) mod offline_backup;
 pub(in crate::node) mod restore;
 pub(in crate::node) mod sender;
-#[cfg(simulated)]
 pub(in crate::node) mod stored_state;

@@ -1,4 +1,4 @@
-//! Reads the whole state from a disk, so that the simulator can compare a restored store with the original.
+//! Reads the whole state from a disk, so that tests and the simulator can inspect a restored store.
 
 use crate::node::failure::MemberError;
 use crate::node::open_store::open_as;

@@ -35,6 +35,9 @@ impl Version {
     /// The newest version that this build supports. A release raises it only if members must agree on a change.
     pub const CURRENT: Version = Version::V0_5;
 
+    /// Marks a restored store that has not applied a command yet. No cluster can ever have this version.
+    pub(super) const RESTORED: Version = Version::new(0, 7);
+
     pub(crate) const fn new(major: u16, minor: u16) -> Version {
         Version { major, minor }
     }
@@ -108,6 +111,11 @@ mod tests {
     #[test]
     fn current_version_is_not_above_the_release() {
         assert!(Version::CURRENT <= Version::release());
+    }
+
+    #[test]
+    fn current_version_is_not_the_marker_of_a_restore() {
+        assert_ne!(Version::CURRENT, Version::RESTORED);
     }
 
     #[test]
