@@ -478,9 +478,11 @@ impl LogEntryApplier {
         if planted(Bug::InternalOpIdentityMixed) {
             planted_anonymise_foreign_lease_expiry(command.as_mut(), proposals);
         }
-        let observed = command.clone();
+        let (observed, response) = (command.clone(), proposals.response_to(command.as_ref()));
         let values = self.storage.reader()?;
-        let mut applied = self.state.apply(index, term, command, &values)?;
+        let mut applied = self
+            .state
+            .apply_for(response, index, term, command, &values)?;
         let meta = self.state.meta();
         self.digests.applied(&meta);
         results.planted_all_rejected &= applied.result.is_err();

@@ -7,7 +7,7 @@ use crate::audit::AuditLog;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking, random_u64};
-use crate::state::{MemberRecord, State, Version};
+use crate::state::{MemberRecord, ResponseUse, State, Version};
 use crate::storage::{DatabaseCommitCounter, LoadedStore, Storage};
 
 /// Maximum total size of the log entries read in one batch, in bytes.
@@ -171,7 +171,13 @@ pub(super) fn apply_log(
             let (index, term) = (entry.index, entry.term);
             let command = command_in(&entry);
             let command = command.map_err(|cause| MemberError::Entry { index, cause })?;
-            let applied = state.apply(index, term, command.clone(), &storage.reader()?)?;
+            let applied = state.apply_for(
+                ResponseUse::Unused,
+                index,
+                term,
+                command.clone(),
+                &storage.reader()?,
+            )?;
             storage.buffer_writes(&applied.writes);
             if let Some(command) = &command {
                 audit.applied(command, &applied, &state.meta(), || false);

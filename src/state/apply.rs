@@ -9,6 +9,14 @@ use super::outcome::{AppliedEntry, ApplyError, ApplyResponse, StoreWrite};
 use super::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource, State, digest, kv, v2};
 use crate::planted::{Bug, planted};
 
+/// Whether a caller at this member waits for the result of a log entry.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum ResponseUse {
+    Awaited,
+    /// A transaction's result lacks the keys that it has read. Together, they can be many times as large as the store.
+    Unused,
+}
+
 impl State {
     /// Applies one committed log entry. `command` is `None` for raft's own empty entries.
     ///
@@ -24,6 +32,18 @@ impl State {
         command: Option<Command>,
         values: &dyn KvValueSource,
     ) -> Result<AppliedEntry, KvValueReadError> {
+        self.apply_for(ResponseUse::Awaited, index, term, command, values)
+    }
+
+    /// Like [`State::apply`], and says whether a caller waits for the result. The new state does not depend on that.
+    pub(crate) fn apply_for(
+        &mut self,
+        response: ResponseUse,
+        index: u64,
+        term: u64,
+        command: Option<Command>,
+        values: &dyn KvValueSource,
+    ) -> Result<AppliedEntry, KvValueReadError> {
         assert_eq!(
             index,
             self.applied_index + 1,
@@ -32,7 +52,7 @@ impl State {
         let auth_revision_before = self.auth.revision();
         let mut effects = ApplyEffects::default();
         let executed = match command {
-            Some(command) => self.execute(index, command, values, &mut effects),
+            Some(command) => self.execute(response, index, command, values, &mut effects),
             None => Ok(ApplyResponse::Done),
         };
         let result = match executed {
@@ -50,7 +70,11 @@ impl State {
         // Rejected entries advance the applied index too. Skipping one would make the replicas diverge.
         self.applied_index = index;
         self.applied_term = term;
-        let ApplyEffects { writes, events } = effects;
+        let ApplyEffects {
+            writes,
+            events,
+            txn_digest,
+        } = effects;
         let revision = self.kv.revision;
         let applied = AppliedEntry {
             index,
@@ -59,7 +83,7 @@ impl State {
             writes,
             events,
         };
-        self.digest = digest::of_entry(&self.meta(), &applied);
+        self.digest = digest::of_entry(&self.meta(), &applied, txn_digest);
         Ok(applied)
     }
 
@@ -67,6 +91,7 @@ impl State {
     /// the check.
     fn execute(
         &mut self,
+        response: ResponseUse,
         index: u64,
         command: Command,
         values: &dyn KvValueSource,
@@ -96,7 +121,8 @@ impl State {
                 return Ok(ApplyResponse::DeleteRange(deleted));
             }
             Op::Txn(txn) => {
-                let done = kv::write_txn(&mut self.kv, txn, values, effects)?;
+                let unanswered = (response == ResponseUse::Unused).then(|| (index, self.meta()));
+                let done = kv::write_txn(&mut self.kv, txn, unanswered, values, effects)?;
                 return Ok(ApplyResponse::Txn(done));
             }
             Op::Compact(revision) => kv::compact(&mut self.kv, revision, self.version, effects)?,
@@ -137,18 +163,20 @@ impl State {
             }
             Op::TokenRefresh(tokens) => auth.token_refresh(index, &tokens, effects),
             Op::TokenExpire(tokens) => auth.token_expire(&tokens, effects),
-            Op::V2(command) => {
-                let mut rows = Vec::new();
-                let result = self.v2.apply(*command, &mut rows);
-                effects.writes.extend(rows.into_iter().map(StoreWrite::V2));
-                return Ok(ApplyResponse::V2(result));
-            }
+            Op::V2(command) => return Ok(self.execute_v2(*command, effects)),
             Op::ClusterVersion(version) => {
                 self.version = self.version.max(version);
                 return Ok(ApplyResponse::ClusterVersion(self.version));
             }
         }
         Ok(ApplyResponse::Done)
+    }
+
+    fn execute_v2(&mut self, command: v2::Command, effects: &mut ApplyEffects) -> ApplyResponse {
+        let mut rows = Vec::new();
+        let result = self.v2.apply(command, &mut rows);
+        effects.writes.extend(rows.into_iter().map(StoreWrite::V2));
+        ApplyResponse::V2(result)
     }
 
     fn change_members(

@@ -16,21 +16,62 @@ use super::record::{
 };
 use crate::planted::{Bug, planted};
 
+const SUCCESS_TAG: u8 = 0;
+const TXN_TAG: u8 = 2;
+const NESTED_TXN_TAG: u8 = 3;
+
 /// Computes the digest after one more log entry. The digest is a running hash over all applied log entries. `applied`
 /// is the outcome of the new entry. `meta` must be the metadata after that entry, except that `meta.digest` must still
-/// hold the previous digest.
-pub(super) fn of_entry(meta: &StateMeta, applied: &AppliedEntry) -> u64 {
-    let mut fingerprint = StateHasher::default();
-    fingerprint.number(meta.digest);
-    fingerprint.number(applied.index);
-    fingerprint.auth_meta(meta);
-    fingerprint.signed(meta.kv_revision);
-    fingerprint.result(&applied.result);
+/// hold the previous digest. `txn` is given if the entry's response has been hashed already.
+pub(super) fn of_entry(meta: &StateMeta, applied: &AppliedEntry, txn: Option<TxnDigest>) -> u64 {
+    let is_hashed = txn.is_some();
+    let mut fingerprint = txn.map_or_else(StateHasher::default, |txn| *txn.0);
+    if !is_hashed {
+        fingerprint.position(meta, applied.index);
+        fingerprint.result(&applied.result);
+    }
     fingerprint.length(applied.writes.len());
     for write in &applied.writes {
         fingerprint.write(write);
     }
     fingerprint.finish()
+}
+
+/// The digest of a transaction that is being executed. It hashes the response one operation at a time, with the same
+/// result as for the whole response, so that a member need not hold all reads in memory.
+pub(super) struct TxnDigest(Box<StateHasher>);
+
+impl TxnDigest {
+    /// `meta` is the metadata for [`of_entry`], and `index` the index of the entry.
+    pub(super) fn begin(meta: &StateMeta, index: u64) -> TxnDigest {
+        let mut fingerprint = Box::<StateHasher>::default();
+        fingerprint.position(meta, index);
+        fingerprint.tag(SUCCESS_TAG);
+        fingerprint.tag(TXN_TAG);
+        TxnDigest(fingerprint)
+    }
+
+    /// Hashes the start of a transaction's response. Its `operations` must follow.
+    pub(super) fn branch(&mut self, succeeded: bool, operations: usize) {
+        self.0.flag(succeeded);
+        self.0.length(operations);
+    }
+
+    /// Hashes that the next operation is a nested transaction. Its [`TxnDigest::branch`] must follow.
+    pub(super) fn nested(&mut self) {
+        self.0.tag(NESTED_TXN_TAG);
+    }
+
+    /// Hashes `response`, and drops the keys that it has read.
+    pub(super) fn operation(&mut self, response: &mut TxnOpResponse) {
+        self.0.txn_operation(response);
+        // The simulator needs the keys, because it computes every member's digest a second time.
+        if let TxnOpResponse::Range(found) = response
+            && !cfg!(simulated)
+        {
+            found.kvs = Vec::new();
+        }
+    }
 }
 
 /// Returns the hash of the auth store. The hash covers the auth fields of `meta`, followed by the users, the roles and
@@ -81,6 +122,13 @@ impl StateHasher {
         };
         self.signed_array([*create_revision, *version, lease]);
         self.flag(*tombstone);
+    }
+
+    fn position(&mut self, meta: &StateMeta, index: u64) {
+        self.number(meta.digest);
+        self.number(index);
+        self.auth_meta(meta);
+        self.signed(meta.kv_revision);
     }
 
     fn auth_meta(&mut self, meta: &StateMeta) {
@@ -232,7 +280,7 @@ impl StateHasher {
     fn result(&mut self, result: &Result<ApplyResponse, ApplyError>) {
         match result {
             Ok(response) => {
-                self.tag(0);
+                self.tag(SUCCESS_TAG);
                 self.response(response);
             }
             Err(error) => {
@@ -253,7 +301,7 @@ impl StateHasher {
                 self.deleted(deleted);
             }
             ApplyResponse::Txn(txn) => {
-                self.tag(2);
+                self.tag(TXN_TAG);
                 self.txn(txn);
             }
             ApplyResponse::Authenticated(key) => {
@@ -301,25 +349,29 @@ impl StateHasher {
         self.flag(txn.succeeded);
         self.length(txn.responses.len());
         for response in &txn.responses {
-            match response {
-                TxnOpResponse::Range(RangeResult { kvs, more, count }) => {
-                    self.tag(0);
-                    self.key_values(kvs);
-                    self.flag(*more);
-                    self.signed(*count);
-                }
-                TxnOpResponse::Put(previous) => {
-                    self.tag(1);
-                    self.optional(previous.as_ref(), Self::key_value);
-                }
-                TxnOpResponse::DeleteRange(deleted) => {
-                    self.tag(2);
-                    self.deleted(deleted);
-                }
-                TxnOpResponse::Txn(txn) => {
-                    self.tag(3);
-                    self.txn(txn);
-                }
+            self.txn_operation(response);
+        }
+    }
+
+    fn txn_operation(&mut self, response: &TxnOpResponse) {
+        match response {
+            TxnOpResponse::Range(RangeResult { kvs, more, count }) => {
+                self.tag(0);
+                self.key_values(kvs);
+                self.flag(*more);
+                self.signed(*count);
+            }
+            TxnOpResponse::Put(previous) => {
+                self.tag(1);
+                self.optional(previous.as_ref(), Self::key_value);
+            }
+            TxnOpResponse::DeleteRange(deleted) => {
+                self.tag(2);
+                self.deleted(deleted);
+            }
+            TxnOpResponse::Txn(txn) => {
+                self.tag(NESTED_TXN_TAG);
+                self.txn(txn);
             }
         }
     }

@@ -41,6 +41,7 @@ mod version;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use apply::ResponseUse;
 pub(crate) use auth::{merge_role_rows, role_row};
 pub use auth_requirement::{CALLS, CallerPrivilegeLevel, RpcAuthorisationRequirement};
 pub use command::*;

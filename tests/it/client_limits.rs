@@ -2,6 +2,7 @@
 //! requests that take more memory than their size, and the growth of the store during a backup.
 
 use crate::client::{GrpcTestClient, block_on};
+use crate::cluster::assert_members_agree;
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, eventually};
 use crate::http::client::http_request;
@@ -12,6 +13,7 @@ use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
+use pb::request_op::Request as TxnOp;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
@@ -244,4 +246,59 @@ fn http_body_with_many_small_items_takes_little_memory() {
             "{request}: {growth}"
         );
     }
+}
+
+fn txn_of(operations: impl IntoIterator<Item = TxnOp>) -> pb::TxnRequest {
+    let operations = operations.into_iter();
+    let success = operations.map(|op| pb::RequestOp { request: Some(op) });
+    pb::TxnRequest {
+        success: success.collect(),
+        ..Default::default()
+    }
+}
+
+#[test]
+fn reads_of_a_transaction_stay_in_memory_only_at_the_member_that_answers() {
+    let cluster = GatehouseCluster::start(2, &[]);
+    let clients = [0, 1].map(|at| GrpcTestClient::anonymous(&cluster.members[at].address()));
+    let read = TxnOp::RequestRange(pb::RangeRequest {
+        key: "large".into(),
+        ..Default::default()
+    });
+    let delete = |key: &'static str| {
+        TxnOp::RequestDeleteRange(pb::DeleteRangeRequest {
+            key: key.into(),
+            prev_kv: true,
+            ..Default::default()
+        })
+    };
+    let put = TxnOp::RequestPut(pb::PutRequest {
+        key: "small".into(),
+        ..Default::default()
+    });
+    let nested = |operations| TxnOp::RequestTxn(txn_of(operations));
+    block_on(async {
+        let client = &clients[0];
+        client.set("large", &"v".repeat(1 << 20)).await.unwrap();
+        // A member reads a recent value from its write buffer, without a copy.
+        clients[1]
+            .defragment(pb::DefragmentRequest {})
+            .await
+            .unwrap();
+        let before = cluster.members[1].memory_bytes("VmHWM");
+        let reads = txn_of(vec![nested(vec![read.clone(); 100]); 2]);
+        let status = client.txn(reads).await.unwrap_err();
+        assert!(status.message().contains("length too large"), "{status}");
+        // Only some of these create a revision, which the digest has before the response.
+        for operations in [
+            vec![read.clone(), put],
+            vec![delete("absent"), read.clone()],
+            vec![nested(vec![read.clone(), delete("small")]), read],
+        ] {
+            client.txn(txn_of(operations)).await.unwrap();
+        }
+        assert_members_agree(&clients).await;
+        let growth = cluster.members[1].memory_bytes("VmHWM") - before;
+        assert!(growth < 50 << 20, "{growth}");
+    });
 }

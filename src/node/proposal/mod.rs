@@ -11,7 +11,7 @@ pub(in crate::node) mod send_state;
 use crate::audit::CallAuditRecorder;
 use crate::node::conf_change::ProposalRejection;
 use crate::node::proposal::send_state::ProposalSendState;
-use crate::state::{ApplyError, ApplyResponse, State, Version};
+use crate::state::{ApplyError, ApplyResponse, Command, ResponseUse, State, Version};
 use bytes::Bytes;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -222,6 +222,14 @@ impl ProposalTracker {
     /// Returns whether this member has proposed the request with id `request_id` and has not applied that request yet.
     pub(in crate::node) fn is_waiting(&self, request_id: u64) -> bool {
         self.waiting.contains_key(&request_id)
+    }
+
+    /// Returns whether a caller on this member waits for the result of `command`.
+    pub(in crate::node) fn response_to(&self, command: Option<&Command>) -> ResponseUse {
+        match command.is_some_and(|command| self.is_waiting(command.request_id)) {
+            true => ResponseUse::Awaited,
+            false => ResponseUse::Unused,
+        }
     }
 
     /// Records that the proposal with id `request_id` has been applied, and stops tracking it. Returns the channel on

@@ -4,15 +4,18 @@
 //! transaction is therefore never rejected halfway.
 
 use super::super::command::{DeleteRange, Put, Range, Txn, TxnOp};
+use super::super::digest::TxnDigest;
 use super::super::effects::ApplyEffects;
 use super::super::outcome::{ApplyError, DeleteResult, KeyValue, TxnOpResponse, TxnResponse};
+use super::super::record::StateMeta;
 use super::super::values::{KvReadRejectionOrFailure, KvValueReadError, KvValueSource};
 use super::compare::all_hold;
-use super::index::KvIndex;
+use super::index::{KvIndex, ReadRevision};
 use super::range_read::{check_revision, read_range};
 use super::writer::KvWriter;
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
+use std::ops::ControlFlow;
 
 /// Writes one key, and returns the previous key-value pair if it was requested.
 ///
@@ -67,7 +70,8 @@ pub(in crate::state) fn delete_range(
     Ok(deleted)
 }
 
-/// Runs a transaction that may write.
+/// Runs a transaction that may write. If no caller waits for the response, `unanswered` has the entry's index and the
+/// metadata before it. The response then lacks the keys that were read, and `effects` gets its hash.
 ///
 /// # Errors
 /// Fails if an operation of the chosen branch is invalid. Puts are checked first and can fail with
@@ -76,6 +80,7 @@ pub(in crate::state) fn delete_range(
 pub(in crate::state) fn write_txn(
     kv: &mut KvIndex,
     txn: Txn,
+    unanswered: Option<(u64, StateMeta)>,
     values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
 ) -> Result<TxnResponse, KvReadRejectionOrFailure> {
@@ -83,9 +88,14 @@ pub(in crate::state) fn write_txn(
     let plan = ChosenTxnBranch::new(kv, txn, values)?;
     plan.check_puts(kv)?;
     plan.check_ranges(kv)?;
+    let mut digest = unanswered.map(|(index, mut meta)| {
+        meta.kv_revision += i64::from(plan.changes_keys(kv));
+        TxnDigest::begin(&meta, index)
+    });
     let mut writer = KvWriter::new(kv, values, effects);
-    let response = plan.run(&mut writer)?;
+    let response = plan.run(&mut writer, &mut digest)?;
     writer.finish();
+    effects.txn_digest = digest;
     Ok(response)
 }
 
@@ -237,16 +247,49 @@ impl ChosenTxnBranch {
         Ok(())
     }
 
-    fn run(self, writer: &mut KvWriter<'_>) -> Result<TxnResponse, KvValueReadError> {
+    /// Whether running the branch creates a revision.
+    fn changes_keys(&self, kv: &KvIndex) -> bool {
+        self.steps.iter().any(|step| match step {
+            ChosenTxnBranchOp::Range(_) => false,
+            ChosenTxnBranchOp::Put(_) => true,
+            ChosenTxnBranchOp::DeleteRange(delete) => {
+                let mut has_key = false;
+                kv.visit(&delete.range, ReadRevision::Newest, |_, _| {
+                    has_key = true;
+                    ControlFlow::Break(())
+                });
+                has_key
+            }
+            ChosenTxnBranchOp::Txn(plan) => plan.changes_keys(kv),
+        })
+    }
+
+    fn run(
+        self,
+        writer: &mut KvWriter<'_>,
+        digest: &mut Option<TxnDigest>,
+    ) -> Result<TxnResponse, KvValueReadError> {
+        if let Some(digest) = digest {
+            digest.branch(self.succeeded, self.steps.len());
+        }
         let run = |step| {
-            Ok(match step {
+            let mut response = match step {
                 ChosenTxnBranchOp::Range(range) => TxnOpResponse::Range(writer.range(&range)?),
                 ChosenTxnBranchOp::Put(put) => TxnOpResponse::Put(writer.put(put)?),
                 ChosenTxnBranchOp::DeleteRange(delete) => {
                     TxnOpResponse::DeleteRange(writer.delete_range(&delete)?)
                 }
-                ChosenTxnBranchOp::Txn(plan) => TxnOpResponse::Txn(plan.run(writer)?),
-            })
+                ChosenTxnBranchOp::Txn(plan) => {
+                    if let Some(digest) = digest {
+                        digest.nested();
+                    }
+                    return plan.run(writer, digest).map(TxnOpResponse::Txn);
+                }
+            };
+            if let Some(digest) = digest {
+                digest.operation(&mut response);
+            }
+            Ok(response)
         };
         let responses = self
             .steps
