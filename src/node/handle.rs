@@ -4,7 +4,7 @@ use super::conf_change::{ProposalRejection, needs_leader_check};
 use super::event::EventLoopInput;
 use super::lease_correction::DeadlineCorrector;
 use super::proposal::send_state::ProposalSendState;
-use super::proposal::{Proposal, ProposalOutcome};
+use super::proposal::{Proposal, ProposalOutcome, WritePermits};
 use super::shared::SharedNodeState;
 use super::startup::StartupCatchUpTracker;
 use super::versions::{needs_newer_cluster, required_cluster_version};
@@ -459,8 +459,19 @@ impl Node {
     /// # Errors
     /// The documentation of each [`NodeError`] variant says whether the command may still be applied after that error.
     /// This method never returns [`NodeError::WaitTimeout`].
-    pub async fn propose(
+    pub fn propose(
         &self,
+        command: Command,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<ProposalOutcome, NodeError>> {
+        self.propose_holding(None, command, deadline)
+    }
+
+    /// Like [`Node::propose`]. Once the proposal is sent, `permits` are held until it is applied or `deadline` passes,
+    /// even if the future is dropped.
+    pub(crate) async fn propose_holding(
+        &self,
+        permits: Option<WritePermits>,
         command: Command,
         deadline: Instant,
     ) -> Result<ProposalOutcome, NodeError> {
@@ -486,6 +497,7 @@ impl Node {
             deadline,
             stage: Arc::clone(&stage),
             answer,
+            permits,
         }))?;
         let pending = self.metrics().proposals.begin();
         match timeout_at(deadline, outcome).await {

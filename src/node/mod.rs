@@ -57,6 +57,7 @@ pub use peer::service::PeerService;
 pub use peer::timeouts::PEER_KEEPALIVE;
 pub(crate) use peer::timeouts::PeerTimeouts;
 pub use proposal::ProposalOutcome;
+pub(crate) use proposal::WritePermits;
 pub(crate) use root_password::reset_root_password;
 pub use snapshot::offline_backup::back_up;
 pub use snapshot::restore::{RestoredMemberConfig, restore, restore_etcd_member};

@@ -302,3 +302,36 @@ fn reads_of_a_transaction_stay_in_memory_only_at_the_member_that_answers() {
         assert!(growth < 50 << 20, "{growth}");
     });
 }
+
+#[test]
+fn cancelled_writes_count_towards_the_limit_until_they_are_applied() {
+    let cluster = GatehouseCluster::start(2, &["--election-timeout=3000"]);
+    let clients = [0, 1].map(|at| GrpcTestClient::anonymous(&cluster.members[at].address()));
+    let value = "v".repeat(1_000_000);
+    block_on(async {
+        let status = clients[0].status(pb::StatusRequest {}).await.unwrap();
+        let leader = usize::from(status.leader != status.header.unwrap().member_id);
+        let signal_follower = |signal: &str| {
+            let pid = cluster.members[1 - leader].pid().to_string();
+            assert!(
+                Command::new("kill")
+                    .args([signal, &pid])
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        };
+        signal_follower("-STOP");
+        let client = &clients[leader];
+        let impatient = client.clone().with_timeout(Duration::from_millis(600));
+        for _ in 0..3 {
+            let puts = join_all((0..8).map(|_| impatient.set("key", &value))).await;
+            assert!(puts.iter().all(Result::is_err));
+        }
+        signal_follower("-CONT");
+        let last = client.set("key", &value).await.unwrap();
+        // The limit of 8 MiB has room for eight of the cancelled puts.
+        let applied = last.header.unwrap().revision - 2;
+        assert!(applied <= 8, "{applied}");
+    });
+}

@@ -1,7 +1,7 @@
 //! The limits that keep one client from starving the others. `docs/running.md` lists them.
 
 use super::owner::Owner;
-use crate::node::NodeError;
+use crate::node::{NodeError, WritePermits};
 use crate::planted::{Bug, planted};
 use crate::platform::{OwnerSemaphores, Share, SharedLimit, scaled};
 use std::sync::Arc;
@@ -107,13 +107,13 @@ impl ClientLimits {
         }
     }
 
-    /// Waits until `owner` may propose a write of `bytes`. Keep the result until the write has been applied.
+    /// Waits until `owner` may propose a write of `bytes`.
     pub(super) async fn admit_write(
         &self,
         owner: Owner,
         bytes: usize,
         deadline: Instant,
-    ) -> Result<impl Sized + use<>, NodeError> {
+    ) -> Result<WritePermits, NodeError> {
         let take = |semaphore, count| self.take(semaphore, count, (&owner, bytes), deadline);
         let mut room = None;
         if bytes > SMALL_WRITE_BYTES_MAX && !planted(Bug::LargeWritesShareOneQueue) {
@@ -121,7 +121,7 @@ impl ClientLimits {
             room = Some(take(self.proposed_bytes.of(owner.clone()), bytes).await?);
         }
         let own = take(self.writes_by_owner.of(owner.clone()), 1).await?;
-        Ok((room, own, take(Arc::clone(&self.writes), 1).await?))
+        Ok((room, [own, take(Arc::clone(&self.writes), 1).await?]))
     }
 
     /// Takes `count` permits for a request of `bytes`. While the request waits, it counts towards the limit on memory.

@@ -216,7 +216,7 @@ impl Api {
             self.reject_without_identity(call, &caller, &op).await?;
         }
         let (owner, bytes) = (call.owner(), call.request_bytes);
-        let _share = match op {
+        let permits = match op {
             // Renewals have limits of their own. A rejection would end the stream, with all its leases.
             Op::LeaseRenew(_) => None,
             _ => Some(
@@ -233,16 +233,14 @@ impl Api {
         let request_id = self.node.next_request_id();
         self.report_proposed(call, request_id, &op);
         call.audit().proposing();
+        let command = Command {
+            request_id,
+            caller,
+            op,
+        };
         let outcome = self
             .node
-            .propose(
-                Command {
-                    request_id,
-                    caller,
-                    op,
-                },
-                call.deadline(),
-            )
+            .propose_holding(permits, command, call.deadline())
             .await?;
         outcome.note_in(call.audit());
         let header = self.header(outcome.revision, outcome.term);

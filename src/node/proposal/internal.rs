@@ -56,6 +56,7 @@ impl InternalProposer {
             deadline: Instant::now() + self.timeout,
             stage,
             answer,
+            permits: None,
         };
         (handle, proposal)
     }

@@ -17,7 +17,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 
 /// Generates request ids that are unique across members and restarts. Each member counts up from a random 64-bit number
@@ -78,7 +78,11 @@ pub(in crate::node) struct Proposal {
     pub(in crate::node) deadline: Instant,
     pub(in crate::node) stage: Arc<ProposalSendState>,
     pub(in crate::node) answer: oneshot::Sender<ProposalReply>,
+    pub(in crate::node) permits: Option<WritePermits>,
 }
+
+/// A client's share of the limits on writes. The proposal holds it, so that a cancelled write still counts.
+pub(crate) type WritePermits = (Option<OwnedSemaphorePermit>, [OwnedSemaphorePermit; 2]);
 
 /// A proposal that is ready to be sent. A leader appends it to its own log, and a follower forwards it to the leader.
 pub(in crate::node) struct OutgoingProposal {
@@ -97,7 +101,15 @@ struct UnansweredProposal {
     sent_in: Option<u64>,
 }
 
-/// Tracks all proposals that this member has made and whose callers are still waiting for the outcome.
+impl UnansweredProposal {
+    /// Whether the proposal must keep its permits even without a caller, because it is on its way through the log.
+    fn counts_towards_limits(&self, now: Instant) -> bool {
+        self.proposal.permits.is_some() && self.sent_in.is_some() && now < self.proposal.deadline
+    }
+}
+
+/// Tracks all proposals that this member has made and whose callers are still waiting for the outcome, and the
+/// cancelled writes that may still be applied.
 #[derive(Default)]
 pub(in crate::node) struct ProposalTracker {
     waiting: BTreeMap<u64, UnansweredProposal>,
@@ -226,7 +238,8 @@ impl ProposalTracker {
 
     /// Returns whether a caller on this member waits for the result of `command`.
     pub(in crate::node) fn response_to(&self, command: Option<&Command>) -> ResponseUse {
-        match command.is_some_and(|command| self.is_waiting(command.request_id)) {
+        let waiting = command.and_then(|command| self.waiting.get(&command.request_id));
+        match waiting.is_some_and(|waiting| !waiting.proposal.answer.is_closed()) {
             true => ResponseUse::Awaited,
             false => ResponseUse::Unused,
         }
@@ -274,29 +287,32 @@ impl ProposalTracker {
         self.waiting.is_empty() && self.unsent.is_empty() && self.dropped.is_empty()
     }
 
-    /// Removes the proposals whose callers have stopped waiting, and fails those whose entry has not followed a snapshot
-    /// within an election timeout of catching up. Called on every tick.
+    /// Removes the proposals whose callers have stopped waiting, unless they count towards the limits on writes. Fails those
+    /// whose entry has not followed a snapshot within an election timeout of catching up. Called on every tick.
     pub(in crate::node) fn prune(&mut self, election_ticks: u32) {
         self.ticks_since_catch_up = self.ticks_since_catch_up.saturating_add(1);
         let is_overdue = self.ticks_since_catch_up > election_ticks;
         let awaited = cfg!(simulated).then(|| self.awaited().count());
-        self.waiting
-            .retain(|_, UnansweredProposal { proposal, .. }| {
-                !(proposal.answer.is_closed() || is_overdue && proposal.stage.is_outcome_unknown())
-            });
+        let now = Instant::now();
+        self.waiting.retain(|_, waiting| {
+            let Proposal { answer, stage, .. } = &waiting.proposal;
+            if answer.is_closed() {
+                stage.abandon();
+                return waiting.counts_towards_limits(now);
+            }
+            !(is_overdue && stage.is_outcome_unknown())
+        });
         assert!(
-            awaited.is_none_or(|awaited| is_overdue || self.waiting.len() == awaited),
-            "a proposal must be kept exactly as long as its caller waits, unless it is overdue"
+            awaited.is_none_or(|awaited| is_overdue || self.awaited().count() == awaited),
+            "a proposal must be kept as long as its caller waits, unless it is overdue"
         );
         assert!(
             !cfg!(simulated)
                 || !is_overdue
                 || self
                     .awaited()
-                    .filter(|proposal| !proposal.stage.is_outcome_unknown())
-                    .count()
-                    == self.waiting.len(),
-            "an overdue or abandoned proposal must be gone"
+                    .all(|proposal| !proposal.stage.is_outcome_unknown()),
+            "an overdue proposal must be gone"
         );
     }
 }
@@ -315,6 +331,7 @@ mod tests {
             deadline: Instant::now(),
             stage: Arc::default(),
             answer,
+            permits: None,
         });
         outcome
     }
