@@ -104,7 +104,9 @@ pub(crate) use cost::{charge_reads, charge_rows, scaled, wait_for_reads};
 pub(crate) use disk::{AppendFile, DataFile, OverlayFile, ReplacedFileSpace};
 pub(crate) use hangup::HangupSignal;
 pub(crate) use memory::{drop_in_background, release_memory};
-pub(crate) use net::{CallTimeout, ClientAddress, ConnectionId, ConnectionLimit, ExtraCall};
+pub(crate) use net::{
+    CallTimeout, ClientAddress, ConnectionId, ConnectionLimit, ExtraCall, NamelessCertificate,
+};
 pub(crate) use net::{bind_unix, within_deadline};
 pub(crate) use p521_key::parse_p521_key;
 #[cfg(simulated)]

@@ -61,6 +61,25 @@ fn caller_without_token_is_identified_by_common_name_of_its_certificate() {
 }
 
 #[test]
+fn certificate_without_common_name_passes_only_the_health_probe() {
+    let cluster = start_tls_cluster(1, Path::new(&format!("{TLS_DIR}/member.crt")));
+    let nameless = etcdctl_with_cert(&cluster, "nameless");
+    set_up_auth_with(&nameless);
+    let health = nameless.run("endpoint health");
+    assert_eq!(health.code, 0, "{health:?}");
+    // Later releases of `etcdctl` also list the alarms in that command.
+    nameless.run("alarm list").assert_stdout("");
+    nameless
+        .run("get health")
+        .assert_error(1, "etcdserver: permission denied");
+    for line in ["get health --prefix", "put health 1", "member list"] {
+        nameless
+            .run(line)
+            .assert_error(1, "etcdserver: user name is empty");
+    }
+}
+
+#[test]
 fn renewed_certificate_is_served_without_restart() {
     let directory = tempfile::TempDir::new().unwrap();
     let certificate = directory.path().join("member.crt");

@@ -19,7 +19,9 @@ use super::service::watch::{WatchCancelReason, WatchResponseWithCancelReason, Wa
 use crate::audit::ClientAddressAndProtocol;
 use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
-use crate::platform::{CallTimeout, ClientAddress, CommonName, ConnectionId, RequestRouter};
+use crate::platform::{
+    CallTimeout, ClientAddress, CommonName, ConnectionId, NamelessCertificate, RequestRouter,
+};
 use crate::state::RpcAuthorisationRequirement;
 use call_metrics::{
     CLIENT_VERSION_KEY, ResponseStream, record_end, record_requests, record_start,
@@ -91,6 +93,7 @@ fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
         id: text("x-request-id").map(ToOwned::to_owned),
         token,
         certificate: request.extensions().get::<CommonName>().cloned(),
+        has_nameless_certificate: request.extensions().get::<NamelessCertificate>().is_some(),
         needs_leader: text(LEADER_KEY) == Some("true"),
         is_before_3_6: matches!(text(CLIENT_VERSION_KEY), Some("3.4" | "3.5")),
         client_deadline: CallTimeout::of(request.extensions())

@@ -25,6 +25,7 @@ pub(in crate::api) struct CallMetadata {
     pub(in crate::api) token: Option<String>,
     /// The CN of the client's verified certificate.
     pub(in crate::api) certificate: Option<CommonName>,
+    pub(in crate::api) has_nameless_certificate: bool,
     /// Whether the client wants the call rejected if this member has no leader.
     pub(in crate::api) needs_leader: bool,
     /// Whether the client reports the API version 3.4 or 3.5.
@@ -50,6 +51,7 @@ pub(in crate::api) struct CallContext {
     token: Option<String>,
     /// The CN of the client's verified certificate.
     certificate: Option<CommonName>,
+    pub(super) has_nameless_certificate: bool,
     /// Whether the client wants the call rejected if this member has no leader.
     needs_leader: bool,
     /// Time at which the call fails with a timeout.
@@ -164,6 +166,7 @@ impl CallContext {
             },
             token: metadata.token,
             certificate: metadata.certificate,
+            has_nameless_certificate: metadata.has_nameless_certificate,
             needs_leader: metadata.needs_leader,
             deadline: Instant::now() + timeout,
             client_deadline: metadata.client_deadline,

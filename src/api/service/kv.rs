@@ -33,7 +33,8 @@ impl Api {
         let ResolvedCaller { caller, view } = self.planted_load_view_again(resolved, &range);
         view.state.check_not_corrupt()?;
         self.report_served(call, &view);
-        let found = self.read_range(call, &view, &caller, &range).await?;
+        let found = self.read_range(call, &view, &caller, &range).await;
+        let found = found.map_err(|error| self.read_error(call, &range, error))?;
         if planted(Bug::UnansweredReadA) && found.kvs.is_empty() {
             std::future::pending::<()>().await;
         }

@@ -9,6 +9,7 @@ pub(super) mod call;
 mod cluster;
 pub(super) mod error;
 pub(super) mod health;
+mod health_probe;
 pub(super) mod identity;
 pub(super) mod keep_alive;
 mod kv;

@@ -39,6 +39,7 @@ pub use response_body::ResponseBody;
 pub use router::RequestRouter;
 pub use runtime::{HyperExecutor, HyperTimer};
 pub use serve::{SHUTDOWN_GRACE, ServeOptions, serve, serve_for_now};
+pub(crate) use tls::NamelessCertificate;
 #[cfg(simulated)]
 pub use tls::TlsPemData;
 pub use tls::{CertificatePolicy, ClientAddressCheck, TlsSide};

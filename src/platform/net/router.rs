@@ -6,7 +6,7 @@
 use super::client_address::ClientAddress;
 use super::deadline::{CallTimeout, grpc_timeout, within_deadline};
 use super::extra_call::ExtraCall;
-use super::tls::CommonName;
+use super::tls::{CommonName, NamelessCertificate};
 use crate::platform::Clock;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -31,7 +31,8 @@ struct Routes {
     services: Vec<(&'static str, Handler)>,
     fallback: axum::Router,
     address: Option<ClientAddress>,
-    common_name: Option<CommonName>,
+    /// The CN of the client's certificate, if the client has a certificate.
+    certificate: Option<Result<CommonName, NamelessCertificate>>,
 }
 
 /// A router without services, which answers every request with gRPC's error for an unknown method.
@@ -48,7 +49,7 @@ impl From<axum::Router> for RequestRouter {
             services: Vec::new(),
             fallback,
             address: None,
-            common_name: None,
+            certificate: None,
         }))
     }
 }
@@ -78,9 +79,9 @@ impl RequestRouter {
         self.changed(|routes| routes.address = Some(address))
     }
 
-    /// Adds the CN of the client's certificate to the extensions of every request.
-    pub(super) fn with_common_name(self, name: CommonName) -> RequestRouter {
-        self.changed(|routes| routes.common_name = Some(name))
+    /// Adds the CN of the client's certificate, or the lack of a CN, to the extensions of every request.
+    pub(super) fn with_certificate(self, name: Option<CommonName>) -> RequestRouter {
+        self.changed(|routes| routes.certificate = Some(name.ok_or(NamelessCertificate)))
     }
 
     fn changed(mut self, change: impl FnOnce(&mut Routes)) -> RequestRouter {
@@ -96,8 +97,10 @@ impl RequestRouter {
         if let Some(address) = &self.0.address {
             request.extensions_mut().insert(address.clone());
         }
-        if let Some(name) = &self.0.common_name {
+        if let Some(Ok(name)) = &self.0.certificate {
             request.extensions_mut().insert(name.clone());
+        } else if self.0.certificate.is_some() {
+            request.extensions_mut().insert(NamelessCertificate);
         }
         let Some(handler) = self.handler(request.uri().path()) else {
             // Only gRPC calls can reserve memory for their headers.

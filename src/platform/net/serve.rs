@@ -260,12 +260,16 @@ async fn serve_tls(
     let stream = tls
         .accept(stream, Some(log.peer), options.handshake_timeout)
         .await?;
-    let Some(name) = common_name(stream.get_ref().1) else {
-        return serve_connection(stream, log, app, options, drain).await;
+    let session = stream.get_ref().1;
+    let name = common_name(session);
+    if let Some(name) = &name {
+        options.add_to_http1_requests(name.clone());
+    }
+    let app = match session.peer_certificates() {
+        Some(_) => app.with_certificate(name),
+        None => app,
     };
-    // Attach the CN of the client certificate to every request on the connection.
-    options.add_to_http1_requests(name.clone());
-    serve_connection(stream, log, app.with_common_name(name), options, drain).await
+    serve_connection(stream, log, app, options, drain).await
 }
 
 /// The reason why a connection ended before its client closed it.

@@ -47,7 +47,12 @@ impl CallContext<'_> {
                 let alarm_id = |member: &u64| self.environment.id_of(*member).unwrap_or(*member);
                 let (member_id, alarm) = match member {
                     Some(member) => (alarm_id(member), pb::AlarmType::Nospace),
-                    None => (0, pb::AlarmType::None),
+                    // A list ignores the ID. With 0, Gatehouse would take an anonymous call over TLS for the probe of
+                    // `etcdctl endpoint health`, which the checker cannot recognise in a history.
+                    None => (
+                        self.environment.plan().cluster.tls.into(),
+                        pb::AlarmType::None,
+                    ),
                 };
                 let message = pb::AlarmRequest {
                     action: action.into(),

@@ -371,6 +371,10 @@ impl ClientTls {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommonName(pub String);
 
+/// Marks the HTTP/2 requests of a client whose verified certificate has no common name.
+#[derive(Clone, Copy)]
+pub(crate) struct NamelessCertificate;
+
 /// Returns the CN in the client's certificate, or `None` if there is no certificate or its CN is missing or empty.
 pub(super) fn common_name(connection: &rustls::ServerConnection) -> Option<CommonName> {
     let leaf = connection.peer_certificates()?.first()?;
