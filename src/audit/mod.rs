@@ -162,6 +162,24 @@ impl AuditLog {
         log.queue.push_change(line, applied.index, applied.index);
     }
 
+    /// Adds a `handshake` record for a TLS connection that `client` could not open at a `port` for clients or peers.
+    pub(crate) fn refused_handshake(
+        &self,
+        port: &str,
+        client: &str,
+        cause: &io::Error,
+        suppressed: u64,
+    ) {
+        let Some(log) = &self.0 else { return };
+        let mut line = log.queue.begin("handshake");
+        line.text("port", port);
+        line.text("client", client);
+        line.text("decision", "denied");
+        line.bytes("reason", cause.to_string().as_bytes());
+        line.number("suppressed", suppressed);
+        log.queue.push(line);
+    }
+
     /// Adds a `force-new-cluster` record to the audit log. `meta` describes the first state of the new cluster.
     pub(crate) fn forced_new_cluster(&self, meta: &StateMeta) {
         let Some(log) = &self.0 else { return };

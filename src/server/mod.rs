@@ -113,7 +113,7 @@ async fn run_member(
     let Some((mut member, (peer_listeners, listeners))) = started else {
         return Ok(());
     };
-    let tls = parts.tls;
+    let tls = audit_handshakes(parts.tls, audit);
     let peers = spawn_all(peer_listeners, |(listener, secure)| {
         let tls = tls.peers.clone().filter(|_| secure);
         serve_peers(
@@ -211,6 +211,18 @@ async fn start_member(
         };
         (ports, options.is_unknown) = (returned, true);
     }
+}
+
+fn audit_handshakes(mut tls: MemberTlsConfig, audit: &AuditLog) -> MemberTlsConfig {
+    for (port, tls) in [("client", &mut tls.clients), ("peer", &mut tls.peers)] {
+        let (Some(tls), audit) = (tls, audit.clone()) else {
+            continue;
+        };
+        tls.report_refusals(Arc::new(move |client, cause, suppressed| {
+            audit.refused_handshake(port, client, cause, suppressed);
+        }));
+    }
+    tls
 }
 
 fn api_rules(

@@ -60,6 +60,10 @@ mod audit;
 #[cfg(not(simulated))]
 mod audit_output;
 
+/// Audit records about TLS handshakes and certificates.
+#[cfg(not(simulated))]
+mod audit_tls;
+
 /// Tests of JWT authentication.
 #[cfg(not(simulated))]
 mod jwt;

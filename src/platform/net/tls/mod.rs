@@ -97,6 +97,10 @@ fn material_loader(
     }))
 }
 
+/// Receives a refused handshake: the client's address, the cause, and the number of warnings that the rate limit has
+/// suppressed since the last one.
+type HandshakeWarningHook = Arc<dyn Fn(&str, &io::Error, u64) + Send + Sync>;
+
 /// Server-side TLS configuration, reloaded for every connection. Clones share it.
 #[derive(Clone)]
 pub struct ServerTls {
@@ -104,6 +108,7 @@ pub struct ServerTls {
     address_check: ClientAddressCheck,
     /// Rate limiter for the warning that a client connects from an IP address that its certificate does not list.
     address_warnings: Arc<WarningRateLimiter>,
+    on_warning: Option<HandshakeWarningHook>,
 }
 
 impl ServerTls {
@@ -143,6 +148,7 @@ impl ServerTls {
             config,
             address_check,
             address_warnings: Arc::default(),
+            on_warning: None,
         })
     }
 
@@ -157,7 +163,13 @@ impl ServerTls {
             config: Arc::new(ReloadingTlsConfig::load(loader)?),
             address_check: ClientAddressCheck::Skip,
             address_warnings: Arc::default(),
+            on_warning: None,
         })
+    }
+
+    /// Calls `hook` with each warning about a refused handshake.
+    pub(crate) fn report_refusals(&mut self, hook: HandshakeWarningHook) {
+        self.on_warning = Some(hook);
     }
 
     /// Performs the server side of a TLS handshake within `timeout`. Logs a warning if the handshake fails. `peer` is
@@ -194,6 +206,9 @@ impl ServerTls {
         if let Some(suppressed) = self.config.warnings.admit(key, Instant::now()) {
             let peer = peer.map_or_else(|| "local".to_owned(), |peer| peer.to_string());
             tracing::warn!(%peer, %error, suppressed, "rejected connection");
+            if let Some(hook) = &self.on_warning {
+                hook(&peer, &error, suppressed);
+            }
         }
         Err(error)
     }

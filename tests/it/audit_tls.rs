@@ -1,0 +1,49 @@
+//! Tests of the audit records about TLS handshakes and certificates.
+
+use crate::audit::{log_path, matching, only, parse, start, stop_and_read};
+use crate::certificates::{TLS_DIR, tls_flags};
+use crate::harness::GatehouseCluster;
+use serde_json::json;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::path::Path;
+
+fn start_member() -> GatehouseCluster {
+    let mut cluster = GatehouseCluster::prepare_tls(1, &[]);
+    let member = &mut cluster.members[0];
+    let audit = format!("--audit-log={}", log_path(member).display());
+    member.flags.push(audit);
+    member
+        .flags
+        .extend(tls_flags(&Path::new(TLS_DIR).join("member.crt")));
+    start(cluster)
+}
+
+#[test]
+fn refused_handshakes_are_recorded_within_a_rate() {
+    let mut cluster = start_member();
+    let member = &mut cluster.members[0];
+    let send = |address: &str, bytes: &[u8]| {
+        let mut stream = TcpStream::connect(address).unwrap();
+        stream.write_all(bytes).unwrap();
+        // The member closes the connection, perhaps with a reset.
+        let _ = stream.read_to_end(&mut Vec::new());
+        stream
+            .local_addr()
+            .map(|address| address.to_string())
+            .unwrap()
+    };
+    let plain = b"GET / HTTP/1.1\r\n\r\n";
+    let clients = Vec::from_iter((0..30).map(|_| send(&member.address(), plain)));
+    // An empty ClientHello fails for another reason.
+    send(&member.address(), b"\x16\x03\x01\x00\x04\x01\x00\x00\x00");
+    send(&format!("127.0.0.1:{}", member.peer_port), plain);
+    let records = parse(&stop_and_read(member));
+    let refusal = json!({"event": "handshake", "decision": "denied"});
+    assert_eq!(matching(&records, &refusal).len(), 3, "{records:#?}");
+    let first = only(&records, &json!({"port": "client", "suppressed": 0}));
+    assert_eq!(first["client"], clients[0]);
+    let second = only(&records, &json!({"port": "client", "suppressed": 29}));
+    assert_ne!(first["reason"], second["reason"]);
+    only(&records, &json!({"port": "peer"}));
+}
