@@ -337,6 +337,13 @@ impl AuditedCallDetails {
         self.record(decision, Some(&reason), missing);
     }
 
+    fn has_certificate_of_unknown_user(&self) -> bool {
+        let caller = self.state.as_ref().zip(self.user.as_ref());
+        self.credential == Some(CredentialKind::Certificate)
+            && self.origin.protocol != CallProtocol::V2
+            && caller.is_some_and(|(state, user)| state.login_record(user).is_none())
+    }
+
     fn record(&self, decision: &str, reason: Option<&str>, missing: Option<MissingPermission>) {
         // Every v2 call with a password is also a login, which its client must not be able to hide by giving up.
         let may_be_denied_login =
@@ -347,6 +354,9 @@ impl AuditedCallDetails {
         let mut line = self.queue.begin("call");
         if let Some(credential) = self.credential {
             write_identity(&mut line, self.user.as_ref(), credential);
+        }
+        if decision == DENIED && self.has_certificate_of_unknown_user() {
+            line.flag("unknown_user");
         }
         if let Some(ClientAddress(client)) = &self.origin.client {
             line.text("client", client);

@@ -1,7 +1,8 @@
 //! Tests of the audit records about TLS handshakes and certificates.
 
 use crate::audit::{log_path, matching, only, parse, start, stop_and_read};
-use crate::certificates::{TLS_DIR, tls_flags};
+use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
+use crate::etcdctl::set_up_auth_with;
 use crate::harness::GatehouseCluster;
 use serde_json::json;
 use std::io::{Read as _, Write as _};
@@ -46,4 +47,20 @@ fn refused_handshakes_are_recorded_within_a_rate() {
     let second = only(&records, &json!({"port": "client", "suppressed": 29}));
     assert_ne!(first["reason"], second["reason"]);
     only(&records, &json!({"port": "peer"}));
+}
+
+#[test]
+fn denial_says_whether_the_user_of_the_certificate_exists() {
+    let mut cluster = start_member();
+    let (root, _) = set_up_auth_with(&etcdctl_with_cert(&cluster, "nameless"));
+    let alice = etcdctl_with_cert(&cluster, "alice");
+    let denied = "etcdserver: permission denied";
+    alice.run("get other").assert_error(1, denied);
+    root.run("user delete alice").assert_contains("deleted");
+    alice.run("get foo").assert_error(1, denied);
+    alice.run("put foo 1").assert_error(1, denied);
+    let records = parse(&stop_and_read(&mut cluster.members[0]));
+    let denials = matching(&records, &json!({"user": "alice", "decision": "denied"}));
+    let flags = Vec::from_iter(denials.iter().map(|it| it["unknown_user"].as_bool()));
+    assert_eq!(flags, [None, Some(true), Some(true)]);
 }
