@@ -59,13 +59,9 @@ pub enum MemberError {
         /// Ids of the members whose state differs from the state of this member.
         others: Vec<u64>,
     },
-    /// The member has no data, and it is configured to bootstrap a new cluster together with other members. Before it
-    /// may start, it must ask those members whether it has run before. If it has, then it is not new but has lost its
-    /// data.
-    #[error(
-        "this member has no data; before it bootstraps a new cluster, its peers must confirm that this member has \
-         never run before"
-    )]
+    /// The member has no data. Before it may start, it must ask its peers whether it has run before, or for its ids if it
+    /// joins their cluster. If it has run, then it is not new but has lost its data.
+    #[error("this member has no data; its peers must first confirm that it has never run before")]
     Blank,
     /// The cluster version is newer than this member's version.
     #[error(

@@ -97,7 +97,7 @@ impl RunningMember {
     ///
     /// If the store does not exist, it is created in three cases:
     ///
-    /// - The member joins a running cluster.
+    /// - The member joins a running cluster, and has fetched its ids from it.
     /// - The member is the only one in its cluster.
     /// - The member advertises no client URLs, so its peers could not recognise it anyway.
     ///
@@ -105,7 +105,7 @@ impl RunningMember {
     /// then start with [`RunningMember::start_as`].
     ///
     /// # Errors
-    /// Returns [`MemberError::Blank`] if the peers must be asked first, [`MemberError::CannotJoin`] if joining fails,
+    /// Returns [`MemberError::Blank`] if the peers must be asked first,
     /// and [`MemberError::Removed`] if the member has been removed. Disk, store and raft failures are returned as
     /// [`MemberError::Disk`], [`MemberError::Open`], [`MemberError::Storage`] or [`MemberError::Raft`].
     pub async fn start(
@@ -333,7 +333,9 @@ async fn prepare_store(
     let (version_config, is_unknown) = (options.version_config, options.is_unknown);
     let (storage, loaded, commits) = match existing {
         Some(opened) => opened,
-        None => open_or_create_store(config, version_config, tls, disk, is_unknown).await?,
+        None => {
+            open_or_create_store(config, version_config, tls.is_some(), disk, is_unknown).await?
+        }
     };
     let forced = options.force_new_cluster.then(|| {
         let members = initial_members(&config.members, tls.is_some()).into_iter();
@@ -357,16 +359,14 @@ async fn prepare_store(
 
 /// Opens the member's store, or creates it if it is missing.
 ///
-/// A member that joins a running cluster and has no store yet first fetches the cluster id and its own member id from
-/// its peers. `is_unknown` is true if the peers have confirmed that this member has never run before.
+/// `is_unknown` is true if the peers have confirmed that this member has never run before.
 async fn open_or_create_store(
-    config: &mut Config,
+    config: &Config,
     version_config: RollingUpgradeConfig,
-    peer_tls: Option<&ClientTls>,
+    uses_tls: bool,
     disk: &Disk,
     is_unknown: bool,
 ) -> Result<(Storage, LoadedStore, DatabaseCommitCounter), MemberError> {
-    let uses_tls = peer_tls.is_some();
     let may_create = is_unknown
         || config.joins
         || !join::is_recognisable_by_peers(config)
@@ -375,14 +375,7 @@ async fn open_or_create_store(
         Err(MemberError::Open {
             cause: StorageError::Unclaimed,
             ..
-        }) if config.joins => {
-            join::fetch_ids(config, version_config.version, peer_tls).await?;
-            open(config, version_config, uses_tls, true, disk).await
-        }
-        Err(MemberError::Open {
-            cause: StorageError::Unclaimed,
-            ..
-        }) => Err(MemberError::Blank),
+        }) if !is_unknown => Err(MemberError::Blank),
         opened => opened,
     }
 }

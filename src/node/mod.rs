@@ -51,6 +51,7 @@ pub use corruption_check::CorruptionChecker;
 pub use failure::MemberError;
 pub(crate) use handle::timeout_at;
 pub use handle::{Node, NodeError};
+pub(crate) use join::fetch_ids;
 pub use join::first_start::{confirm_first_start, first_start_peer_router};
 pub use member::{RunningMember, StartOptions};
 pub use peer::service::PeerService;

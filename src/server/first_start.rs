@@ -1,15 +1,16 @@
-//! First start of a member that bootstraps a cluster with other members. The member waits for its peers to confirm that
-//! it has never run before. It already listens on its ports during that wait, so that waiting members can answer each
-//! other and monitoring can see why the member is not ready.
+//! First start of a member that joins a cluster or bootstraps one with other members. The member waits for its peers to
+//! confirm that it has never run before. It already listens on its ports during that wait, so that bootstrapping members
+//! can answer each other and monitoring can see why the member is not ready.
 
 use super::binding::ListenerList;
 use super::listeners::{Listeners, peer_options};
 use super::parts::{MemberTlsConfig, ServerError, WaitCallback};
 use crate::api;
 use crate::config::{Config, RollingUpgradeConfig};
-use crate::node::{confirm_first_start, first_start_peer_router};
+use crate::node::{confirm_first_start, fetch_ids, first_start_peer_router};
 use crate::platform::{Listener, ServeOptions, serve_for_now, watched};
 use axum::Router;
+use std::pin::pin;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -33,15 +34,8 @@ pub(super) async fn wait_for_peers(
         api::waiting_router(reason_receiver, version_config.version),
     );
     let for_peers = |secure| peer_options(config, tls.peers.clone().filter(|_| secure));
-    let for_clients = |secure| ServeOptions {
-        tls: tls.clients.clone().filter(|_| secure),
-        http1: Some(client_router.clone()),
-        ..ServeOptions::default()
-    };
     let peers = serve_temporarily(peers, &peer_router, &for_peers);
-    let clients = serve_temporarily(listeners.clients, &client_router, &for_clients);
-    let http = serve_temporarily(listeners.http, &client_router, &for_clients);
-    let metrics = serve_temporarily(listeners.metrics, &client_router, &for_clients);
+    let clients = serve_clients(listeners, &client_router, tls);
     let confirmed = tokio::select! {
         biased;
         _ = stop.wait_for(|stop| *stop) => None,
@@ -50,16 +44,67 @@ pub(super) async fn wait_for_peers(
             reason.set(text.to_owned());
         }) => Some(confirmed),
     };
-    let listeners = Listeners {
-        clients: reclaim_listeners(clients).await?,
-        http: reclaim_listeners(http).await?,
-        metrics: reclaim_listeners(metrics).await?,
-    };
+    let listeners = reclaim_client_listeners(clients).await?;
     let ports = (reclaim_listeners(peers).await?, listeners);
     match confirmed {
         None => Ok(None),
         Some(confirmed) => Ok(confirmed.map(|()| Some(ports))?),
     }
+}
+
+/// Like [`wait_for_peers`], for a member that joins a running cluster. Its ids are stored in `config`. The peer port stays
+/// silent, because this member must not confirm the first start of another.
+pub(super) async fn join(
+    config: &mut Config,
+    RollingUpgradeConfig { version, .. }: RollingUpgradeConfig,
+    tls: &MemberTlsConfig,
+    (peers, mut listeners): (ListenerList, Listeners),
+    stop: &mut watch::Receiver<bool>,
+) -> Result<Option<(ListenerList, Listeners)>, ServerError> {
+    let quiet_time = config.election;
+    let mut joined = pin!(async {
+        tokio::select! {
+            biased;
+            _ = stop.wait_for(|stop| *stop) => None,
+            fetched = fetch_ids(config, version, tls.to_peers.as_ref()) => Some(fetched),
+        }
+    });
+    // A join is usually quick, and the calls that arrive meanwhile should wait for it rather than fail.
+    let joined = if let Ok(joined) = tokio::time::timeout(quiet_time, joined.as_mut()).await {
+        joined
+    } else {
+        let (_reason, reason) =
+            watched("this member has no data, and waits for a peer to let it join".to_owned());
+        let clients = serve_clients(listeners, &api::waiting_router(reason, version), tls);
+        let joined = joined.await;
+        listeners = reclaim_client_listeners(clients).await?;
+        joined
+    };
+    Ok(joined.transpose()?.map(|()| (peers, listeners)))
+}
+
+fn serve_clients(
+    listeners: Listeners,
+    router: &Router,
+    tls: &MemberTlsConfig,
+) -> [TemporaryServers; 3] {
+    let options = |secure| ServeOptions {
+        tls: tls.clients.clone().filter(|_| secure),
+        http1: Some(router.clone()),
+        ..ServeOptions::default()
+    };
+    [listeners.clients, listeners.http, listeners.metrics]
+        .map(|ports| serve_temporarily(ports, router, &options))
+}
+
+async fn reclaim_client_listeners(
+    [clients, http, metrics]: [TemporaryServers; 3],
+) -> Result<Listeners, ServerError> {
+    Ok(Listeners {
+        clients: reclaim_listeners(clients).await?,
+        http: reclaim_listeners(http).await?,
+        metrics: reclaim_listeners(metrics).await?,
+    })
 }
 
 /// Tasks that answer requests on the listeners while a new member waits for its peers. Each item holds a task's stop

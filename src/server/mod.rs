@@ -175,7 +175,7 @@ async fn run_member(
 /// member that has lost its data. Returns `None` if `stop` is signalled during that wait.
 async fn start_member(
     (extras, on_wait, audit): (&OptionalMemberConfig, WaitCallback<'_>, &AuditLog),
-    config: Config,
+    mut config: Config,
     parts: &MemberDependencies,
     stop_member: watch::Receiver<bool>,
     mut ports: (ListenerList, Listeners),
@@ -200,12 +200,16 @@ async fn start_member(
         );
         match member.await {
             Err(MemberError::Blank) => {}
-            Err(MemberError::CannotJoin { .. }) if *stop.borrow() => return Ok(None),
             started => return Ok(Some((started?, ports))),
         }
-        let confirmed =
-            first_start::wait_for_peers(&config, version_config, &parts.tls, ports, stop, on_wait)
-                .await?;
+        let tls = &parts.tls;
+        let confirmed = match config.joins {
+            true => first_start::join(&mut config, version_config, tls, ports, stop).await?,
+            false => {
+                first_start::wait_for_peers(&config, version_config, tls, ports, stop, on_wait)
+                    .await?
+            }
+        };
         let Some(returned) = confirmed else {
             return Ok(None);
         };

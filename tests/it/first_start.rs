@@ -5,6 +5,7 @@ use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, GatehouseMember, WAIT_TIMEOUT, eventually};
 use crate::http::client::http_request;
 use std::fs;
+use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
 
 const WAITING_MESSAGE: &str = "this member has no data, and waits for 1 of";
@@ -133,4 +134,32 @@ fn failed_join_names_every_peer() {
             "{log}"
         );
     }
+}
+
+#[test]
+fn member_that_waits_to_join_is_alive_but_not_ready() {
+    let mut cluster = GatehouseCluster::prepare(2, &[]);
+    let [first, second] = &mut cluster.members[..] else {
+        unreachable!("the cluster has two members")
+    };
+    let (list, url) = (format!("m0={}", first.peer_url()), second.peer_url());
+    first.set_initial_cluster("new", &list);
+    first.start();
+    first.wait_until_ready(1);
+    second.set_initial_cluster("existing", &format!("{list},m1={url}"));
+    second.start();
+    let address = second.address();
+    eventually("the listener", || TcpStream::connect(&address).ok());
+    let get = |path: &str| http_request(&address, &format!("GET {path}"), &[], "");
+    assert_eq!(get("/livez").status, 200);
+    let ready = get("/readyz");
+    assert_eq!(
+        (ready.status, ready.body.contains("to let it join")),
+        (503, true)
+    );
+    EtcdctlRunner::anonymous(&first.address())
+        .run(&format!("member add m1 --peer-urls={url}"))
+        .assert_contains("added to cluster");
+    second.wait_until_ready(1);
+    assert_eq!(get("/readyz").status, 200);
 }

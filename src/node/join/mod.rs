@@ -24,7 +24,7 @@ const NOT_A_PEER: &str = "this is not the peer address of a Gatehouse member. If
 ///
 /// # Errors
 /// Returns [`MemberError::CannotJoin`] if no peer supplies the ids within the request timeout.
-pub(super) async fn fetch_ids(
+pub(crate) async fn fetch_ids(
     config: &mut Config,
     version: Version,
     tls: Option<&ClientTls>,

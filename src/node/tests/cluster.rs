@@ -7,7 +7,7 @@ use crate::config::{
 };
 use crate::node::{
     AutoCompactor, MemberError, Node, NodeError, ProposalOutcome, ReadView, RunningMember,
-    StartOptions,
+    StartOptions, fetch_ids,
 };
 use crate::observer::{ObservedEvent, Observer};
 use crate::platform::{
@@ -456,17 +456,29 @@ async fn run_member(
     let disk = Disk::simulated(disk);
     let comparisons = config.comparisons;
     let start_options = *start_options.lock().unwrap();
-    let failure = match RunningMember::start_as(
-        start_options,
-        config,
-        disk,
-        Clock::system(),
-        observer,
-        None,
-        stopped.clone(),
-    )
-    .await
-    {
+    let start = |config| {
+        let (disk, observer, stopped) = (disk.clone(), Arc::clone(&observer), stopped.clone());
+        RunningMember::start_as(
+            start_options,
+            config,
+            disk,
+            Clock::system(),
+            observer,
+            None,
+            stopped,
+        )
+    };
+    let started = async {
+        match start(config.clone()).await {
+            Err(MemberError::Blank) if config.joins => {
+                let mut config = config.clone();
+                fetch_ids(&mut config, start_options.version_config.version, None).await?;
+                start(config).await
+            }
+            started => started,
+        }
+    };
+    let failure = match started.await {
         Ok(member) => {
             let router = tonic::service::Routes::new(member.peers.into_server()).into_axum_router();
             let options = ServeOptions {
