@@ -209,6 +209,41 @@ fn resetting_root_password_on_one_member_changes_it_on_all_members() {
 }
 
 #[test]
+fn reset_of_a_root_without_password_creates_an_administrator() {
+    let mut cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
+    let member = &mut cluster.members[0];
+    let anonymous = EtcdctlRunner::anonymous(&member.address());
+    for line in [
+        "user add root --no-password",
+        "user grant-role root root",
+        "auth enable",
+    ] {
+        assert_eq!(anonymous.run(line).code, 0, "{line}");
+    }
+    let admin = |password| {
+        anonymous
+            .clone()
+            .with_user(&format!("gatehouse-recovery:{password}"))
+    };
+    for (starts, password) in [(2, "first"), (3, "second")] {
+        let output = reset_root_password(&member.data_dir, password.as_bytes());
+        assert!(output.status.success(), "{output:?}");
+        assert!(member.terminate().success());
+        member.start();
+        member.wait_until_ready(starts);
+        admin(password)
+            .run("user list")
+            .assert_stdout("gatehouse-recovery\nroot\n");
+        let file = member.data_dir.join("root-password.reset");
+        eventually("the removal of the file", || (!file.exists()).then_some(()));
+    }
+    admin("first").run("user list").assert_error(2, AUTH_FAILED);
+    anonymous
+        .run("get foo")
+        .assert_error(1, "etcdserver: user name is empty");
+}
+
+#[test]
 fn root_password_reset_during_the_wait_for_a_quorum_takes_effect_at_the_next_start() {
     let mut cluster = GatehouseCluster::start(2, &["--bcrypt-cost=4"]);
     let [member, other] = &mut cluster.members[..] else {

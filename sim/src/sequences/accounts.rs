@@ -33,6 +33,7 @@ struct Accounts {
     /// Whether the user has a password, if it exists.
     user: Option<bool>,
     has_role: bool,
+    has_recovery_user: bool,
     revision: u64,
 }
 
@@ -78,8 +79,7 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
             member.stop().await?;
             member.set_root_password(ROOT);
             session = member.start().await?;
-            // `docs/recovery.md` names another remedy "If `root` was created with `--no-password`".
-            model.revision += u64::from(model.user == Some(true));
+            model.reset_root_password();
         }
         let revision = auth_revision(&session).await?;
         expect("the auth revision", revision, model.revision)?;
@@ -138,6 +138,15 @@ impl Change {
 }
 
 impl Accounts {
+    fn reset_root_password(&mut self) {
+        self.revision += match self.user {
+            None => 0,
+            Some(true) => 1,
+            // `docs/recovery.md`: "the password goes to a new user with the role `root`". It replaces an earlier one.
+            Some(false) => 2 + u64::from(std::mem::replace(&mut self.has_recovery_user, true)),
+        };
+    }
+
     /// `docs/auth.md`: such a hash is rejected "unless the user was created without a password".
     fn error_of_malformed_hash(&self) -> Option<&'static str> {
         match self.user {
