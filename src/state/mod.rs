@@ -522,6 +522,11 @@ impl State {
         self.auth.role_list(caller)
     }
 
+    /// Returns the size of `role` after a grant of `range`, if that grant would enlarge it.
+    pub(crate) fn role_bytes_with(&self, role: &RoleName, range: &KeyAndRangeEnd) -> Option<usize> {
+        self.auth.role_bytes_with(role, range)
+    }
+
     /// Whether auth is enabled.
     pub fn auth_enabled(&self) -> bool {
         self.auth.enabled()

@@ -1,7 +1,7 @@
 //! Tests of the limits on one client that the simulator's greedy clients do not reach: file descriptors, HTTP bodies,
 //! requests that take more memory than their size, and the growth of the store during a backup.
 
-use crate::client::{GrpcTestClient, block_on};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::cluster::assert_members_agree;
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, eventually};
@@ -9,6 +9,7 @@ use crate::http::client::http_request;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _};
+use gatehouse::pb::authpb::Permission;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
 use http_body_util::StreamBody;
@@ -334,4 +335,40 @@ fn cancelled_writes_count_towards_the_limit_until_they_are_applied() {
         let applied = last.header.unwrap().revision - 2;
         assert!(applied <= 8, "{applied}");
     });
+}
+
+#[test]
+fn grant_is_refused_if_its_role_would_not_fit_into_a_snapshot() {
+    let mut cluster = GatehouseCluster::start(1, &["--max-request-bytes=13000000"]);
+    let member = &mut cluster.members[0];
+    let (address, name) = (member.address(), || "large".to_owned());
+    let key = |letter| Bytes::from(vec![letter; 12_000_000]);
+    let client = || GrpcTestClient::anonymous(&address);
+    let grant = |letter| {
+        let perm = Some(Permission {
+            key: key(letter),
+            ..Default::default()
+        });
+        let request = pb::AuthRoleGrantPermissionRequest { name: name(), perm };
+        block_on(async { grpc_error(client().role_grant_permission(request).await) })
+    };
+    let too_large = Some((3, "etcdserver: request is too large".to_owned()));
+    EtcdctlRunner::anonymous(&address)
+        .run("role add large")
+        .assert_contains("created");
+    assert_eq!(
+        [b'a', b'b', b'c'].map(grant),
+        [None, None, too_large.clone()]
+    );
+    assert!(member.terminate().success());
+    member.start();
+    member.wait_until_ready(2);
+    assert_eq!([b'c', b'a'].map(grant), [too_large, None]);
+    let revoke = pb::AuthRoleRevokePermissionRequest {
+        role: name(),
+        key: key(b'a'),
+        ..Default::default()
+    };
+    block_on(async { client().role_revoke_permission(revoke).await.unwrap() });
+    assert_eq!(grant(b'c'), None);
 }

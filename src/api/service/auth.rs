@@ -9,15 +9,20 @@ use super::identity::ResolvedCaller;
 use crate::audit::{AuditedRequestResources, CredentialKind};
 use crate::credential::login::{PendingLogin, SuccessfulLogin};
 use crate::credential::passwords::PlainPassword;
+use crate::node::NodeError;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::state::{
-    ApplyError, ApplyResponse as Applied, KeyAndRangeEnd, Op, PasswordHash, Permission, RoleName,
-    UserAdd, UserName,
+    ApplyError, ApplyResponse as Applied, Caller, KeyAndRangeEnd, Op, PasswordHash, Permission,
+    RoleName, State, UserAdd, UserName,
 };
 use crate::wire::{permission_from_pb, permission_to_pb};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+
+/// Maximum size of a role's permissions. A role may be stored in one row, which a snapshot sends in one message, and peers
+/// accept messages of up to 68 MiB. The rest is for concurrent grants, which the check does not see.
+const ROLE_BYTES_MAX: usize = 32 << 20;
 
 impl Api {
     pub(in crate::api) async fn auth_enable(
@@ -316,6 +321,31 @@ impl Api {
         let resolved = self.resolve_after_read_index(call, view).await?;
         self.report_served(call, &resolved.view);
         Ok(resolved)
+    }
+
+    /// Rejects `op` if it is a grant that would take its role beyond [`ROLE_BYTES_MAX`]. The check comes before the
+    /// proposal, because members of earlier releases would apply such a grant.
+    pub(super) async fn check_role_size(
+        &self,
+        call: &CallContext,
+        caller: &Caller,
+        op: &Op,
+    ) -> Result<(), ApiError> {
+        let Op::RoleGrantPermission(role, Some(permission)) = op else {
+            return Ok(());
+        };
+        let is_too_large =
+            |state: &State| state.role_bytes_with(role, &permission.range) > Some(ROLE_BYTES_MAX);
+        if !is_too_large(&self.node.view().state) {
+            return Ok(());
+        }
+        let view = self.node.linearizable_view(call.deadline()).await?;
+        if !is_too_large(&view.state) {
+            return Ok(());
+        }
+        call.audit().decided_in(&view.state);
+        view.state.permit(caller, op)?;
+        Err(NodeError::TooLarge.into())
     }
 
     async fn hash_password(

@@ -226,6 +226,10 @@ impl Api {
                     .await?,
             ),
         };
+        if matches!(op, Op::RoleGrantPermission(..)) {
+            // This follows the wait for the permits, so that it sees the caller's earlier grants.
+            Box::pin(self.check_role_size(call, &caller, &op)).await?;
+        }
         window::pass(
             ServerDelayPoint::TokenResolvedToProposed,
             self.node.member_id(),

@@ -56,6 +56,15 @@ impl AuthStore {
         Ok(record.permissions())
     }
 
+    /// Returns the size of `role` after a grant of `range`, if that grant would enlarge it.
+    pub(in crate::state) fn role_bytes_with(
+        &self,
+        role: &RoleName,
+        range: &KeyAndRangeEnd,
+    ) -> Option<usize> {
+        self.roles.get(role)?.bytes_with(range)
+    }
+
     /// Returns the names of all roles.
     ///
     /// # Errors

@@ -35,6 +35,14 @@ pub(super) struct Role {
     /// over several numbered rows, called pages, and the map key is the page number. The map is empty if the role fits
     /// into one row.
     pages: OrdMap<u8, Permissions>,
+    /// Sum of [`stored_bytes`] over the permissions.
+    bytes: usize,
+}
+
+/// Returns an upper bound on the size of the permission on `range` in a database row.
+fn stored_bytes(range: &KeyAndRangeEnd) -> usize {
+    const ENCODING_BYTES_MAX: usize = 32;
+    range.key.len() + range.range_end.len() + ENCODING_BYTES_MAX
 }
 
 impl Role {
@@ -46,6 +54,11 @@ impl Role {
     /// Whether the role has a permission on exactly this range.
     pub(super) fn has(&self, range: &KeyAndRangeEnd) -> bool {
         self.permissions.contains_key(range)
+    }
+
+    /// Returns the size of the role after a grant of `range`, or `None` if that grant would only replace a permission.
+    pub(super) fn bytes_with(&self, range: &KeyAndRangeEnd) -> Option<usize> {
+        (!self.has(range)).then(|| self.bytes + stored_bytes(range))
     }
 
     /// Returns all permissions of the role in sorted order.
@@ -65,6 +78,8 @@ impl Role {
         kind: Option<PermissionKind>,
     ) -> (Option<PermissionKind>, Vec<RoleRowWrite>) {
         let before = set(&mut self.permissions, range, kind);
+        self.bytes += kind.map_or(0, |_| stored_bytes(range));
+        self.bytes -= before.map_or(0, |_| stored_bytes(range));
         let writes = if self.permissions.len() <= one_row_max() {
             let gone = std::mem::take(&mut self.pages);
             let gone = gone.keys().map(|page| (page_row_name(name, *page), None));
@@ -142,7 +157,9 @@ pub(super) fn roles_from_rows(rows: BTreeMap<RoleName, Vec<Permission>>) -> OrdM
         let permissions = permissions.into_iter();
         let permissions: Permissions = permissions.map(|one| (one.range, one.kind)).collect();
         for (range, kind) in &permissions {
-            role.permissions.insert(range.clone(), *kind);
+            if role.permissions.insert(range.clone(), *kind).is_none() {
+                role.bytes += stored_bytes(range);
+            }
         }
         if let Some(page) = page {
             role.pages.insert(page, permissions);
