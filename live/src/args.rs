@@ -92,7 +92,7 @@ pub(crate) struct Args {
     /// CA certificates that verify the members
     #[arg(long, value_name = "FILE")]
     cacert: Option<PathBuf>,
-    /// Client certificate
+    /// Client certificate, without a common name
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
     /// Private key of the client certificate
@@ -190,6 +190,7 @@ impl Args {
         let Some(program) = &self.server else {
             let commands = self.on.iter().map(|text| parse_fault_command(text));
             let commands = FaultCommands::new(commands.collect::<Result<_, _>>()?);
+            commands.warn_about_missing_counterparts();
             let members = Arc::new(self.admin_client()?);
             return Ok(ClusterUnderTestSpec::Endpoints(members, commands));
         };
@@ -300,12 +301,20 @@ impl Args {
         let authority = self.cacert.clone().ok_or_else(missing)?;
         let tls = match self.cert.clone().zip(self.key.clone()) {
             None => ClientTls::without_client_cert(authority),
-            Some((certificate, key)) => ClientTls::load(TlsFiles {
-                certificate,
-                key,
-                authority: Some(authority),
-                rules: TlsVersionsAndCipherSuites::default(),
-            }),
+            Some((certificate, key)) => {
+                let files = TlsFiles {
+                    certificate,
+                    key,
+                    authority: Some(authority),
+                    rules: TlsVersionsAndCipherSuites::default(),
+                };
+                if !self.clean && matches!(files.has_common_name(), Ok(true)) {
+                    let reason = "--cert: use a certificate without a common name, or calls without a token would run \
+                                  as the user of that name";
+                    return Err(LiveError::Usage(reason.to_owned()));
+                }
+                ClientTls::load(files)
+            }
         };
         tls.map_err(|error| LiveError::Usage(error.to_string()))
     }

@@ -50,6 +50,22 @@ impl FaultCommands {
         FaultCommands { commands, active }
     }
 
+    /// Warns about each command whose counterpart is missing. That is no error, because a supervisor or the command
+    /// itself may end the fault, and a scenario may use `restart` alone.
+    pub(crate) fn warn_about_missing_counterparts(&self) {
+        for (begin, end) in FAULT_KINDS {
+            match [begin, end].map(|action| self.commands.contains_key(action)) {
+                [true, false] => eprintln!(
+                    "--on {begin} without --on {end}: this program will not end the fault"
+                ),
+                [false, true] => {
+                    eprintln!("--on {end} without --on {begin}: no plan will {begin} a member")
+                }
+                _ => {}
+            }
+        }
+    }
+
     /// Generates random faults for the plan with this seed. A kind of fault is used only if the user has given a shell
     /// command for it with `--on`.
     pub(super) fn generate_faults(&self, seed: u64) -> Vec<Fault> {

@@ -240,6 +240,18 @@ pub(super) fn anonymous_client(authority: &Path) -> Result<ClientConfig, TlsErro
     Ok(config)
 }
 
+impl TlsFiles {
+    /// Whether the certificate has a common name.
+    ///
+    /// # Errors
+    /// Returns a [`TlsError`] that names the unusable file.
+    #[doc(hidden)]
+    pub fn has_common_name(&self) -> Result<bool, TlsError> {
+        let identity = read_identity(self)?;
+        Ok(Certificate::parse(&identity.cert[0]).is_ok_and(|leaf| !leaf.common_name.is_empty()))
+    }
+}
+
 /// Reads the certificate and key files.
 pub(super) fn read_identity(files: &TlsFiles) -> Result<CertifiedKey, TlsError> {
     let chain = certificates(&files.certificate, &read(&files.certificate)?)?;
