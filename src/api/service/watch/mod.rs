@@ -17,7 +17,7 @@ use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::wait_for_reads;
-use crate::state::{ApplyError, Caller, KeyAndRangeEnd};
+use crate::state::{ApplyError, KeyAndRangeEnd};
 use active::ActiveWatch;
 use bytes::Bytes;
 use futures_util::future::FutureExt as _;
@@ -324,18 +324,23 @@ where
             return Ok(self.reject_invalid_create(call, text));
         }
         // Resolve the caller first. The permission is then checked on a view that is at least as recent.
-        let resolved = self.api.resolve(call, self.api.node.view()).await?;
+        let mut resolved = self.api.resolve(call, self.api.node.view()).await?;
         let bytes = WATCH_BYTES + range.key.len() + range.range_end.len();
         let memory = limits::acquire(&self.api.limits.watch_bytes, call.owner(), bytes)?;
         let start = message.start_revision;
-        let token_was_ignored = resolved.caller == Caller::ANONYMOUS && call.token().is_some();
-        let (view, opened) = self.stream.open(resolved.caller, range.clone(), start);
+        let (view, opened) = loop {
+            let (view, opened) = self.stream.open(resolved.caller, range.clone(), start);
+            if view.state.auth_enabled() == resolved.view.state.auth_enabled() {
+                break (view, opened);
+            }
+            // Auth has been switched on or off in between, so the call's token now means something else.
+            if let Ok(number) = opened {
+                self.stream.close(number);
+            }
+            resolved = self.api.resolve(call, view).await?;
+        };
         self.api.report_served(call, &view);
-        let number = match opened {
-            // Auth has been enabled since the caller was resolved.
-            Err(ApplyError::UserEmpty) if token_was_ignored => Err(ApplyError::InvalidAuthToken),
-            opened => opened,
-        }?;
+        let number = opened?;
         let id = match self.assign_id(&message, &range) {
             Ok(id) => id,
             Err(text) => {
