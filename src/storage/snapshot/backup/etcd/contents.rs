@@ -109,7 +109,7 @@ fn meta(image: &PersistedStateRecords) -> BucketContents {
         ("storageVersion", meta.version.etcd().as_bytes().to_vec()),
         ("term", meta.applied_term.to_be_bytes().to_vec()),
     ]);
-    if meta.compact_revision > 0 {
+    if meta.compact_revision >= 0 {
         let (main, sub) = (meta.compact_revision, 0);
         let revision = encode_revision(KvRevision { main, sub });
         rows.extend(named_rows([
