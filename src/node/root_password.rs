@@ -34,8 +34,10 @@ pub(crate) async fn reset_root_password(
         Ok::<_, NodeError>(node.propose(command, deadline).await?.result)
     };
     if root.is_some_and(|root| root.no_password) {
-        // The user exists only after an earlier reset, whose password and tokens must end.
-        let _ = propose(Op::UserDelete(RECOVERY_USER.into())).await?;
+        // The password and the tokens of an earlier reset must end.
+        if propose(Op::UserDelete(RECOVERY_USER.into())).await?.is_ok() {
+            tracing::warn!("replacing the existing user {RECOVERY_USER}");
+        }
         let add = UserAdd {
             name: RECOVERY_USER.into(),
             password: hash.clone(),

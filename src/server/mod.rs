@@ -108,12 +108,13 @@ async fn run_member(
     };
     let (stop_member, member_stopped) = watch::channel(false);
     let (stop_clients, clients_stopped) = watch::channel(false);
+    parts.tls = audit_handshakes(parts.tls, audit);
     let options = (&extras, on_wait, audit);
     let started = start_member(options, config, &parts, member_stopped, ports, &mut stop).await?;
     let Some((mut member, (peer_listeners, listeners))) = started else {
         return Ok(());
     };
-    let tls = audit_handshakes(parts.tls, audit);
+    let tls = parts.tls;
     let peers = spawn_all(peer_listeners, |(listener, secure)| {
         let tls = tls.peers.clone().filter(|_| secure);
         serve_peers(
