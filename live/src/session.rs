@@ -248,9 +248,7 @@ fn generate_plan(seed: u64, runner: &PlanRunner) -> Plan {
     plan.faults = runner.faults.generate_faults(seed);
     if !runner.initial.other_users.is_empty() {
         // The cluster's other users need authentication to stay enabled.
-        for client in &mut plan.clients {
-            client.steps.retain(|step| !is_auth_disable(&step.op));
-        }
+        plan.replace_steps(|step| is_auth_disable(&step.op));
     }
     plan
 }

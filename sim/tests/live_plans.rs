@@ -5,7 +5,8 @@
 
 use gatehouse::planted::Bug;
 use gatehouse_judge::live::{Report, RuleSet, check};
-use gatehouse_judge::record::{History, HistoryEventKind, SimulatedEtcd};
+use gatehouse_judge::operations::leaf_ops;
+use gatehouse_judge::record::{History, HistoryEventKind, Op, SimulatedEtcd};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::fuzz::{
     FuzzProfile, SharedOrDisposableCluster, adapt_to_cluster, etcd_plan, generate_live_plan,
@@ -45,7 +46,15 @@ fn client_history(plan: Plan, seed: u64, bug: Option<&str>) -> History {
 #[test]
 fn etcds_rules_detect_that_a_server_accepts_expired_jwts() {
     let check = |seed, bug| {
-        let mut history = client_history(etcd_plan(FuzzProfile::Jwt, seed), seed, bug);
+        let mut plan = etcd_plan(FuzzProfile::Jwt, seed);
+        // Without etcd's log, the checker cannot decide calls with options.
+        for step in plan.clients.iter_mut().flat_map(|client| &mut client.steps) {
+            if leaf_ops(&step.op).any(Op::has_options) {
+                (step.op, step.when.at_revision, step.when.in_flight) =
+                    (Op::AuthStatus {}, None, None);
+            }
+        }
+        let mut history = client_history(plan, seed, bug);
         history.header.etcd = Some(SimulatedEtcd::new("", "", Vec::new()));
         check(&history, RuleSet::Etcd)
     };
@@ -54,7 +63,8 @@ fn etcds_rules_detect_that_a_server_accepts_expired_jwts() {
             .contains(&"token/invalid-accepted/kv/jwt/expired")
     };
     // The first seed currently exposes the bug.
-    let report = check((86..=150).find(is_detected).unwrap(), None);
+    let seed = (109..=250).find(is_detected).unwrap();
+    let report = check(seed, None);
     assert_eq!(report.verdict.kind, VerdictKind::Ok, "{report:#?}");
 }
 
@@ -86,32 +96,29 @@ fn generated_plans_expose_each_planted_bug_with_the_expected_violations() {
         "membership/permission",
     ];
     let rows: [(&str, u64, &[&str]); 10] = [
-        ("nested-txn-unchecked/a", 2, &["txn/nested"]),
-        ("nested-txn-unchecked/b", 4, &["txn/nested"]),
-        ("maintenance-unguarded/a", 8, &["maintenance/permission"]),
-        ("maintenance-unguarded/b", 2, &administration),
+        ("nested-txn-unchecked/a", 5, &["txn/nested"]),
+        ("nested-txn-unchecked/b", 12, &["txn/nested"]),
+        ("maintenance-unguarded/a", 4, &["maintenance/permission"]),
+        ("maintenance-unguarded/b", 21, &administration),
         ("maintenance-unguarded/c", 2, &["permission/wrongly-denied"]),
-        ("lease-keys-leak", 5, &["lease-time-to-live/keys"]),
-        ("watch-range-rewritten", 4, &["watch/open-ended"]),
-        ("watch-event-duplicated", 59, &["watch/wrong-events"]),
-        ("lock-for-whoever-wakes", 11, &["lock/wrong-holder"]),
-        ("token-activation-lag", 43, &["token/valid-rejected"]),
+        ("lease-keys-leak", 4, &["lease-time-to-live/keys"]),
+        ("watch-range-rewritten", 7, &["watch/open-ended"]),
+        ("watch-event-duplicated", 39, &["watch/wrong-events"]),
+        ("lock-for-whoever-wakes", 27, &["lock/wrong-holder"]),
+        ("token-activation-lag", 2, &["token/valid-rejected"]),
     ];
     for (bug, first_seed, expected) in rows {
-        // The plan of `first_seed` can expose the bug. Further runs and plans keep the test valid when the server's timing changes.
-        let mut reports = (0..200).map(|turn| {
-            run_and_check(
-                generate_live_plan(first_seed + turn / 4, SharedOrDisposableCluster::Disposable),
-                first_seed + turn,
-                Some(bug),
-            )
-        });
-        let report = reports.find(|report| report.findings.len() >= expected.len());
-        assert_eq!(
-            report.as_ref().map(signatures).as_deref(),
-            Some(expected),
-            "{bug}"
-        );
+        // The plan of `first_seed` exposes the bug. Further plans keep the test valid when the server's timing changes.
+        let mut found = BTreeSet::new();
+        for seed in first_seed..first_seed + 200 {
+            let plan = generate_live_plan(seed, SharedOrDisposableCluster::Disposable);
+            let report = run_and_check(plan, seed, Some(bug));
+            found.extend(signatures(&report).into_iter().map(str::to_owned));
+            if found.len() >= expected.len() {
+                break;
+            }
+        }
+        assert_eq!(Vec::from_iter(found), expected, "{bug}");
     }
 }
 

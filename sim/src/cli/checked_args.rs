@@ -168,10 +168,12 @@ impl ValidatedArgs {
     ) -> Result<impl Fn(u64) -> Plan + Copy + use<>, CommandError> {
         let generate = match &self.etcd {
             None => fuzz::plan,
-            Some(etcd) if ETCD_PROFILES.contains(&profile) => match etcd.has_range_stream() {
-                true => fuzz::etcd_plan_with_range_stream,
-                false => fuzz::etcd_plan,
-            },
+            Some(etcd) if ETCD_PROFILES.contains(&profile) => {
+                match etcd.initial().has_range_stream() {
+                    true => fuzz::etcd_plan_with_range_stream,
+                    false => fuzz::etcd_plan,
+                }
+            }
             Some(_) => {
                 let (name, names) = (
                     profile.name(),

@@ -75,11 +75,11 @@ fn campaign_page_counts_every_run_and_shows_each_kind_of_failure() {
     );
     let found = run_line(
         report.path(),
-        "fuzz --seeds 1..4 --profile auth --bug enabled-flag-lost-on-boot",
+        "fuzz --seeds 6..9 --profile auth --bug enabled-flag-lost-on-boot",
     );
     run_line(
         report.path(),
-        "fuzz --seeds 1..3 --profile disk --bug enabled-flag-lost-on-boot",
+        "fuzz --seeds 7..9 --profile disk --bug enabled-flag-lost-on-boot",
     );
     assert_has(&stdout(&found), &["index.html"]);
     std::fs::remove_file(report.path().join("index.html")).unwrap();

@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 mod deadlines;
+mod generated_plans;
 mod own_scenarios;
 mod pages;
 mod races;

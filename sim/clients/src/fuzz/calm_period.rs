@@ -17,7 +17,7 @@ const DELIVERIES_PER_WATCH: u64 = 8;
 /// A shorter timeout is meant to end calls early.
 const EXTENDED_TIMEOUT_MS_MIN: u64 = 300;
 
-/// Number of times that a call may meet each of the plan's delay windows.
+/// Number of times that a call may be delayed at each of the plan's delay windows.
 const DELAYS_PER_CALL: u64 = 4;
 
 pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {

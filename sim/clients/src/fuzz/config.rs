@@ -3,10 +3,10 @@
 
 use super::profile::FuzzProfile;
 use crate::plan::{
-    ClientSpec, ClusterSpec, DelayWindow, NetworkSpec, RandomRange, SimpleTokenConfig,
+    ClusterSpec, DelayWindow, EtcdLimit, NetworkSpec, Plan, RandomRange, SimpleTokenConfig,
 };
 use crate::rng::Rng;
-use gatehouse::window;
+use gatehouse::window::ServerDelayPoint;
 use gatehouse_judge::record::RecordedCompactionRetention;
 
 /// Maximum clock drift in either direction, in parts per million.
@@ -20,7 +20,7 @@ pub(super) fn cluster(profile: FuzzProfile, rng: &mut Rng) -> ClusterSpec {
     };
     let (heartbeat_ms, election_ms) = rng.one_of(&[(30, 300), (50, 500), (100, 1_000)]);
     let defaults = ClusterSpec::default();
-    let short_log = profile == FuzzProfile::Disk || rng.chance(0.4);
+    let short_log = profile == FuzzProfile::Disk || rng.chance(0.5);
     let drift_ppm = if rng.chance(0.3) {
         (0..members).map(|_| drift(rng)).collect()
     } else {
@@ -32,7 +32,7 @@ pub(super) fn cluster(profile: FuzzProfile, rng: &mut Rng) -> ClusterSpec {
         election_ms,
         drift_ppm,
         snapshot_count: if short_log {
-            rng.between(3, 30)
+            rng.logarithmic(1, 15)
         } else {
             defaults.snapshot_count
         },
@@ -119,45 +119,61 @@ pub(super) fn network(rng: &mut Rng) -> NetworkSpec {
     }
 }
 
-/// Probability that a generated plan is made long, by letting every client repeat its steps several times.
-const LONG_PLAN_SHARE: f64 = 0.04;
+/// Each limit of etcd with the probability that a plan sets it, and its range. A plan sets a quota only if it frees the space.
+const ETCD_LIMITS: [(EtcdLimit, f64, u64, u64); 8] = [
+    (EtcdLimit::CompactionBatch, 0.7, 1, 3),
+    (EtcdLimit::BackendBatch, 0.15, 1, 15),
+    (EtcdLimit::BackendBatchMs, 0.5, 16, 8_191),
+    (EtcdLimit::WatchBuffer, 0.5, 1, 7),
+    (EtcdLimit::WatchBatch, 0.25, 1, 7),
+    (EtcdLimit::ProgressNotifyMs, 0.5, 100, 1_023),
+    (EtcdLimit::LeaseCheckpointMs, 0.3, 256, 4_095),
+    (EtcdLimit::RequestBytes, 0.05, 1_024, 65_535),
+];
 
-/// In a random share of the plans, makes every client run its list of steps several times. Each repetition then starts
-/// from the cluster state that the previous repetition left.
-pub(super) fn repeat_steps(clients: &mut [ClientSpec], rng: &mut Rng) {
-    if !rng.chance(LONG_PLAN_SHARE) {
-        return;
-    }
-    let times = rng.between(2, 6);
-    for client in clients {
-        let mut repeated = client.steps.clone();
-        for step in &mut repeated {
-            // Labels must be unique.
-            step.when.label = None;
-        }
-        for _ in 0..times {
-            client.steps.extend(repeated.iter().cloned());
+/// Sets a random selection of etcd's limits that `plan` leaves unset.
+pub(super) fn add_etcd_limits(plan: &mut Plan, rng: &mut Rng) {
+    for (limit, share, low, high) in ETCD_LIMITS {
+        if rng.chance(share) {
+            plan.etcd.entry(limit).or_insert(
+                rng.logarithmic(low, high)
+                    .min(rng.logarithmic(low, 2 * high)),
+            );
         }
     }
 }
 
+/// Limit on the mean delay at one point of preemption, in milliseconds. A call passes up to twenty of them.
+const PREEMPTION_MS_MAX: u64 = 10;
+
 /// Selects a random subset of the delay windows (named points in the server where the simulator can inject a delay).
-/// Each selected window delays either one member or all members.
-pub(super) fn windows(cluster: &ClusterSpec, rng: &mut Rng) -> Vec<DelayWindow> {
+/// Each selected window delays either one member or all members, by up to a time between the two `bounds_ms`.
+pub(super) fn windows(
+    cluster: &ClusterSpec,
+    bounds_ms: (u64, u64),
+    rng: &mut Rng,
+) -> Vec<DelayWindow> {
     let mut windows = Vec::new();
-    for window in window::ServerDelayPoint::ALL {
+    for window in ServerDelayPoint::ALL {
+        let preempts = window == ServerDelayPoint::SharedReadToNext;
         // Only the workload of `topics::running_backups` allows for slow backups.
-        if window == window::ServerDelayPoint::BackupChunkToNext || rng.chance(0.75) {
+        if window == ServerDelayPoint::BackupChunkToNext
+            || rng.chance(if preempts { 0.5 } else { 0.65 })
+        {
             continue;
         }
-        let high = rng.one_of(&[5, 30, 150, 400]);
+        let high = rng.logarithmic(bounds_ms.0, bounds_ms.1);
         let member = rng.chance(0.4);
         let member = member.then(|| rng.between(1, cluster.members));
+        let mut percent = rng.one_of(&[20, 50, 100]);
+        if preempts {
+            percent = (200 * PREEMPTION_MS_MAX / high).min(rng.one_of(&[10, 30]));
+        }
         windows.push(DelayWindow {
             name: window.name().to_owned(),
             member,
             ms: RandomRange { low: 0, high },
-            chance: rng.one_of(&[0.05, 0.3, 1.0]),
+            chance: f64::from(u8::try_from(percent).unwrap_or(100)) / 100.0,
         });
     }
     windows

@@ -2,6 +2,7 @@
 //! then draws kills, stalls, small limits and the use of auth, with weights that depend on both.
 
 use super::choices::WeightedChoices;
+use super::config;
 use super::faults::at_steps;
 use super::faults::nemesis::Nemesis;
 use super::focused::{FeatureUnderTest, combine};
@@ -15,13 +16,12 @@ use FeatureUnderTest::{
 };
 use gatehouse_judge::record::Op;
 
-const NEMESES: [(u64, Nemesis); 6] = [
+const NEMESES: [(u64, Nemesis); 5] = [
     (10, Nemesis::None),
     (3, Nemesis::Healthy),
     (6, Nemesis::SnapshotAfterRestarts),
     (4, Nemesis::PausedLeader),
     (1, Nemesis::Lag),
-    (2, Nemesis::LateJoin),
 ];
 
 const TOPICS: [(u64, FeatureUnderTest); 8] = [
@@ -33,16 +33,6 @@ const TOPICS: [(u64, FeatureUnderTest); 8] = [
     (1, Watches),
     (1, Leases),
     (1, Auth),
-];
-
-/// Each limit with the probability that a plan sets it, and its values.
-const LIMITS: [(EtcdLimit, f64, [u64; 3]); 6] = [
-    (EtcdLimit::CompactionBatch, 0.85, [1, 1, 2]),
-    (EtcdLimit::BackendBatch, 0.15, [1, 2, 5]),
-    (EtcdLimit::BackendBatchMs, 0.4, [20, 500, 1_000]),
-    (EtcdLimit::WatchBuffer, 0.6, [1, 1, 4]),
-    (EtcdLimit::WatchBatch, 0.25, [1, 2, 3]),
-    (EtcdLimit::ProgressNotifyMs, 0.3, [100, 100, 300]),
 ];
 
 /// Fills an empty plan.
@@ -60,8 +50,6 @@ pub(super) fn plan(plan: Plan, rng: &mut Rng) -> Plan {
     let is_about_auth = matches!(topic, Auth | WritesAfterRevocations);
     match rng.between(1, 10) {
         _ if is_about_auth => {}
-        // Every membership call needs root.
-        3.. if nemesis == Nemesis::LateJoin => {}
         1..=6 => remove_auth(&mut builder.plan),
         7 | 8 => enable_auth_late(&mut builder, rng),
         _ => {}
@@ -101,32 +89,8 @@ pub(super) fn plan(plan: Plan, rng: &mut Rng) -> Plan {
     if nemesis != Nemesis::SnapshotAfterRestarts && rng.chance(0.25) {
         builder.plan.cluster.snapshot_count = rng.between(1, 3);
     }
-    for (limit, share, values) in LIMITS {
-        if rng.chance(share) {
-            builder
-                .plan
-                .etcd
-                .entry(limit)
-                .or_insert(rng.one_of(&values));
-        }
-    }
-    if rng.chance(0.25) {
-        add_monitor(&mut builder, rng);
-    }
+    config::add_etcd_limits(&mut builder.plan, rng);
     builder.plan
-}
-
-/// Adds a client that asks for the status, the members and the alarms throughout the plan.
-fn add_monitor(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
-    let ops = Vec::from_iter((0..12).map(|_| match rng.between(1, 4) {
-        1 => Op::Alarms {},
-        2 => Op::MemberList {
-            serializable: rng.chance(0.5),
-        },
-        _ => Op::Status {},
-    }));
-    let user = builder.plan.liveness.as_ref().map_or(ANONYMOUS, |_| "root");
-    builder.add_client(user, builder.random_member(rng), ops);
 }
 
 /// Adds a client that repeats a maintenance call. These need no quorum, so they overlap whatever their member is doing.

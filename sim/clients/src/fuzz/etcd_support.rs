@@ -143,7 +143,7 @@ pub fn remove_range_stream(plan: &mut Plan) {
     }
 }
 
-fn unsupported_step(step: &PlanStep) -> Option<&'static str> {
+pub(super) fn unsupported_step(step: &PlanStep) -> Option<&'static str> {
     match &step.op {
         Op::RoleAdd { role } if role.starts_with("gatehouse:") => Some("maintenance roles"),
         Op::V2 { .. } | Op::V2Extended(_) => Some("the v2 API"),
@@ -215,7 +215,7 @@ pub fn unsupported_on_etcd(plan: &Plan) -> Vec<&'static str> {
     names
 }
 
-fn unsupported_fault(fault: &Fault) -> Option<&'static str> {
+pub(super) fn unsupported_fault(fault: &Fault) -> Option<&'static str> {
     let has_end = fault.when.for_ms.is_some();
     match &fault.kind {
         FaultKind::PowerCut { .. }

@@ -7,8 +7,14 @@ use crate::rng::Rng;
 /// Probability that a plan has one particular check.
 const SHARE: f64 = 0.2;
 
-/// Probability that a plan has a sequence.
-const SEQUENCE_SHARE: f64 = 0.5;
+/// Returns the probability that a plan has a sequence, which takes three times the CPU time of the plan itself.
+fn sequence_share(profile: FuzzProfile) -> f64 {
+    match profile {
+        FuzzProfile::Auth => 0.1,
+        FuzzProfile::Default => 0.35,
+        _ => 0.55,
+    }
+}
 
 /// Adds a random selection of checks to `plan`.
 pub(super) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
@@ -44,6 +50,7 @@ pub(super) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
             ExtraCheck::FileSequence,
             ExtraCheck::RestartSequence,
             ExtraCheck::SpaceSequence,
+            ExtraCheck::AlarmSequence,
         ],
         FuzzProfile::Auth => &[ExtraCheck::AlarmSequence, ExtraCheck::RestartSequence],
         _ => &[
@@ -52,7 +59,7 @@ pub(super) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
             ExtraCheck::ElectionSequence,
         ],
     };
-    if rng.chance(SEQUENCE_SHARE) {
+    if rng.chance(sequence_share(profile)) {
         plan.checks.push(rng.one_of(sequences));
     }
 }

@@ -1,9 +1,8 @@
 //! Generates focused plans. A focused plan is short and has one workload topic, such as leases, and one nemesis (fault
 //! scenario). While the faults happen, clients make many calls of that topic, using all request options. A focused plan
-//! is cheaper to run than a broad one, and reaches states that need several steps in the right order.
+//! reaches states that need several steps in the right order.
 
 use super::base::{empty_plan, liveness};
-use super::choices::WeightedChoices;
 use super::faults::nemesis::Nemesis;
 use super::focused_builder::SingleFeaturePlanBuilder;
 use super::initial_state::InitialKeysAndPermissions;
@@ -42,18 +41,6 @@ pub(super) enum FeatureUnderTest {
     Revocations,
 }
 
-const TOPIC_WEIGHTS: [(u64, FeatureUnderTest); 9] = [
-    (3, FeatureUnderTest::Keys),
-    (4, FeatureUnderTest::Auth),
-    (4, FeatureUnderTest::Leases),
-    (4, FeatureUnderTest::Watches),
-    (4, FeatureUnderTest::StaleReads),
-    (4, FeatureUnderTest::LocksAndElections),
-    (3, FeatureUnderTest::Tokens),
-    (1, FeatureUnderTest::Maintenance),
-    (1, FeatureUnderTest::KeepAlives),
-];
-
 /// Probability that a focused plan (a short generated test plan with one workload) uses JWTs instead of simple tokens.
 /// This value applies only to the `default` fuzzing profile.
 const JWT_SHARE: f64 = 0.3;
@@ -71,42 +58,15 @@ pub(super) fn empty(profile: FuzzProfile, seed: u64) -> Plan {
     }
 }
 
-/// Fills an empty plan with one random workload and one random fault scenario.
-pub(super) fn plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
-    plan_about(None, profile, plan, rng)
-}
-
-/// Fills an empty plan with one random fault scenario and a workload that tests maintenance roles. These are roles such
-/// as `gatehouse:compact`, with which Gatehouse lets a non-admin make certain maintenance calls.
-pub(super) fn maintenance_roles_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
-    let topic = match rng.chance(0.3) {
-        true => FeatureUnderTest::RunningBackups,
-        false => FeatureUnderTest::MaintenanceRoles,
-    };
-    plan_about(Some(topic), profile, plan, rng)
-}
-
-/// Fills an empty plan with one random fault scenario and a workload of unusual users, roles and administrative requests.
-pub(super) fn administration_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
-    plan_about(Some(FeatureUnderTest::Administration), profile, plan, rng)
-}
-
-/// Fills an empty plan with one random fault scenario and a workload that outlasts the lifetime of its simple tokens.
-pub(super) fn token_lifetime_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
-    plan_about(Some(FeatureUnderTest::TokenLifetime), profile, plan, rng)
-}
-
-/// Fills an empty plan with one workload and one random fault scenario. `topic` selects the workload. If `topic` is
-/// `None`, the workload is chosen at random.
-pub(super) fn plan_about(
-    topic: Option<FeatureUnderTest>,
+/// Fills an empty plan with the workload of `topic` and one random fault scenario.
+pub(super) fn plan(
+    topic: FeatureUnderTest,
     profile: FuzzProfile,
     plan: Plan,
     rng: &mut Rng,
 ) -> Plan {
     let uses_jwt =
         profile == FuzzProfile::Jwt || profile == FuzzProfile::Default && rng.chance(JWT_SHARE);
-    let topic = topic.unwrap_or_else(|| WeightedChoices::all_of(&TOPIC_WEIGHTS).choose(rng));
     let nemesis = nemesis_for(topic, profile, rng);
     let mut builder = combine(topic, nemesis, plan, rng);
     pollers::add_focused(&mut builder, rng);

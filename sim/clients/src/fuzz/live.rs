@@ -1,11 +1,6 @@
-//! Generates test plans for real clusters, which can be observed only through client responses, and adapts other plans
-//! to such clusters.
+//! Adapts test plans to real clusters, which can be observed only through client responses.
 
-use super::broad::broad_plan;
-use super::calls::whole_api::LEASE_TTL_S;
-use super::profile::FuzzProfile;
-use super::whole_api;
-use crate::plan::{ClusterSpec, Plan, PlanStep, RandomRange, RunExpectations, SimpleTokenConfig};
+use crate::plan::{ClusterSpec, Plan, PlanStep, RunExpectations, SimpleTokenConfig};
 use gatehouse_judge::record::Op;
 use std::ops::RangeInclusive;
 
@@ -16,20 +11,9 @@ use std::ops::RangeInclusive;
 /// sent. With single digits, the lock keys sort in the same order before and after that mapping.
 pub const LIVE_LEASE_IDS: RangeInclusive<i64> = 1..=15;
 
-/// Number by which the pauses between a plan's steps are divided when the plan runs on a real cluster. The pauses can
-/// be shorter, because a real local network delivers a message about ten times as fast as the simulated network.
-const PAUSE_DIVISOR: u64 = 10;
-
-/// Second divisor for the pauses between steps, which lets a real cluster run more plans per minute. [`live_plan`]
-/// first divides the pauses by `PAUSE_DIVISOR`. [`generate_live_plan`] then divides them again by this number.
-const FURTHER_PAUSE_DIVISOR: u64 = 4;
-
-/// Interval between the seeds whose plans test races with auth changes. [`generate_live_plan`] generates such a plan if
-/// the seed is a multiple of this number. The remaining seeds give plans with calls from the whole v3 API.
-const AUTH_RACE_INTERVAL: u64 = 3;
-
-/// Time limit for running one plan on a real cluster, in milliseconds. It is many times the usual duration of a plan.
-const LIMIT_MS: u64 = 60_000;
+/// Shortest TTL of a lease, in seconds. It is longer than any plan runs, because on a real cluster the clients cannot
+/// observe the moment at which a lease expires.
+pub(super) const LEASE_TTL_S: i64 = 600;
 
 /// Whether a real cluster under test is shared with other users or was started only for the test. This determines which
 /// calls a test plan may make.
@@ -41,44 +25,6 @@ pub enum SharedOrDisposableCluster {
     /// The cluster was started for the test. Plans may also compact, defragment, use open-ended ranges, read all data,
     /// and make calls about membership and alarms.
     Disposable,
-}
-
-/// Generates a test plan for a real cluster from `seed`. The seed selects one of two kinds of plan:
-///
-/// - a plan in which calls race with auth changes (the only kind that [`live_plan`] generates);
-/// - a plan with calls from the whole v3 API.
-///
-/// The result passes [`Plan::check`], and needs no further changes by [`adapt_to_cluster`].
-pub fn generate_live_plan(seed: u64, cluster_use: SharedOrDisposableCluster) -> Plan {
-    if seed.is_multiple_of(AUTH_RACE_INTERVAL) {
-        let mut plan = live_plan(seed);
-        shorten_pauses(&mut plan, FURTHER_PAUSE_DIVISOR);
-        return plan;
-    }
-    let mut plan = as_live_plan(whole_api::plan(seed), seed);
-    adapt_to_cluster(&mut plan, cluster_use);
-    plan
-}
-
-/// Generates a plan for a real cluster in which logins and key-value calls race with auth changes. The result passes
-/// [`Plan::check`].
-pub fn live_plan(seed: u64) -> Plan {
-    let mut plan = as_live_plan(broad_plan(FuzzProfile::Auth, seed), seed);
-    for_real_members(&mut plan);
-    shorten_pauses(&mut plan, PAUSE_DIVISOR);
-    plan
-}
-
-fn as_live_plan(plan: Plan, seed: u64) -> Plan {
-    Plan {
-        name: "live".to_owned(),
-        why: format!(
-            "Generated from seed {seed} for a real cluster, which is checked by its responses alone."
-        ),
-        limit_ms: LIMIT_MS,
-        faults: Vec::new(),
-        ..plan
-    }
 }
 
 /// Adapts `plan` to a real cluster, keeping as many kinds of calls as possible. Returns the number of steps that were
@@ -140,7 +86,7 @@ pub fn omitted_on_cluster(plan: &Plan, cluster_use: SharedOrDisposableCluster) -
 }
 
 /// Returns a test for the steps of `plan` that run unchanged on a real cluster, beyond those of [`for_real_members`].
-fn supported_steps(
+pub(super) fn supported_steps(
     plan: &Plan,
     cluster_use: SharedOrDisposableCluster,
 ) -> impl Fn(&PlanStep) -> bool + use<> {
@@ -234,7 +180,7 @@ fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
 }
 
 /// Adapts `step` to a real cluster. Returns `false` if it cannot run there.
-fn adapt_step(step: &mut PlanStep, is_supported: &impl Fn(&PlanStep) -> bool) -> bool {
+pub(super) fn adapt_step(step: &mut PlanStep, is_supported: &impl Fn(&PlanStep) -> bool) -> bool {
     step.when.expect = None;
     (step.when.in_flight, step.when.json) = (None, false);
     // A relative revision can lie before the plan's first one.
@@ -280,15 +226,5 @@ fn make_checkable(op: &mut Op) -> bool {
         | Op::AlarmRaise { .. }
         | Op::AlarmDisarm { .. } => false,
         op => !op.is_about_leases() && !op.is_maintenance(),
-    }
-}
-
-fn shorten_pauses(plan: &mut Plan, divisor: u64) {
-    let steps = plan.clients.iter_mut().flat_map(|client| &mut client.steps);
-    for pause in steps.filter_map(|step| step.when.after_ms.as_mut()) {
-        *pause = RandomRange {
-            low: pause.low / divisor,
-            high: pause.high / divisor,
-        };
     }
 }

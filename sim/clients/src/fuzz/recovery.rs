@@ -4,7 +4,6 @@
 //! that it lacks committed entries or holds uncommitted ones. It may crash during or after the recovery. The former
 //! members may return, and a new member may join.
 
-use super::base::{GeneratedPlanPart, empty_plan, liveness, part_rng};
 use super::calls::mix::WorkloadCallKind::{
     Admin, AuthQuery, Compact, Delete, Get, Lease, Login, PermissionChange, Put, ShortWatch, Txn,
 };
@@ -15,14 +14,9 @@ use super::ops::{login_as, plain_get};
 use super::profile::FuzzProfile;
 use super::steps::{after, exactly};
 use super::topics::{jwt, membership};
-use crate::plan::{
-    ClusterSpec, FaultKind, LinkDirection, MemberSelector, NetworkSpec, Plan, RandomRange,
-};
+use crate::plan::{ClusterSpec, FaultKind, LinkDirection, MemberSelector, Plan, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
-
-/// Fraction of the seeds whose generated plan restarts a member with `--force-new-cluster`.
-const SEED_SHARE: f64 = 0.03;
 
 /// Label of the client step that triggers the `force-new-cluster` fault. The fault starts when this step is sent.
 const DISASTER: &str = "disaster";
@@ -30,26 +24,19 @@ const DISASTER: &str = "disaster";
 /// Member number of the spare machine, which is not in the cluster at the start but may join it.
 const SPARE: u64 = 4;
 
-/// Generates a plan in which one member is restarted with `--force-new-cluster`. Only a small fraction of the seeds get
-/// such a plan. Returns `None` for all other seeds, and always for the `v2` and `auth` profiles.
-pub(super) fn plan(profile: FuzzProfile, seed: u64) -> Option<Plan> {
-    let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Recovery);
-    if matches!(profile, FuzzProfile::V2 | FuzzProfile::Auth) || !rng.chance(SEED_SHARE) {
-        return None;
-    }
-    let cluster = ClusterSpec {
+/// Fills an empty plan.
+pub(super) fn plan(profile: FuzzProfile, mut plan: Plan, rng: &mut Rng) -> Plan {
+    plan.cluster = ClusterSpec {
         members: 3,
         spares: 1,
         heartbeat_ms: 60,
         election_ms: 360,
         ..ClusterSpec::default()
     };
-    let mut plan = empty_plan(profile, seed, cluster, NetworkSpec::default());
     if rng.chance(0.3) {
         plan.cluster.snapshot_count = rng.between(3, 8);
     }
     plan.network.latency_ms = RandomRange { low: 1, high: 5 };
-    plan.liveness = Some(liveness());
     let mut initial_state = InitialKeysAndPermissions::generate(rng);
     initial_state.auth_on = true;
     plan.setup = initial_state.setup();
@@ -62,7 +49,7 @@ pub(super) fn plan(profile: FuzzProfile, seed: u64) -> Option<Plan> {
     if profile == FuzzProfile::Jwt || rng.chance(0.3) {
         jwt::add_focused(&mut plan, rng);
     }
-    Some(plan)
+    plan
 }
 
 /// Adds a fault that restarts the member `survivor` with `--force-new-cluster`, and random faults before and after it.

@@ -1,7 +1,6 @@
 //! Tests that generated plans are valid and cover the intended calls and faults.
 
 use super::*;
-use crate::plan::{ClientSpec, FaultKind};
 use gatehouse_judge::record::Op;
 use gatehouse_judge::words::op_name;
 use std::collections::BTreeSet;
@@ -29,18 +28,6 @@ fn generated_plans_are_valid_and_round_trip_through_toml() {
 }
 
 #[test]
-fn generated_jwt_plan_expects_successful_calls_if_several_members_can_sign_tokens() {
-    let is_exempt = |seed: &u64| broad_plan(FuzzProfile::Jwt, *seed).expect.allowed == 0;
-    let exempt: Vec<u64> = SEEDS.filter(is_exempt).collect();
-    assert!((1..100).contains(&exempt.len()), "{exempt:?}");
-    for seed in exempt {
-        let cluster = broad_plan(FuzzProfile::Jwt, seed).cluster;
-        let verifiers = cluster.signed_tokens.unwrap().verify_only.len() as u64;
-        assert_eq!(verifiers + 1, cluster.members, "seed {seed}");
-    }
-}
-
-#[test]
 fn same_seed_gives_same_plan_and_different_seeds_give_different_plans() {
     let count = seed_count(200);
     for profile in FuzzProfile::ALL {
@@ -53,31 +40,6 @@ fn same_seed_gives_same_plan_and_different_seeds_give_different_plans() {
             })
             .collect();
         assert_eq!(texts.len() as u64, count);
-    }
-}
-
-#[test]
-fn leases_and_watches_each_appear_in_about_a_third_of_mixed_workload_plans() {
-    let count = |matches_op: fn(&Op) -> bool| {
-        let has_op = |seed: &u64| {
-            let clients = broad_plan(FuzzProfile::Default, *seed).clients;
-            // Skip the clients that use leases for another purpose: those that take locks, and the one that tests
-            // request options.
-            let is_other = |client: &&ClientSpec| {
-                !client.name.starts_with("locker")
-                    && client.name != topics::auth::request_options::USER
-            };
-            let others = clients.iter().filter(is_other);
-            let mut steps = others.flat_map(|client| &client.steps);
-            steps.any(|step| matches_op(&step.op))
-        };
-        SEEDS.filter(has_op).count()
-    };
-    for count in [
-        count(Op::is_about_leases),
-        count(|op| matches!(op, Op::Watch { .. })),
-    ] {
-        assert!((500..700).contains(&count), "{count}");
     }
 }
 
@@ -107,43 +69,9 @@ fn auth_enable_is_the_last_setup_step_of_generated_plans() {
 }
 
 #[test]
-fn every_fault_kind_is_generated_by_some_seed() {
-    let kinds_of = |profile| -> BTreeSet<String> {
-        SEEDS
-            .flat_map(|seed| broad_plan(profile, seed).faults)
-            .map(|fault| kind(&fault.kind))
-            .collect()
-    };
-    let disk_profile_kinds = [
-        "kill",
-        "power-cut",
-        "disk-error",
-        "disk-full",
-        "disk-stall",
-        "disk-slow",
-        "disk-rot",
-        "cut-off",
-        "cut-peers",
-        "messages",
-        "join",
-    ];
-    let disk = kinds_of(FuzzProfile::Disk);
-    assert_eq!(disk, disk_profile_kinds.map(str::to_owned).into());
-    let all = kinds_of(FuzzProfile::Default);
-    // `restart`, `resume` and `heal` are not generated, because they only end other faults.
-    assert_eq!(all.len(), 19, "{all:?}");
-}
-
-fn kind(kind: &FaultKind) -> String {
-    let table = toml::Table::try_from(kind).unwrap();
-    table["kind"].as_str().unwrap().to_owned()
-}
-
-#[test]
 fn generated_slow_cluster_without_faults_is_required_to_stay_available() {
     let is_about_costs = |seed: &u64| {
-        let rng = &mut part_rng(FuzzProfile::Default, *seed, GeneratedPlanPart::Costs);
-        costs::is_slow_cluster_plan(FuzzProfile::Default, rng)
+        table::workload(Target::Gatehouse, FuzzProfile::Default, *seed) == Workload::SlowCluster
     };
     let seeds = SEEDS.filter(is_about_costs);
     let plans = seeds.map(|seed| plan(FuzzProfile::Default, seed));
@@ -210,4 +138,15 @@ fn generated_plans_respect_the_documented_limits() {
         faults::nemesis::respect_old_compactions(&mut plan);
         assert_eq!(plan.cluster.versions, [version]);
     }
+}
+
+#[test]
+fn leases_on_a_shared_cluster_expire_within_ten_minutes() {
+    let plans = (1..=200).map(|seed| generate_live_plan(seed, SharedOrDisposableCluster::Shared));
+    let steps = plans.flat_map(|plan| plan.clients).flat_map(|it| it.steps);
+    let ttls = steps.filter_map(|step| match step.op {
+        Op::LeaseGrant { ttl, .. } => Some(ttl),
+        _ => None,
+    });
+    assert_eq!(ttls.max(), Some(600));
 }

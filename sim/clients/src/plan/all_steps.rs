@@ -45,10 +45,7 @@ impl Plan {
 
     /// Removes the steps that are `unwanted`, and returns their number. A step with a label becomes a plain read instead,
     /// because other steps may wait for it.
-    pub(crate) fn replace_steps(
-        &mut self,
-        mut is_unwanted: impl FnMut(&PlanStep) -> bool,
-    ) -> usize {
+    pub fn replace_steps(&mut self, mut is_unwanted: impl FnMut(&PlanStep) -> bool) -> usize {
         let mut count = 0;
         let mut keep = |step: &mut PlanStep| {
             if !is_unwanted(step) {

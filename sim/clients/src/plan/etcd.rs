@@ -54,6 +54,9 @@ pub struct Stall {
     /// Label of a step. Passes count until it has returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
+    /// Label of a step. Passes count until it has been sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_start: Option<String>,
     /// Number of passes of each site before the first that stalls.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub skip: u64,
@@ -79,6 +82,7 @@ impl Stall {
             share: 1.0,
             from: None,
             until: None,
+            until_start: None,
             skip: 0,
             times: 1,
             ms,

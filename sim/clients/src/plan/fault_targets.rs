@@ -6,10 +6,7 @@ use std::ops::Range;
 impl Plan {
     /// Returns the field `member` of the fault with this number, counted from 1.
     pub fn fault_target(&self, fault: usize) -> Option<MemberSelector> {
-        match self.faults.get(fault.checked_sub(1)?)?.kind.clone() {
-            FaultKind::Join { member } => Some(MemberSelector::One(member)),
-            mut kind => target_mut(&mut kind).cloned(),
-        }
+        self.faults.get(fault.checked_sub(1)?)?.kind.member()
     }
 
     /// Whether a client, step or fault selects the member that a fault hits.
@@ -43,6 +40,16 @@ impl Plan {
         let setup = self.setup.iter_mut().flat_map(|it| &mut it.when.member);
         let faults = self.faults.iter_mut().map(|it| &mut it.kind);
         clients.chain(setup).chain(faults.filter_map(target_mut))
+    }
+}
+
+impl FaultKind {
+    /// Returns the field `member`, if this kind has one.
+    pub(crate) fn member(&self) -> Option<MemberSelector> {
+        match self.clone() {
+            FaultKind::Join { member } => Some(MemberSelector::One(member)),
+            mut kind => target_mut(&mut kind).cloned(),
+        }
     }
 }
 

@@ -122,7 +122,8 @@ fn remove_dangling_references(plan: &mut Plan) {
         }
         let faults = plan.faults.iter_mut().map(|fault| &mut fault.when);
         let waits = faults.flat_map(|when| [&mut when.wait_for, &mut when.wait_for_start]);
-        let bounds = (plan.stalls.iter_mut()).flat_map(|stall| [&mut stall.from, &mut stall.until]);
+        let bounds = (plan.stalls.iter_mut())
+            .flat_map(|stall| [&mut stall.from, &mut stall.until, &mut stall.until_start]);
         for label in waits.chain(bounds).filter(|label| is_dangling(label)) {
             *label = None;
         }

@@ -78,12 +78,14 @@ impl StallInjector {
             let Stall {
                 from,
                 until,
+                until_start,
                 skip,
                 times,
                 crash,
                 ..
             } = &stalls[*section];
-            if self.labels.is_between(from.as_deref(), until.as_deref()) {
+            let is_over = (until_start.as_ref()).is_some_and(|label| self.labels.is_sent(label));
+            if !is_over && self.labels.is_between(from.as_deref(), until.as_deref()) {
                 if *count >= *skip && !(*crash && is_dying) {
                     due.get_or_insert((*section, *count));
                 }

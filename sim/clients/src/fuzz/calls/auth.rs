@@ -1,5 +1,4 @@
-//! Generates user and role calls for focused plans. They include calls that broad plans omit: on `root`, on unknown
-//! names and on empty key ranges.
+//! Generates user and role calls, also on `root`, on unknown names and on empty key ranges.
 
 use crate::fuzz::initial_state::{ALICES_ROLE, ROLES, USERS, random_grant};
 use crate::fuzz::ops::{add_user, grant_role, login_as, password, revoke_role};

@@ -108,7 +108,7 @@ impl WorkloadGenerator {
         vec![match kind {
             Put => requests.put(rng),
             Get => requests.get(true, rng),
-            Delete => RequestGenerator::delete(rng),
+            Delete => requests.delete(rng),
             Txn => requests.txn(2, rng),
             Compact => requests.compact(rng),
             ShortWatch => requests.watch(30, rng),

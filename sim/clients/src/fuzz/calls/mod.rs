@@ -2,7 +2,5 @@
 
 pub(super) mod admin;
 pub(super) mod auth;
-pub(super) mod key_value;
 pub(super) mod mix;
 pub(super) mod requests;
-pub(super) mod whole_api;

@@ -12,40 +12,67 @@ use gatehouse_judge::text::Text;
 pub(in crate::fuzz) struct RequestGenerator {
     /// Fraction of the puts that have a lease.
     lease_share: f64,
+    pub(in crate::fuzz) keys: Vec<&'static str>,
+    pub(in crate::fuzz) ranges: Vec<(&'static str, &'static str)>,
+    pub(in crate::fuzz) leases: Vec<i64>,
     /// Revisions at which the plan's Compact calls compact the store. Generated reads and watches aim at these
     /// revisions, and at the revisions directly before and after them.
-    compaction_revisions: [i64; 3],
+    pub(in crate::fuzz) revisions: [i64; 3],
+    /// Length of the longest values.
+    pub(in crate::fuzz) value_bytes: u64,
     value_counter: u64,
 }
 
 impl RequestGenerator {
     pub(in crate::fuzz) fn new(lease_share: f64, rng: &mut Rng) -> RequestGenerator {
-        let compaction_revisions = [
+        let revisions = [
             rng.between_i64(3, 8),
             rng.between_i64(7, 14),
             rng.between_i64(12, 24),
         ];
         RequestGenerator {
             lease_share,
-            compaction_revisions,
+            keys: KEYS.into(),
+            // Alice may use the range from `a` to `c` from the start.
+            ranges: [&RANGES[..], &[("a", "c"); 6]].concat(),
+            leases: LEASES.into(),
+            revisions,
+            value_bytes: 220,
             value_counter: 0,
         }
     }
 
-    pub(in crate::fuzz) fn put(&mut self, rng: &mut Rng) -> Op {
+    /// Returns a value that is unique within the plan.
+    pub(in crate::fuzz) fn value(&mut self) -> Text {
         self.value_counter += 1;
-        let (key, prev_kv) = (rng.one_of(&KEYS).into(), rng.chance(0.3));
+        format!("v{}", self.value_counter).into()
+    }
+
+    /// Returns a single key or a range.
+    pub(in crate::fuzz) fn range(&self, rng: &mut Rng) -> (Text, Text) {
+        let (key, range_end) = match rng.chance(0.3) {
+            true => (rng.one_of(&self.keys), ""),
+            false => rng.one_of(&self.ranges),
+        };
+        (key.into(), range_end.into())
+    }
+
+    pub(in crate::fuzz) fn put(&mut self, rng: &mut Rng) -> Op {
+        let (key, prev_kv) = (rng.one_of(&self.keys).into(), rng.chance(0.3));
         let options = PutOptions {
             ignore_value: rng.chance(0.12),
             ignore_lease: rng.chance(0.12),
         };
         let is_leased = !options.ignore_lease && rng.chance(self.lease_share);
-        let lease = if is_leased { rng.one_of(&LEASES) } else { 0 };
+        let lease = rng
+            .pick(&self.leases)
+            .filter(|_| is_leased)
+            .map_or(0, |it| *it);
         // Large values are stored through a different code path.
-        let width = if rng.chance(0.05) { 220 } else { 0 };
+        let width = usize::try_from(self.value_bytes * u64::from(rng.chance(0.1)));
         let value = match options.ignore_value {
             true => Text::default(),
-            false => format!("v{:0width$}", self.value_counter).into(),
+            false => format!("{}{}", self.value(), "x".repeat(width.unwrap_or(0))).into(),
         };
         if options == PutOptions::default() {
             return Op::Put {
@@ -67,7 +94,7 @@ impl RequestGenerator {
     /// Generates a random read. Usually it is a Range request. If `outside_txn` is set, it may be a RangeStream request
     /// instead. A transaction cannot contain a RangeStream request.
     pub(in crate::fuzz) fn get(&self, outside_txn: bool, rng: &mut Rng) -> Op {
-        let (key, range_end) = target(rng);
+        let (key, range_end) = self.range(rng);
         let (serializable, limit) = (rng.chance(0.25), rng.one_of(&[0, 0, 1, 2, 3]));
         let revision = self.revision(0.25, rng);
         if rng.chance(0.4) {
@@ -111,8 +138,8 @@ impl RequestGenerator {
         }
     }
 
-    pub(in crate::fuzz) fn delete(rng: &mut Rng) -> Op {
-        let (key, range_end) = target(rng);
+    pub(in crate::fuzz) fn delete(&self, rng: &mut Rng) -> Op {
+        let (key, range_end) = self.range(rng);
         Op::Delete {
             key,
             range_end,
@@ -130,7 +157,7 @@ impl RequestGenerator {
         let [success, failure] = [(); 2].map(|()| {
             let ops = (0..rng.between(0, 3)).map(|_| match rng.between(1, last) {
                 1..=4 => self.get(false, rng),
-                5 => RequestGenerator::delete(rng),
+                5 => self.delete(rng),
                 6 if depth > 0 => self.txn(depth - 1, rng),
                 _ => self.put(rng),
             });
@@ -155,7 +182,7 @@ impl RequestGenerator {
         match rng.between(1, 5) {
             1 => compare.push(self.compare(rng)),
             2 => branch.push(self.get(false, rng)),
-            3 => branch.push(RequestGenerator::delete(rng)),
+            3 => branch.push(self.delete(rng)),
             4 if depth > 0 => branch.push(self.single_part_txn(depth - 1, rng)),
             _ => branch.push(self.put(rng)),
         }
@@ -174,10 +201,15 @@ impl RequestGenerator {
         range_end: &str,
         rng: &mut Rng,
     ) -> Op {
+        // A plan may nest eight transactions, and a comparison needs one of its own.
+        self.nested_access(key, range_end, 7, rng)
+    }
+
+    fn nested_access(&mut self, key: &str, range_end: &str, depth: u64, rng: &mut Rng) -> Op {
         let (mut compare, mut branches) = (Vec::new(), [Vec::new(), Vec::new()]);
-        let mut op = match rng.between(1, 6) {
+        let mut op = match rng.between(1, if depth > 0 { 9 } else { 5 }) {
             1 => self.put(rng),
-            2 => RequestGenerator::delete(rng),
+            2 => self.delete(rng),
             3 => self.get(true, rng),
             4 => self.watch(20, rng),
             5 => {
@@ -192,7 +224,7 @@ impl RequestGenerator {
                 return txn(compare, branches);
             }
             _ => {
-                let mut inner = self.single_access(key, range_end, rng);
+                let mut inner = self.nested_access(key, range_end, depth - 1, rng);
                 if let Op::Get { in_parts, .. } = &mut inner {
                     *in_parts = false;
                 } else if matches!(inner, Op::WatchWith { .. }) {
@@ -231,12 +263,12 @@ impl RequestGenerator {
 
     pub(in crate::fuzz) fn compact(&self, rng: &mut Rng) -> Op {
         Op::Compact {
-            revision: rng.one_of(&self.compaction_revisions),
+            revision: rng.one_of(&self.revisions),
         }
     }
 
     pub(in crate::fuzz) fn watch(&self, for_ms: u64, rng: &mut Rng) -> Op {
-        let (key, range_end) = target(rng);
+        let (key, range_end) = self.range(rng);
         let twin = rng.chance(0.3);
         let options = WatchOptions {
             no_put: rng.chance(0.1),
@@ -256,7 +288,7 @@ impl RequestGenerator {
     }
 
     fn compare(&self, rng: &mut Rng) -> Compare {
-        let (key, range_end) = target(rng);
+        let (key, range_end) = self.range(rng);
         let operand = match rng.between(1, 5) {
             1 => CompareTargetValue::Value(rng.one_of(&["", "first", "v3"]).into()),
             2 => CompareTargetValue::Version(rng.between_i64(0, 3)),
@@ -275,23 +307,13 @@ impl RequestGenerator {
 
     /// Returns a revision for a request. With probability `chance`, the result is one of the revisions at which the
     /// plan compacts, or a direct neighbour of one. Otherwise the result is 0, which means the current revision.
-    fn revision(&self, chance: f64, rng: &mut Rng) -> i64 {
+    pub(in crate::fuzz) fn revision(&self, chance: f64, rng: &mut Rng) -> i64 {
         if rng.chance(chance) {
-            rng.one_of(&self.compaction_revisions) + rng.one_of(&[-1, 0, 0, 1])
+            rng.one_of(&self.revisions) + rng.one_of(&[-1, 0, 0, 1])
         } else {
             0
         }
     }
-}
-
-fn target(rng: &mut Rng) -> (Text, Text) {
-    let (key, range_end) = match rng.between(1, 4) {
-        1 => (rng.one_of(&KEYS), ""),
-        // The range that alice may use from the start.
-        2 => ("a", "c"),
-        _ => rng.one_of(&RANGES),
-    };
-    (key.into(), range_end.into())
 }
 
 pub(in crate::fuzz) fn lease_call(rng: &mut Rng) -> Op {

@@ -11,26 +11,16 @@ mod maintenance;
 mod steps;
 
 use super::ops::{add_user, grant_role};
-use super::profile::FuzzProfile;
 use super::steps::login_step;
-use crate::plan::{LivenessCheck, Plan, PlanStep};
+use crate::plan::{Plan, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 use steps::up_to;
-
-/// Fraction of the generated plans that are dedicated to a slow network, slow disks or slow CPUs.
-const COST_PLAN_SHARE: f64 = 0.06;
 
 /// Probability that a generated plan gets a moderately slow network, disks and CPUs.
 ///
 /// Plans that are dedicated to testing a slow cluster choose their own speeds, and ignore this value.
 const MODERATE_SHARE: f64 = 0.1;
-
-/// Decides at random whether to generate a plan that is dedicated to testing a cluster with a slow network, slow disks
-/// or slow CPUs. Always returns `false` for the `jwt` and `v2` fuzzing profiles.
-pub(super) fn is_slow_cluster_plan(profile: FuzzProfile, rng: &mut Rng) -> bool {
-    rng.chance(COST_PLAN_SHARE) && !matches!(profile, FuzzProfile::Jwt | FuzzProfile::V2)
-}
 
 /// In a random share of the plans, limits the network bandwidth and slows down the disk syncs and the CPUs. The
 /// slowdown is so small that even the shortest election timeout of a generated plan remains safe.
@@ -42,10 +32,9 @@ pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Fills the empty `plan` with a test of a cluster that has a slow network, slow disks or slow CPUs. `liveness` holds
-/// the login with which the simulator checks the cluster at the end of the run. It is used only if the plan enables
-/// auth.
-pub(super) fn plan(mut plan: Plan, liveness: LivenessCheck, rng: &mut Rng) -> Plan {
+/// Fills the empty `plan` with a test of a cluster that has a slow network, slow disks or slow CPUs.
+pub(super) fn plan(mut plan: Plan, rng: &mut Rng) -> Plan {
+    let liveness = plan.liveness.take();
     match rng.between(1, 10) {
         1..=3 => links::high_latency(&mut plan, rng),
         4 | 5 => links::low_bandwidth(&mut plan, rng),
@@ -59,7 +48,7 @@ pub(super) fn plan(mut plan: Plan, liveness: LivenessCheck, rng: &mut Rng) -> Pl
     }
     if rng.chance(0.5) {
         enable_auth(&mut plan);
-        plan.liveness = Some(liveness);
+        plan.liveness = liveness;
     }
     let cluster = &mut plan.cluster;
     cluster.heartbeat_ms = cluster.heartbeat_ms.max(cluster.election_ms / 10);

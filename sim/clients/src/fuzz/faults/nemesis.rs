@@ -44,8 +44,6 @@ pub(in crate::fuzz) enum Nemesis {
     SnapshotAfterRestarts,
     /// The leader is paused beyond an election, and each direction of its links recovers at its own time.
     PausedLeader,
-    /// A new member joins a cluster that has been running for a while.
-    LateJoin,
 }
 
 impl Nemesis {
@@ -84,13 +82,12 @@ impl Nemesis {
             cluster.snapshot_count = rng.between(3, 8);
             cluster.snapshot_part_bytes = rng.one_of(&[300, 3_000]);
         }
-        builder.plan.windows = config::windows(cluster, rng);
-        builder.plan.windows.retain(|window| window.ms.high <= 30);
+        builder.plan.windows = config::windows(cluster, (4, 30), rng);
+        builder.plan.windows.retain(|_| rng.chance(0.4));
         match self {
             Nemesis::None | Nemesis::Healthy => {}
             Nemesis::SnapshotAfterRestarts => snapshot_after_restarts(builder, rng),
             Nemesis::PausedLeader => paused_leader(builder, rng),
-            Nemesis::LateJoin => membership::add_late_join(builder, rng),
             Nemesis::Restarts => restarts(builder, rng),
             Nemesis::Snapshot => snapshot(builder, rng),
             Nemesis::Lag => lag(builder, rng),

@@ -1,15 +1,15 @@
-//! Generates the faults of a broad plan. The fuzzing profile selects the kinds of faults. Each fault starts at a random
-//! time while the clients run.
+//! Draws faults of every kind. The fuzzing profile selects the kinds.
 
 use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::config::drift;
 use crate::fuzz::profile::FuzzProfile;
 use crate::fuzz::steps::{LEADER, exactly};
+use crate::fuzz::target::Target;
 use crate::plan::{
     ClusterSpec, DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MemberRole,
-    MemberSelector, RandomRange,
+    MemberSelector, MessageFaultRates, RandomRange,
 };
-use crate::rng::Rng;
+use crate::rng::{Rng, RngPurpose};
 
 /// Latest start of a fault, in milliseconds after the clients have started.
 const START_MS_MAX: u64 = 7_000;
@@ -18,11 +18,14 @@ const START_MS_MAX: u64 = 7_000;
 /// duration up to that bound.
 const LONGEST_MS: [u64; 3] = [300, 1_500, 4_000];
 
+/// Longest delay of a message or a sync, in milliseconds. It exceeds most election timeouts.
+const DELAY_MS_MAX: u64 = 1_023;
+
 /// Longest duration of a fault during which no member can serve requests, in milliseconds.
 const ALL_DOWN_MS_MAX: u64 = 700;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum GeneratedFaultKind {
+pub(in crate::fuzz) enum GeneratedFaultKind {
     Kill,
     KillAll,
     Pause,
@@ -33,6 +36,7 @@ enum GeneratedFaultKind {
     SlowLink,
     Latency,
     Loss,
+    Messages,
     ClockDrift,
     ClockJump,
     PowerCut,
@@ -41,15 +45,28 @@ enum GeneratedFaultKind {
     DiskStall,
     DiskSlow,
     DiskRot,
+    DiskLoss,
+}
+
+impl GeneratedFaultKind {
+    pub(in crate::fuzz) fn needs_peers(self) -> bool {
+        use GeneratedFaultKind::{CutOff, CutPeers, Messages, Partition, SlowLink};
+        self.loses_data() || matches!(self, CutOff | CutPeers | Messages | Partition | SlowLink)
+    }
+
+    /// Whether the member may never return.
+    pub(in crate::fuzz) fn loses_data(self) -> bool {
+        matches!(self, Self::DiskRot | Self::DiskLoss)
+    }
 }
 
 const CRASHES: [(u64, GeneratedFaultKind); 3] = [
-    (4, GeneratedFaultKind::Kill),
+    (8, GeneratedFaultKind::Kill),
     (1, GeneratedFaultKind::KillAll),
     (4, GeneratedFaultKind::PowerCut),
 ];
 
-const NETWORK: [(u64, GeneratedFaultKind); 8] = [
+const NETWORK: [(u64, GeneratedFaultKind); 9] = [
     (2, GeneratedFaultKind::Pause),
     (4, GeneratedFaultKind::CutOff),
     (3, GeneratedFaultKind::CutPeers),
@@ -58,14 +75,17 @@ const NETWORK: [(u64, GeneratedFaultKind); 8] = [
     (2, GeneratedFaultKind::SlowLink),
     (1, GeneratedFaultKind::Latency),
     (1, GeneratedFaultKind::Loss),
+    (2, GeneratedFaultKind::Messages),
 ];
 
-const DISKS: [(u64, GeneratedFaultKind); 5] = [
+const DISKS: [(u64, GeneratedFaultKind); 6] = [
     (3, GeneratedFaultKind::DiskError),
     (2, GeneratedFaultKind::DiskFull),
     (2, GeneratedFaultKind::DiskStall),
     (2, GeneratedFaultKind::DiskSlow),
-    (2, GeneratedFaultKind::DiskRot),
+    // Few plans can afford to lose a member, and each only once.
+    (12, GeneratedFaultKind::DiskRot),
+    (4, GeneratedFaultKind::DiskLoss),
 ];
 
 const CLOCKS: [(u64, GeneratedFaultKind); 2] = [
@@ -80,58 +100,60 @@ const FREQUENT_CLOCK_FAULTS: [(u64, GeneratedFaultKind); 2] = [
     (14, GeneratedFaultKind::ClockJump),
 ];
 
-fn fault_choices(profile: FuzzProfile, rng: &mut Rng) -> WeightedChoices<GeneratedFaultKind> {
-    let all = match profile {
+/// Returns the kinds of faults that `profile` has and `target` can run, with their weights.
+pub(in crate::fuzz) fn fault_kinds(
+    profile: FuzzProfile,
+    target: Target,
+) -> Vec<(u64, GeneratedFaultKind)> {
+    let mut all = match profile {
         FuzzProfile::Default => [&CRASHES[..], &NETWORK, &DISKS, &CLOCKS].concat(),
         FuzzProfile::Auth | FuzzProfile::V2 | FuzzProfile::Mirror | FuzzProfile::Greedy => {
             [&CRASHES[..1], &NETWORK, &CLOCKS].concat()
         }
-        FuzzProfile::Disk => [&CRASHES[..], &NETWORK[1..3], &DISKS].concat(),
+        FuzzProfile::Disk => [&CRASHES[..], &NETWORK[1..3], &NETWORK[8..], &DISKS].concat(),
         FuzzProfile::Jwt => [&CRASHES[..1], &NETWORK, &FREQUENT_CLOCK_FAULTS].concat(),
     };
-    WeightedChoices::random_subset(&all, rng)
+    let (cluster, rng) = (ClusterSpec::default(), &mut Rng::new(0, RngPurpose::Faults));
+    all.retain(|(_, kind)| target.runs_fault(generate_fault(*kind, LEADER, &cluster, rng)));
+    all
 }
 
+/// Returns faults at random times in a plan of several seconds. `profile` must have no faults that lose data.
 pub(in crate::fuzz) fn generate(
     profile: FuzzProfile,
     cluster: &ClusterSpec,
     rng: &mut Rng,
 ) -> Vec<Fault> {
-    let choices = fault_choices(profile, rng);
-    let min_faults = u64::from(profile == FuzzProfile::Disk);
+    let choices = WeightedChoices::random_subset(&fault_kinds(profile, Target::Gatehouse), rng);
     let mut faults = Vec::new();
-    // Limit disk corruption, so that the undamaged members always form a quorum.
-    let mut may_rot = (cluster.members - 1) / 2;
-    for _ in 0..rng.between(min_faults, 5) {
-        let kind = choices.choose(rng);
-        if kind == GeneratedFaultKind::DiskRot {
-            if may_rot == 0 {
-                continue;
-            }
-            may_rot -= 1;
-        }
-        let mut when = random_timing(rng);
-        if kind == GeneratedFaultKind::KillAll || cluster.members == 1 {
+    for _ in 0..rng.between(0, 5) {
+        let (kind, mut when) = (choices.choose(rng), random_timing(rng));
+        if cluster.members == 1 {
             // No member serves during this fault. Keep it short, because clients give up after retrying for about a
             // second.
             when.for_ms = Some(exactly(rng.between(20, ALL_DOWN_MS_MAX)));
         }
-        if kind == GeneratedFaultKind::KillAll {
-            faults.extend((1..=cluster.members).map(|member| Fault {
-                kind: FaultKind::Kill {
-                    member: MemberSelector::One(member),
-                },
-                when: when.clone(),
-            }));
-            continue;
-        }
-        let kind = generate_fault(kind, cluster, rng);
-        if !kind.lasts() {
-            when.for_ms = None;
-        }
+        let kind = generate_fault(kind, random_target(cluster, rng), cluster, rng);
         faults.push(Fault { kind, when });
     }
     faults
+}
+
+/// Returns the faults of one kind that begin together. They hit `member`, unless the kind hits all members.
+pub(in crate::fuzz) fn faults_of(
+    kind: GeneratedFaultKind,
+    member: MemberSelector,
+    cluster: &ClusterSpec,
+    rng: &mut Rng,
+) -> Vec<FaultKind> {
+    let members = match kind {
+        GeneratedFaultKind::KillAll => (1..=cluster.members).map(MemberSelector::One).collect(),
+        _ => vec![member],
+    };
+    let faults = members.into_iter();
+    faults
+        .map(|member| generate_fault(kind, member, cluster, rng))
+        .collect()
 }
 
 /// Turns some kills of any generated plan into crashes of the process.
@@ -173,17 +195,38 @@ fn direction(rng: &mut Rng) -> LinkDirection {
     }
 }
 
-/// Splits the members at random into two groups. Returns `None` if one group is empty, which is always the case in a
+/// Splits the members at random into two groups. `member` is in the second, or else in the first. Returns `None` if one group is empty, which is always the case in a
 /// single-member cluster.
-fn random_groups(cluster: &ClusterSpec, rng: &mut Rng) -> Option<(Vec<u64>, Vec<u64>)> {
-    let alone = rng.between(1, cluster.members);
+fn random_groups(
+    member: &MemberSelector,
+    cluster: &ClusterSpec,
+    rng: &mut Rng,
+) -> Option<(Vec<u64>, Vec<u64>)> {
+    let alone = match member {
+        MemberSelector::One(member) => *member,
+        _ => rng.between(1, cluster.members),
+    };
     let (a, b): (Vec<u64>, Vec<u64>) =
-        (1..=cluster.members).partition(|member| *member == alone || rng.chance(0.3));
-    (!b.is_empty()).then_some((a, b))
+        (1..=cluster.members).partition(|member| *member != alone && rng.chance(0.8));
+    let is_split = !a.is_empty() && !b.is_empty();
+    is_split.then(|| if rng.chance(0.7) { (a, b) } else { (b, a) })
 }
 
-fn generate_fault(kind: GeneratedFaultKind, cluster: &ClusterSpec, rng: &mut Rng) -> FaultKind {
-    let member = random_target(cluster, rng);
+/// Returns a range of delays on a logarithmic scale, in milliseconds.
+fn delay(rng: &mut Rng) -> RandomRange {
+    let high = rng.logarithmic(8, DELAY_MS_MAX);
+    RandomRange {
+        low: rng.one_of(&[1, high / 2]),
+        high,
+    }
+}
+
+fn generate_fault(
+    kind: GeneratedFaultKind,
+    member: MemberSelector,
+    cluster: &ClusterSpec,
+    rng: &mut Rng,
+) -> FaultKind {
     match kind {
         GeneratedFaultKind::Kill | GeneratedFaultKind::KillAll => FaultKind::Kill { member },
         GeneratedFaultKind::Pause => FaultKind::Pause { member },
@@ -191,9 +234,9 @@ fn generate_fault(kind: GeneratedFaultKind, cluster: &ClusterSpec, rng: &mut Rng
             member,
             direction: direction(rng),
         },
-        GeneratedFaultKind::CutPeers => FaultKind::CutPeers { member: LEADER },
+        GeneratedFaultKind::CutPeers => FaultKind::CutPeers { member },
         GeneratedFaultKind::Isolate => FaultKind::Isolate { member },
-        GeneratedFaultKind::Partition => match random_groups(cluster, rng) {
+        GeneratedFaultKind::Partition => match random_groups(&member, cluster, rng) {
             Some((a, b)) => FaultKind::Partition {
                 a,
                 b,
@@ -201,25 +244,36 @@ fn generate_fault(kind: GeneratedFaultKind, cluster: &ClusterSpec, rng: &mut Rng
             },
             None => FaultKind::Isolate { member },
         },
-        GeneratedFaultKind::SlowLink => match random_groups(cluster, rng) {
+        GeneratedFaultKind::SlowLink => match random_groups(&member, cluster, rng) {
             Some((a, b)) => FaultKind::SlowLink {
                 a,
                 b,
-                ms: RandomRange { low: 10, high: 200 },
+                ms: delay(rng),
                 direction: direction(rng),
             },
             None => FaultKind::Pause { member },
         },
-        GeneratedFaultKind::Latency => FaultKind::Latency {
-            ms: RandomRange { low: 1, high: 150 },
+        GeneratedFaultKind::Latency => FaultKind::Latency { ms: delay(rng) },
+        GeneratedFaultKind::Loss => FaultKind::Loss {
+            rate: rng.one_of(&[0.05, 0.2, 0.5]),
         },
-        GeneratedFaultKind::Loss => FaultKind::Loss { rate: 0.2 },
+        GeneratedFaultKind::Messages => {
+            let [lost, twice, late] = [(); 3].map(|()| rng.one_of(&[0.0, 0.02, 0.1, 0.3]));
+            let ms = delay(rng);
+            let fates = MessageFaultRates {
+                lost,
+                twice,
+                late,
+                ms,
+            };
+            FaultKind::Messages { fates }
+        }
         GeneratedFaultKind::ClockDrift => FaultKind::ClockDrift {
             member,
             ppm: drift(rng),
         },
         GeneratedFaultKind::ClockJump => {
-            let ms = rng.between_i64(0, 7_200_000) - 3_600_000;
+            let ms = rng.logarithmic(256, 3_600_000).cast_signed() * rng.one_of(&[-1, 1]);
             FaultKind::ClockJump { member, ms }
         }
         GeneratedFaultKind::PowerCut
@@ -227,6 +281,7 @@ fn generate_fault(kind: GeneratedFaultKind, cluster: &ClusterSpec, rng: &mut Rng
         | GeneratedFaultKind::DiskFull
         | GeneratedFaultKind::DiskStall
         | GeneratedFaultKind::DiskSlow
+        | GeneratedFaultKind::DiskLoss
         | GeneratedFaultKind::DiskRot => generate_disk_fault(kind, member, rng),
     }
 }
@@ -255,9 +310,10 @@ fn generate_disk_fault(
             room: exactly(4_096 * rng.between(0, 16)),
         },
         GeneratedFaultKind::DiskStall => FaultKind::DiskStall { member },
+        GeneratedFaultKind::DiskLoss => FaultKind::DiskLoss { member },
         GeneratedFaultKind::DiskSlow => FaultKind::DiskSlow {
             member,
-            ms: exactly(rng.between(5, 500)),
+            ms: delay(rng),
         },
         GeneratedFaultKind::DiskRot => FaultKind::DiskRot {
             member,
@@ -266,7 +322,7 @@ fn generate_disk_fault(
         },
         _ => FaultKind::PowerCut {
             member,
-            operations: exactly(rng.between(0, 60)),
+            operations: exactly(rng.logarithmic(1, 63) - 1),
         },
     }
 }

@@ -1,5 +1,5 @@
 //! A workload that makes one change to a user or a role at a time, and looks at its effect before the next, as
-//! [`sweeps`](super::sweeps) does for watches and leases. Only plans for etcd have it.
+//! [`sweeps`](super::sweeps) does for watches and leases.
 
 use crate::fuzz::calls::auth::auth_edge_case;
 use crate::fuzz::calls::requests::RequestGenerator;

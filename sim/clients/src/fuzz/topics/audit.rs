@@ -15,8 +15,8 @@ const NAME: &str = "audited";
 const PAUSE_MS_MAX: u64 = 250;
 
 /// Enables the audit log in a random share of the plans. The share is highest for the `disk` profile, which has the
-/// most power cuts and snapshots. Except in the `v2` profile, also adds a client that makes auth changes for the log to
-/// record, and one that gives up on its logins.
+/// most power cuts and snapshots. Except in the `v2` profile and in plans without users, also adds a client that makes
+/// auth changes for the log to record, and one that gives up on its logins.
 pub(in crate::fuzz) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
     let share = match profile {
         FuzzProfile::Disk => 0.3,
@@ -27,7 +27,7 @@ pub(in crate::fuzz) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng)
     }
     plan.cluster.audit =
         Some(rng.one_of(&[AuditLevel::Auth, AuditLevel::Writes, AuditLevel::Reads]));
-    if profile == FuzzProfile::V2 {
+    if profile == FuzzProfile::V2 || plan.liveness.is_none() {
         return;
     }
     let add_user = Op::UserAdd {

@@ -1,11 +1,8 @@
-//! Adapts a generated plan to JWTs. Chooses the signing method, the members that handle logins, and the logins that are
-//! replaced by a JWT that the client signs itself.
+//! Chooses the JWT settings of a generated plan, and the logins that are replaced by a JWT that the client signs itself.
 
-use crate::fuzz::ops::plain_get;
-use crate::fuzz::steps::{ANY_MEMBER, after, login_step, new_client};
+use crate::fuzz::profile::FuzzProfile;
 use crate::plan::{
-    ClientSpec, ClusterSpec, ExternalJwt, Fault, FaultKind, JwtConfig, MemberSelector, Plan,
-    PlanStep, ProviderTokenFlaw, RunExpectations,
+    ClientSpec, ClusterSpec, ExternalJwt, JwtConfig, Plan, PlanStep, ProviderTokenFlaw,
 };
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
@@ -20,29 +17,24 @@ const METHODS: [&str; 20] = [
 /// Token TTLs from which a generated plan picks one, in seconds. With the short TTLs, tokens expire during the run.
 const TTLS_S: [u64; 5] = [2, 4, 10, 60, 300];
 
-/// Bound to which most generated clock jumps are reduced, in milliseconds. It has the same order of magnitude as the
-/// token TTLs. A few jumps are left larger.
-const JUMP_MS_MAX: i64 = 12_000;
-
-/// Changes a broad plan (a generated test plan with many workloads), so that it uses JWTs instead of simple tokens.
-pub(in crate::fuzz) fn add_broad(plan: &mut Plan, rng: &mut Rng) {
-    let config = random_config(&plan.cluster, rng);
-    adapt_logins(&mut plan.clients, &config, &plan.cluster, rng);
-    limit_clock_jumps(&mut plan.faults, rng);
-    if loses_only_signer(&config, &plan.cluster, &plan.faults) {
-        plan.expect = RunExpectations::default();
+/// Returns the JWT settings of a plan. The other profiles than `jwt` use the fastest method, and let every member sign.
+pub(in crate::fuzz) fn config(
+    profile: FuzzProfile,
+    cluster: &ClusterSpec,
+    rng: &mut Rng,
+) -> JwtConfig {
+    let mut config = random_config(cluster, rng);
+    if profile != FuzzProfile::Jwt {
+        (config.method, config.verify_only) = ("HS256".to_owned(), Vec::new());
     }
-    plan.cluster.signed_tokens = Some(config);
+    config
 }
 
 /// Changes a focused plan (a short generated test plan with one workload), so that it uses JWTs instead of simple
 /// tokens.
 pub(in crate::fuzz) fn add_focused(plan: &mut Plan, rng: &mut Rng) {
-    let mut config = random_config(&plan.cluster, rng);
-    // Use the fast method. Broad plans cover the others, which take longer than the rest of a call.
-    config.method = "HS256".to_owned();
-    config.verify_only.clear();
-    adapt_logins(&mut plan.clients, &config, &plan.cluster, rng);
+    let config = config(FuzzProfile::Default, &plan.cluster, rng);
+    replace_logins(&mut plan.clients, rng);
     plan.cluster.signed_tokens = Some(config);
 }
 
@@ -64,40 +56,14 @@ fn random_config(cluster: &ClusterSpec, rng: &mut Rng) -> JwtConfig {
     }
 }
 
-/// Returns whether `faults` permanently stop the only member that can sign JWTs. No login can succeed after that, as
-/// `docs/auth.md` explains: "A member that has only the public key verifies tokens and does not issue them."
-fn loses_only_signer(config: &JwtConfig, cluster: &ClusterSpec, faults: &[Fault]) -> bool {
-    let stops_member_1 = |fault: &Fault| match &fault.kind {
-        FaultKind::Kill { member } | FaultKind::DiskRot { member, .. } => {
-            *member == MemberSelector::One(1) && fault.when.for_ms.is_none()
-        }
-        _ => false,
-    };
-    (2..=cluster.members).all(|member| config.verify_only.contains(&member))
-        && faults.iter().any(stops_member_1)
-}
-
-/// Adapts the clients' login steps to JWTs. Most logins are directed to members that have the JWT signing key. In a
-/// client that does not set `retry`, some logins are replaced by a step in which the client signs its own JWT.
-fn adapt_logins(
-    clients: &mut [ClientSpec],
-    config: &JwtConfig,
-    cluster: &ClusterSpec,
-    rng: &mut Rng,
-) {
-    let signs = |member: &u64| !config.verify_only.contains(member);
-    let signers: Vec<u64> = (1..=cluster.members).filter(signs).collect();
-    for client in clients {
-        for step in &mut client.steps {
-            let Op::Login { user, .. } = &step.op else {
-                continue;
-            };
-            if !client.retry && rng.chance(0.4) {
-                let user = user.to_string();
-                replace_login_with_external_token(step, user, rng);
-            } else if !config.verify_only.is_empty() && (client.retry || rng.chance(0.9)) {
-                step.when.member = Some(MemberSelector::Rotate(signers.clone()));
-            }
+/// Replaces some logins of the clients that do not set `retry` by steps in which the client signs its own JWT.
+fn replace_logins(clients: &mut [ClientSpec], rng: &mut Rng) {
+    let clients = clients.iter_mut().filter(|client| !client.retry);
+    for step in clients.flat_map(|client| &mut client.steps) {
+        if let Op::Login { user, .. } = &step.op
+            && rng.chance(0.4)
+        {
+            replace_login_with_external_token(step, user.to_string(), rng);
         }
     }
 }
@@ -115,34 +81,12 @@ fn replace_login_with_external_token(step: &mut PlanStep, user: String, rng: &mu
     });
 }
 
-/// Reduces most of the clock jumps in `faults` to less than `JUMP_MS_MAX`, so that their size is comparable to the
-/// token TTLs.
-fn limit_clock_jumps(faults: &mut [Fault], rng: &mut Rng) {
-    for fault in faults {
-        if let FaultKind::ClockJump { ms, .. } = &mut fault.kind
-            && rng.chance(0.8)
-        {
-            *ms %= JUMP_MS_MAX;
-        }
+/// Turns the login `step` into one that signs a JWT for `user`, which is often invalid.
+pub(in crate::fuzz) fn issue_any(mut step: PlanStep, user: &str, rng: &mut Rng) -> PlanStep {
+    replace_login_with_external_token(&mut step, user.to_owned(), rng);
+    if let Some(issue) = &mut step.when.issue {
+        issue.flaw = rng.chance(0.3).then_some(ProviderTokenFlaw::MissingClaim);
+        issue.forged = rng.chance(0.2);
     }
-}
-
-/// Adds a client that signs its own JWTs, of which some are invalid. It logs in first, because AuthStatus needs a token
-/// before etcd 3.7.
-pub(in crate::fuzz) fn add_issuer(plan: &mut Plan, rng: &mut Rng) {
-    let mut steps = Vec::new();
-    for _ in 0..2 {
-        let mut step = after(20, 200, Op::AuthStatus {});
-        replace_login_with_external_token(
-            &mut step,
-            rng.one_of(&["root", "alice"]).to_owned(),
-            rng,
-        );
-        if let Some(issue) = &mut step.when.issue {
-            issue.flaw = rng.chance(0.3).then_some(ProviderTokenFlaw::MissingClaim);
-            issue.forged = rng.chance(0.2);
-        }
-        steps.extend([login_step("root"), step, PlanStep::plain(plain_get("a"))]);
-    }
-    plan.clients.push(new_client("issuer", ANY_MEMBER, steps));
+    step
 }

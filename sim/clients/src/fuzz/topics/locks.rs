@@ -1,71 +1,11 @@
-//! Workloads in which clients compete for one lock or one election of etcd's Lock and Election services. In focused
-//! plans, root also revokes the leases, keys and permissions of the waiting clients.
+//! A workload in which clients compete for one lock or one election of etcd's Lock and Election services, while root
+//! revokes the leases, keys and permissions of the waiting clients.
 
 use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::ops::{grant_permission, grant_role};
-use crate::fuzz::steps::{ANY_MEMBER, after, login_step, new_client};
-use crate::plan::{ClientSpec, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::{GrantKind, Op};
 use gatehouse_judge::text::Text;
-
-/// Probability that a broad plan (a generated test plan with many workloads) gets clients that compete for a lock or an
-/// election.
-const SEED_SHARE: f64 = 0.15;
-
-/// Base of the lease IDs with which clients take the lock. A client's lease ID is this base plus the client's number.
-/// The base is higher than the lease IDs that other workloads use.
-const LEASE_ID_BASE: i64 = 100;
-
-/// Timeouts from which the timeout of a Lock or Campaign call is chosen, in milliseconds. They differ so much that some
-/// calls acquire the lock in time and other calls time out.
-const ACQUIRE_TIMEOUTS_MS: [u64; 3] = [200, 1_000, 8_000];
-
-/// Longest pause before a step, in milliseconds.
-const PAUSE_MS: u64 = 400;
-
-/// Probability that the competing clients of a generated plan use etcd's Election service (Campaign and Proclaim)
-/// instead of its Lock service.
-const ELECTION_SHARE: f64 = 0.4;
-
-/// Probability that a client unlocks or resigns. Otherwise the lock is released when the client's lease expires.
-const RELEASE_SHARE: f64 = 0.6;
-
-/// In a random share of the plans, adds clients that compete for one lock or one election of etcd's Lock and Election
-/// services. Some of the clients wait for their turn, some time out, and some let their leases expire.
-pub(in crate::fuzz) fn add_broad(clients: &mut Vec<ClientSpec>, rng: &mut Rng) {
-    if !rng.chance(SEED_SHARE) {
-        return;
-    }
-    let is_election = rng.chance(ELECTION_SHARE);
-    for number in 1..=rng.between(3, 6) {
-        let lease = LEASE_ID_BASE + i64::try_from(number).expect("the client number fits in i64");
-        clients.push(new_client(
-            &format!("locker-{number}"),
-            ANY_MEMBER,
-            contender_steps(lease, is_election, rng),
-        ));
-    }
-}
-
-fn contender_steps(lease: i64, is_election: bool, rng: &mut Rng) -> Vec<PlanStep> {
-    let ttl = rng.between_i64(2, 12);
-    let mut steps = vec![
-        login_step("root"),
-        PlanStep::plain(Op::LeaseGrant { lease, ttl }),
-    ];
-    for _ in 0..rng.between(1, 2) {
-        let timeout_ms = rng.one_of(&ACQUIRE_TIMEOUTS_MS);
-        let value_for = |text: &str| format!("{lease} {text}");
-        let values = is_election.then(|| ["wants to lead", "leads"].map(value_for));
-        let mut ops = round_ops("lock", lease, values, 0);
-        ops.truncate(ops.len() - usize::from(!rng.chance(RELEASE_SHARE)));
-        let acquire = steps.len();
-        steps.extend(ops.into_iter().map(|op| after(0, PAUSE_MS, op)));
-        steps[acquire].when.timeout_ms = Some(timeout_ms);
-    }
-    steps
-}
 
 /// Returns the calls with which a client acquires and releases the lock or election called `name`.
 ///

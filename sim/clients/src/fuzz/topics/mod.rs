@@ -1,12 +1,5 @@
-//! The workloads of generated plans, with one module for each topic, such as leases or watches. The modules do not use
-//! each other.
-//!
-//! Most modules have two entry points:
-//!
-//! - `add_broad` extends a broad plan (many workloads, random faults) for some seeds, with races and edge cases that
-//!   random calls rarely produce. It has its own RNG, and adds its clients at the end so that the other clients keep
-//!   their numbers.
-//! - `add_focused` adds the workload to a focused plan (one workload, one fault scenario).
+//! The workloads of focused plans, with one module for each topic, such as leases or watches. The modules do not use
+//! each other. In most of them, `add_focused` adds the workload to a plan.
 
 pub(super) mod access_sweep;
 pub(super) mod audit;
@@ -28,5 +21,4 @@ pub(super) mod stale_reads;
 pub(super) mod sweeps;
 pub(super) mod token_lifetime;
 pub(super) mod tokens;
-pub(super) mod v2;
 pub(super) mod watches;

@@ -5,16 +5,9 @@ use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::initial_state::KEYS;
 use crate::fuzz::ops::{serializable_get, watch_with_progress};
 use crate::fuzz::steps::{LEADER, after, login_step, new_client};
-use crate::plan::{ClientSpec, ClusterSpec, MemberSelector};
+use crate::plan::{ClientSpec, MemberSelector};
 use crate::rng::Rng;
 use gatehouse_judge::record::{HealthProbe, Op};
-
-/// Probability that a broad plan (a generated test plan with many workloads) gets a client that polls one member.
-const SEED_SHARE: f64 = 0.25;
-
-/// Time over which a polling client spreads its calls, in milliseconds. It applies to broad plans (generated test plans
-/// with many workloads). The faults of such a plan start within the same period.
-const BROAD_PLAN_MS: u64 = 7_000;
 
 /// Number of calls that a polling client makes after its login.
 const CALLS: u64 = 24;
@@ -25,19 +18,6 @@ const PROBES: [HealthProbe; 4] = [
     HealthProbe::Readyz,
     HealthProbe::Livez,
 ];
-
-/// In a random share of the plans, adds a client that polls one randomly chosen member. The polled member may be a
-/// spare machine that has not joined the cluster yet.
-pub(in crate::fuzz) fn add_broad(
-    clients: &mut Vec<ClientSpec>,
-    cluster: &ClusterSpec,
-    rng: &mut Rng,
-) {
-    if rng.chance(SEED_SHARE) {
-        let member = rng.between(1, cluster.machines());
-        clients.push(poller(member, BROAD_PLAN_MS, rng));
-    }
-}
 
 /// Adds a client that polls `builder.starting_member`, the member that restarts or joins. Does nothing if there is no
 /// such member.

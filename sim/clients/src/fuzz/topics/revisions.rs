@@ -1,5 +1,5 @@
 //! Workloads about the history of the keys: compactions, reads and watches of old and future revisions, and watches that
-//! fall behind. Only plans for etcd have them.
+//! fall behind.
 
 use crate::fuzz::calls::requests::RequestGenerator;
 use crate::fuzz::choices::WeightedChoices;
@@ -8,7 +8,7 @@ use crate::fuzz::initial_state::KEYS;
 use crate::fuzz::ops::{plain_delete, plain_put, plain_txn, range_get};
 use crate::fuzz::steps::{after, repeated};
 use crate::plan::RelativeRevision::{self, Compacted, Latest};
-use crate::plan::{EtcdLimit, MemberSelector, Plan, PlanStep};
+use crate::plan::{EtcdLimit, MemberSelector, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::{Op, PutOptions, WatchOptions};
 
@@ -186,20 +186,6 @@ pub(in crate::fuzz) fn add_slow_watcher(builder: &mut SingleFeaturePlanBuilder, 
         .add_client("root", builder.up_to_date_members(), Vec::new())
         .steps
         .extend(steps);
-}
-
-/// Moves some compactions, reads and watches to any distance before or after the latest or the compacted revision.
-pub(in crate::fuzz) fn scatter(plan: &mut Plan, rng: &mut Rng) {
-    for revision in plan
-        .steps_mut()
-        .filter_map(|step| step.when.at_revision.as_mut())
-    {
-        if rng.chance(0.3) {
-            let most = rng.one_of(&[7, 7, 1 << 62]);
-            let offset = (rng.logarithmic(1, most) - 1).cast_signed() * rng.one_of(&[-1, 1]);
-            *revision = rng.one_of(&[Latest(offset), Compacted(offset)]);
-        }
-    }
 }
 
 fn writes(value: &str, rng: &mut Rng) -> Vec<PlanStep> {

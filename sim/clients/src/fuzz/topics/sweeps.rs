@@ -1,5 +1,5 @@
 //! Workloads that make one change at a time, and look at its effect before the next. Random calls rarely do so, and a
-//! later change often repairs what an earlier one has left wrong. Only plans for etcd have these workloads.
+//! later change often repairs what an earlier one has left wrong.
 
 use crate::fuzz::calls::requests::RequestGenerator;
 use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;

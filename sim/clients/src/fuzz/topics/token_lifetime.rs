@@ -33,7 +33,7 @@ const HIGH_LATENCY_MS: RandomRange = RandomRange {
     high: 140,
 };
 
-const FORGERIES: [TokenForgery; 7] = [
+pub(in crate::fuzz) const FORGERIES: [TokenForgery; 7] = [
     TokenForgery::OtherLetters,
     TokenForgery::PreviousIndex,
     TokenForgery::NextIndex,

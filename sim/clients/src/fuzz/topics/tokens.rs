@@ -4,70 +4,10 @@ use crate::fuzz::calls::admin::AdminCallGenerator;
 use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::initial_state::{ALICES_ROLE, USERS};
 use crate::fuzz::ops::{add_user, grant_role, login_as, password, plain_put, serializable_get};
-use crate::fuzz::steps::{ANY_MEMBER, after, after_pause, login_step, new_client};
-use crate::plan::{ClientSpec, PlanStep, RandomRange, SimpleTokenConfig};
+use crate::fuzz::steps::{after, login_step, new_client};
+use crate::plan::{PlanStep, SimpleTokenConfig};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
-
-/// Probability that a broad plan (a generated test plan with many workloads) gets clients that test token expiry.
-const SEED_SHARE: f64 = 0.1;
-
-/// TTL of simple tokens, in milliseconds. It applies to the broad plans (generated test plans with many workloads) that
-/// test token expiry.
-const BROAD_TTL_MS: u64 = 2_000;
-
-/// Time for which a client leaves its token unused, in milliseconds. This time is slightly longer than the token's TTL,
-/// so that the client's next call races with the token's expiry.
-const IDLE_UNTIL_EXPIRY_MS: RandomRange = RandomRange {
-    low: BROAD_TTL_MS * 11 / 10,
-    high: BROAD_TTL_MS * 12 / 10 + 50,
-};
-
-/// Time for which a client leaves its token unused so that the token expires, in milliseconds. It is two to three times
-/// the TTL. That is enough because an unused token must expire within 1.5 times its TTL, unless the leader changes.
-const IDLE_PAST_EXPIRY_MS: RandomRange = RandomRange {
-    low: BROAD_TTL_MS * 2,
-    high: BROAD_TTL_MS * 3,
-};
-
-/// Probability that the clients of a token-expiry test stay idle until their tokens have certainly expired. Otherwise
-/// the clients use their tokens at about the time of expiry.
-const PAST_EXPIRY_SHARE: f64 = 0.3;
-
-/// In a random share of the generated plans, shortens the token TTL and adds clients that test token expiry. The
-/// clients do one of the following:
-///
-/// - Usually, they use a token just before it expires. The serving member's proposal to refresh the token then races
-///   with the leader's proposal to expire it.
-/// - In some plans, they wait until the token has certainly expired.
-pub(in crate::fuzz) fn add_broad(
-    clients: &mut Vec<ClientSpec>,
-    tokens: &mut SimpleTokenConfig,
-    rng: &mut Rng,
-) {
-    if !rng.chance(SEED_SHARE) {
-        return;
-    }
-    tokens.ttl_ms = BROAD_TTL_MS;
-    let copies = rng.between(4, 12);
-    // Test for expiry with a put, because a serializable read may be served from a stale view and so proves nothing.
-    let (op, idle_ms) = if rng.chance(PAST_EXPIRY_SHARE) {
-        (plain_put("a", "late"), IDLE_PAST_EXPIRY_MS)
-    } else {
-        (serializable_get("a"), IDLE_UNTIL_EXPIRY_MS)
-    };
-    let mut again = after(200, 600, op.clone());
-    again.when.repeat = Some(2);
-    let steps = vec![
-        after(0, 300, login_as("alice")),
-        after_pause(idle_ms, op),
-        again,
-    ];
-    clients.push(ClientSpec {
-        copies: Some(copies),
-        ..new_client("latecomer", ANY_MEMBER, steps)
-    });
-}
 
 /// TTL of simple tokens, in milliseconds. It applies to the focused plans (short generated test plans with one
 /// workload) that test tokens.

@@ -46,6 +46,7 @@ impl Plan {
             }
             self.check_client_label(&field("from"), stall.from.as_ref())?;
             self.check_client_label(&field("until"), stall.until.as_ref())?;
+            self.check_client_label(&field("until_start"), stall.until_start.as_ref())?;
         }
         Ok(())
     }
@@ -69,6 +70,10 @@ mod tests {
             ("stall = [{ ms = 1, share = 1.5 }]", "stall 1, share"),
             ("stall = [{ ms = 1, times = 0 }]", "stall 1, times"),
             ("stall = [{ ms = 1, until = 'x' }]", "stall 1, until"),
+            (
+                "stall = [{ ms = 1, until_start = 'x' }]",
+                "stall 1, until_start",
+            ),
             ("etcd = { watch_buffer = 0 }", "etcd.watch_buffer"),
             ("etcd = { request_bytes = 40 }", "etcd.request_bytes"),
         ] {

@@ -1,14 +1,8 @@
-//! Workloads for users, roles and permissions. Each submodule adds one race or edge case to some broad plans. Focused
-//! plans get many different auth calls in a short time.
+//! Workloads with many different calls on users, roles and permissions in a short time.
 
 mod accounts;
 pub(in crate::fuzz) mod administration;
-pub(in crate::fuzz) mod bursts;
-pub(in crate::fuzz) mod in_flight;
 mod permission_ranges;
-pub(in crate::fuzz) mod request_options;
-pub(in crate::fuzz) mod revocations;
-pub(in crate::fuzz) mod single_checks;
 
 use crate::fuzz::calls::mix::WorkloadCallKind::{
     Admin, AuthEdgeCase, AuthQuery, Delete, Get, Login, PermissionChange, Put,
