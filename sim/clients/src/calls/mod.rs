@@ -339,6 +339,12 @@ fn attach_token<T>(request: &mut Request<T>, token: Option<AsciiMetadataValue>) 
 }
 
 impl CallContext<'_> {
+    /// Returns the timeout that the server gets for a stream. It must not expire before the client stops listening, even
+    /// if the member's clock runs fast.
+    fn stream_timeout(&self, listening: Duration) -> Duration {
+        self.timeout.saturating_add(listening.saturating_mul(2))
+    }
+
     /// Wraps `message` in a request with the call's timeout, request ID and token.
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);

@@ -15,7 +15,7 @@ impl CallContext<'_> {
     pub(super) async fn observe(&self, name: &Text, for_ms: u64) -> Result<Reply, Status> {
         let listening = Duration::from_millis(for_ms);
         let mut request = self.request(LeaderRequest { name: bytes(name) });
-        request.set_timeout(self.timeout.saturating_add(listening));
+        request.set_timeout(self.stream_timeout(listening));
         let mut elections = self.elections.clone();
         let mut responses = self.await_response(elections.observe(request)).await?;
         let mut reply = Reply::default();

@@ -50,7 +50,7 @@ impl CallContext<'_> {
         let (_is_open, closed) = oneshot::channel::<()>();
         let mut request =
             self.request(requests(create, options, listening, is_etcd).take_until(closed));
-        request.set_timeout(self.timeout.saturating_add(listening));
+        request.set_timeout(self.stream_timeout(listening));
         let mut watches = self.watches.clone().max_decoding_message_size(usize::MAX);
         let opened = async {
             let mut responses = ResponseReader {
