@@ -125,7 +125,7 @@ fn rules_about_deadlines_judge_most_of_their_cases() {
         .take(plans)
         .for_each(|run| sum.merge(&run.notes.rules));
     for (rule, cases) in rules.iter().map(|rule| (rule, sum.of(*rule))) {
-        // The shares are about 80 % or more. The bound leaves room for the sampling error.
+        // The shares are about 76 % or more. The bound leaves room for the sampling error.
         assert!(
             cases.judged > thorough(1, 3) * cases.excused,
             "{rule:?}: {cases:?}"

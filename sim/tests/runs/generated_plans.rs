@@ -183,3 +183,15 @@ fn generated_plans_find_races_between_threads() {
         assert!(position.is_some());
     }
 }
+
+#[test]
+fn generated_plans_recreate_an_admin_during_that_admins_call() {
+    let has_race = |seed: &u64| {
+        let clients = fuzz::plan(FuzzProfile::Auth, *seed).clients;
+        clients.iter().any(|client| client.name == "deputy")
+    };
+    let mut runs = (1..3_000)
+        .filter(has_race)
+        .map(|seed| run_seed(FuzzProfile::Auth, seed, None));
+    assert!(runs.any(|run| run.marks["admin-recreated-in-flight"] > 0));
+}

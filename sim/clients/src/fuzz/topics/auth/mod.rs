@@ -3,6 +3,7 @@
 mod accounts;
 pub(in crate::fuzz) mod administration;
 mod permission_ranges;
+mod recreated_admin;
 
 use crate::fuzz::calls::mix::WorkloadCallKind::{
     Admin, AuthEdgeCase, AuthQuery, Delete, Get, Login, PermissionChange, Put,
@@ -39,4 +40,7 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
         (1, Login),
     ];
     workload.add_users(builder, 14, &mix, rng);
+    if builder.plan.cluster.members > 1 && rng.chance(0.5) {
+        recreated_admin::add(builder, rng);
+    }
 }
