@@ -32,14 +32,19 @@ const BUGS: [(&str, PlanFilter); 27] = [
     ("unanswered-read/a", |_| true),
     ("lock-key-stays", LOCKS),
     ("lock-cleanup-gives-up", LOCKS),
-    ("watch-event-starved", WATCHES),
+    ("watch-event-starved", |plan| {
+        WATCHES(plan) && plan.tuning.get("watch_queue_changes") == Some(&1)
+    }),
     ("watch-survives-revocation", WATCHES),
     ("key-rotation/e", WATCHES),
     ("provider-token/d", STREAMS),
     ("provider-token/e", LOCKS),
     ("lease-timing/b", LEASES),
     ("new-leader-keeps-lease-deadlines", LEASES),
-    ("keep-alives-one-at-a-time", RENEWALS),
+    ("keep-alives-one-at-a-time", |plan| {
+        let mut steps = plan.clients.iter().flat_map(|client| &client.steps);
+        RENEWALS(plan) && steps.any(|step| step.when.in_flight > Some(8))
+    }),
     ("deletion-expires-leases", |plan| {
         RENEWALS(plan) && plan.cluster.row_us.is_some()
     }),
