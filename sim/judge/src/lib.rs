@@ -100,6 +100,8 @@ pub use judgement::{
     Diagnosis, Judgement, assess, assess_briefly, diagnose, diagnose_briefly, verdict_of,
 };
 #[doc(hidden)]
+#[doc(hidden)]
+pub use model::has_duplicate_key;
 pub use model::{KeyRange, Refusal};
 pub use record::files::history_file;
 #[doc(hidden)]

@@ -33,7 +33,7 @@ const BUGS: [(&str, PlanFilter); 27] = [
     ("lock-key-stays", LOCKS),
     ("lock-cleanup-gives-up", LOCKS),
     ("watch-event-starved", |plan| {
-        WATCHES(plan) && plan.tuning.get("watch_queue_changes") == Some(&1)
+        WATCHES(plan) && plan.tuning.contains_key("watch_queue_changes")
     }),
     ("watch-survives-revocation", WATCHES),
     ("key-rotation/e", WATCHES),

@@ -4,6 +4,7 @@ use crate::size::thorough;
 use gatehouse::planted::Bug;
 use gatehouse_clients::fuzz::{self, FuzzProfile};
 use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
+use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -115,8 +116,8 @@ impl<'h> Calls<'h> {
         }
     }
 
-    /// Counts the calls during which their member applies a removal of their caller's access.
-    fn racing(&self) -> usize {
+    /// Returns the kind of each call during which its member applies a removal of its caller's access.
+    fn racing(&self) -> Vec<String> {
         let op = |number: &u64| Some(self.by_number.get(number)?.op);
         let races = |(number, call): &(&u64, &Call<'h>)| {
             let mut logins = [call.op]
@@ -134,13 +135,22 @@ impl<'h> Calls<'h> {
                         .is_some_and(|(change, caller)| self.removes_access(change, caller))
             })
         };
-        self.by_number.iter().filter(races).count()
+        let racing = self.by_number.iter().filter(races);
+        racing.map(|(_, call)| kind_of(call.op)).collect()
     }
 }
 
+fn kind_of(op: &Op) -> String {
+    let step = serde_json::to_value(op).unwrap();
+    step["do"].as_str().unwrap().to_owned()
+}
+
+fn run_seed(profile: FuzzProfile, seed: u64) -> FinishedRun {
+    run_plan(fuzz::plan(profile, seed), seed, None)
+}
+
 /// Runs a generated plan without its further checks.
-fn run_seed(profile: FuzzProfile, seed: u64, bug: Option<Bug>) -> FinishedRun {
-    let mut plan = fuzz::plan(profile, seed);
+fn run_plan(mut plan: Plan, seed: u64, bug: Option<Bug>) -> FinishedRun {
     plan.checks.clear();
     run(
         &Arc::new(plan),
@@ -154,32 +164,44 @@ fn run_seed(profile: FuzzProfile, seed: u64, bug: Option<Bug>) -> FinishedRun {
 
 #[test]
 fn few_calls_are_wasted_and_many_race_with_a_removal_of_access() {
-    let (mut all, mut wasted, mut racing) = (0, 0, 0);
+    let (mut all, mut wasted, mut racing) = (0, 0, Vec::new());
     for seed in 7_000_001..=7_000_000 + thorough(20, 300) {
-        let run = run_seed(FuzzProfile::Default, seed, None);
+        let run = run_seed(FuzzProfile::Default, seed);
         let calls = Calls::of(&run.history);
         all += calls.by_number.len();
         wasted += calls.wasted();
-        racing += calls.racing();
+        racing.extend(calls.racing());
     }
-    eprintln!("{all} calls, {wasted} wasted, {racing} racing");
+    let (kinds, racing) = (BTreeSet::from_iter(&racing), racing.len());
+    eprintln!("{all} calls, {wasted} wasted, {racing} racing: {kinds:?}");
     assert!(wasted * 10 <= all);
     // The bound for a few plans leaves room for the sampling error.
-    assert!(racing * 1_000 >= all * thorough(15, 25));
+    assert!(racing * 1_000 >= all * thorough(15, 30));
+}
+
+/// Returns how many generated plans with preemption pass before one shows `bug`. No other window delays their calls.
+fn plans_until_found(bug: Bug, is_wanted: fn(&Op) -> bool) -> Option<usize> {
+    let plans = (1..20_000).map(|seed| (fuzz::plan(FuzzProfile::Auth, seed), seed));
+    let plans = plans.filter_map(|(mut plan, seed)| {
+        plan.windows.retain(|it| it.name == "shared-read-to-next");
+        let mut steps = plan.clients.iter().flat_map(|client| &client.steps);
+        (!plan.windows.is_empty() && steps.any(|step| is_wanted(&step.op))).then_some((plan, seed))
+    });
+    let position =
+        (plans.take(300)).position(|(plan, seed)| run_plan(plan, seed, Some(bug)).found_bug());
+    eprintln!("{bug:?}: {position:?}");
+    position
 }
 
 #[test]
 fn generated_plans_find_a_read_that_checks_one_view_and_serves_another() {
-    let preempts = |seed: &u64| {
-        let windows = fuzz::plan(FuzzProfile::Auth, *seed).windows;
-        windows.iter().any(|it| it.name == "shared-read-to-next")
-    };
-    let mut seeds = (1..10_000).filter(preempts).take(300);
-    assert!(
-        seeds.any(
-            |seed| run_seed(FuzzProfile::Auth, seed, Some(Bug::ReadLoadsViewTwice)).found_bug()
-        )
-    );
+    assert!(plans_until_found(Bug::ReadLoadsViewTwice, |_| true).is_some());
+}
+
+#[test]
+fn generated_plans_find_a_lease_that_ends_between_two_reads() {
+    let revokes = |op: &Op| matches!(op, Op::LeaseRevoke { .. });
+    assert!(plans_until_found(Bug::LeaseTimeRacesRevoke, revokes).is_some());
 }
 
 #[test]
@@ -190,6 +212,6 @@ fn generated_plans_recreate_an_admin_during_that_admins_call() {
     };
     let mut runs = (1..3_000)
         .filter(has_race)
-        .map(|seed| run_seed(FuzzProfile::Auth, seed, None));
+        .map(|seed| run_seed(FuzzProfile::Auth, seed));
     assert!(runs.any(|run| run.marks["admin-recreated-in-flight"] > 0));
 }

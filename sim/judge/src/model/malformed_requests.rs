@@ -31,7 +31,7 @@ pub(crate) fn why_unexplained(op: &Op, message: &str) -> &'static str {
 
 /// Whether two operations of one branch write the same key, and one of them is a put. A server accepts some of these
 /// transactions, depending on their nesting and order.
-fn has_duplicate_key(op: &Op) -> bool {
+pub fn has_duplicate_key(op: &Op) -> bool {
     let Op::Txn {
         success, failure, ..
     } = op

@@ -57,17 +57,20 @@ impl RequestGenerator {
         (key.into(), range_end.into())
     }
 
+    /// Returns the lease of a put, or 0.
+    fn lease(&self, rng: &mut Rng) -> i64 {
+        let is_leased = rng.chance(self.lease_share);
+        let lease = rng.pick(&self.leases).filter(|_| is_leased);
+        lease.map_or(0, |it| *it)
+    }
+
     pub(in crate::fuzz) fn put(&mut self, rng: &mut Rng) -> Op {
         let (key, prev_kv) = (rng.one_of(&self.keys).into(), rng.chance(0.3));
         let options = PutOptions {
             ignore_value: rng.chance(0.12),
             ignore_lease: rng.chance(0.12),
         };
-        let is_leased = !options.ignore_lease && rng.chance(self.lease_share);
-        let lease = rng
-            .pick(&self.leases)
-            .filter(|_| is_leased)
-            .map_or(0, |it| *it);
+        let lease = self.lease(rng) * i64::from(!options.ignore_lease);
         // Large values are stored through a different code path.
         let width = usize::try_from(self.value_bytes * u64::from(rng.chance(0.1)));
         let value = match options.ignore_value {
@@ -168,6 +171,19 @@ impl RequestGenerator {
             success,
             failure,
         }
+    }
+
+    /// Generates a transaction that puts many keys, in rare cases more than a server's default limit of 128.
+    pub(in crate::fuzz) fn wide_txn(&mut self, rng: &mut Rng) -> Op {
+        let (first, lease) = (rng.one_of(&self.keys), self.lease(rng));
+        let count = rng.logarithmic(4, 160).min(rng.logarithmic(4, 160));
+        let puts = (0..count).map(|number| Op::Put {
+            key: format!("{first}-{number}").into(),
+            value: self.value(),
+            prev_kv: false,
+            lease,
+        });
+        txn(Vec::new(), [puts.collect(), Vec::new()])
     }
 
     /// Generates a transaction that contains either one comparison or one operation, and nothing else. A single

@@ -13,14 +13,17 @@ use crate::fuzz::target::{Feature, Target};
 use crate::fuzz::{LIVE_LEASE_IDS, live};
 use crate::plan::RelativeRevision::{Compacted, Latest};
 use crate::plan::{MemberRole, MemberSelector, PlanStep};
-use gatehouse_judge::KeyRange;
 use gatehouse_judge::operations::leaf_ops;
 use gatehouse_judge::record::{HealthProbe, Op};
 use gatehouse_judge::text::Text;
+use gatehouse_judge::{KeyRange, has_duplicate_key};
 
 /// Names of the lock and the election. Their keys lie within the ranges of the generated permissions and requests.
 const LOCK: &str = "a";
 const ELECTION: &str = "b";
+
+/// A key that no call writes. A watch without events takes other paths through a server than a busy one.
+const QUIET_KEY: &str = "b1";
 
 /// Probability that a call uses an object of the [`Focus`].
 const FOCUS_SHARE: f64 = 0.85;
@@ -66,7 +69,9 @@ impl Generator {
         for _ in 0..ATTEMPTS {
             let mut drawn = PlanStep::plain(self.op(kind, sender)?);
             self.add_options(&mut drawn, sender);
-            if self.target.adapt_step(&self.script.plan, &mut drawn) && !repeats_key(&drawn.op) {
+            if self.target.adapt_step(&self.script.plan, &mut drawn)
+                && !has_duplicate_key(&drawn.op)
+            {
                 let user = self.focus.user.as_deref().unwrap_or("alice");
                 let is_wanted = match is_denied {
                     true => !self.model.nearly_allowed(&drawn.op).is_empty(),
@@ -104,6 +109,7 @@ impl Generator {
         if !self.target.adapt_step(&self.script.plan, &mut step) {
             return None;
         }
+        self.limit_wait(&mut step, sender);
         step.when.member = Some(match step.op {
             Op::MoveLeader { .. } if self.model.voters.len() > 1 => LEADER,
             _ => MemberSelector::One(member),
@@ -121,6 +127,16 @@ impl Generator {
             client: None,
             is_noted: false,
         })
+    }
+
+    /// Sets the timeout of a call that can wait for a lock or a leader.
+    fn limit_wait(&self, step: &mut PlanStep, sender: Sender) {
+        // In real time, a series of long waits would exceed the plan's time limit.
+        let is_brief = sender == Sender::Main && !self.target.has(Feature::Simulation);
+        if step.op.place().is_some() || is_brief && matches!(step.op, Op::Observe { .. }) {
+            let least_ms = self.script.call_ms * if is_brief { 12 } else { 32 };
+            step.when.timeout_ms = Some(self.mix.longest_ms.max(least_ms));
+        }
     }
 
     /// Sends `call` from the main client.
@@ -152,6 +168,7 @@ impl Generator {
         let mut campaign = call.clone();
         let value = self.requests.value();
         campaign.step.op = Op::Campaign { name, lease, value };
+        self.limit_wait(&mut campaign.step, sender);
         if sender == Sender::Main {
             self.send(campaign);
             return None;
@@ -172,6 +189,7 @@ impl Generator {
             CallKind::Put => requests.put(rng),
             CallKind::Delete => requests.delete(rng),
             CallKind::Txn => requests.txn(2, rng),
+            CallKind::WideTxn => requests.wide_txn(rng),
             CallKind::Get => requests.get(true, rng),
             CallKind::SingleAccess => {
                 let (key, range_end) = requests.range(rng);
@@ -238,6 +256,9 @@ impl Generator {
     }
 
     fn watch(&mut self) -> Op {
+        if self.rng.chance(0.15) {
+            (self.requests.keys, self.requests.ranges) = (vec![QUIET_KEY], vec![(QUIET_KEY, "c")]);
+        }
         match self.requests.watch(1, &mut self.rng) {
             Op::WatchWith {
                 key,
@@ -308,7 +329,9 @@ impl Generator {
         };
         self.send_as_root(grant);
         if self.mix.lease_share > 0.0 && self.rng.chance(0.5) {
-            let (key, value, prev_kv) = (self.key().into(), self.requests.value(), false);
+            let keys = [self.key(), self.rng.one_of(&self.mix.keys)];
+            let (key, value, prev_kv) =
+                (self.rng.one_of(&keys).into(), self.requests.value(), false);
             self.send_as_root(Op::Put {
                 key,
                 value,
@@ -391,9 +414,6 @@ impl Generator {
                 self.leave_unread(step);
             }
         }
-        if step.op.place().is_some() {
-            step.when.timeout_ms = Some(self.mix.longest_ms.max(32 * call_ms));
-        }
         if sender == Sender::Main {
             self.make_revision_relative(step);
         }
@@ -404,7 +424,8 @@ impl Generator {
             _ => false,
         };
         if step.can_pipeline() && !is_single && self.rng.chance(self.mix.batch_share) {
-            let count = Some(self.rng.logarithmic(2, 7));
+            let is_long = self.target.has(Feature::Simulation) && self.rng.chance(0.2);
+            let count = Some(self.rng.logarithmic(2, if is_long { 31 } else { 7 }));
             match sender == Sender::Main && self.rng.chance(0.5) {
                 true => step.when.repeat = count,
                 false => step.when.in_flight = count,
@@ -514,27 +535,4 @@ impl Generator {
         }
         user
     }
-}
-
-/// Whether a branch of a transaction writes a key twice, which makes it invalid.
-fn repeats_key(op: &Op) -> bool {
-    let Op::Txn {
-        success, failure, ..
-    } = op
-    else {
-        return false;
-    };
-    [success, failure].into_iter().any(|branch| {
-        let ops = Vec::from_iter(branch.iter().flat_map(leaf_ops));
-        let writes = |key: &Text, op: &Op| match op {
-            Op::Delete {
-                key: first,
-                range_end,
-                ..
-            } => KeyRange::new(first, range_end).contains(key),
-            op => op.as_put().is_some_and(|put| put.key == key),
-        };
-        let mut puts = ops.iter().filter_map(|op| op.as_put());
-        puts.any(|put| ops.iter().filter(|op| writes(put.key, op)).count() > 1)
-    })
 }

@@ -24,6 +24,8 @@ pub(super) enum CallKind {
     Put,
     Delete,
     Txn,
+    /// A transaction that writes many keys.
+    WideTxn,
     Get,
     /// Any key-value call that a single permission decides.
     SingleAccess,
@@ -64,10 +66,11 @@ const READS: bool = false;
 const CHANGES: bool = true;
 
 /// Each kind with its weight, its effect and its topics. A plan has the kind only if it has the first of these topics.
-const KINDS: [(CallKind, u64, bool, &[Topic]); 34] = [
+const KINDS: [(CallKind, u64, bool, &[Topic]); 35] = [
     (Kind::Put, 8, CHANGES, &[Keys, Watches, Leases, Store]),
     (Kind::Delete, 4, CHANGES, &[Keys, Watches, Leases, Store]),
     (Kind::Txn, 4, CHANGES, &[Keys, Watches]),
+    (Kind::WideTxn, 1, CHANGES, &[Keys, Watches, Leases, Store]),
     (Kind::Get, 6, READS, &[Keys, Store]),
     (Kind::SingleAccess, 4, READS, &[Keys, Users]),
     (Kind::Watch, 10, READS, &[Watches, Keys, Store]),
@@ -79,8 +82,8 @@ const KINDS: [(CallKind, u64, bool, &[Topic]); 34] = [
     (Kind::Lock, 3, CHANGES, &[Locks]),
     (Kind::Unlock, 2, CHANGES, &[Locks]),
     (Kind::Campaign, 2, CHANGES, &[Locks]),
-    (Kind::Proclaim, 1, CHANGES, &[Locks]),
-    (Kind::Resign, 1, CHANGES, &[Locks]),
+    (Kind::Proclaim, 2, CHANGES, &[Locks]),
+    (Kind::Resign, 2, CHANGES, &[Locks]),
     (Kind::Leader, 1, READS, &[Locks]),
     (Kind::Observe, 1, READS, &[Locks]),
     (Kind::Login, 5, READS, &[Users]),
@@ -96,7 +99,7 @@ const KINDS: [(CallKind, u64, bool, &[Topic]); 34] = [
     (Kind::ClusterInfo, 4, READS, &[Members]),
     (Kind::Health, 1, READS, &[Members]),
     (Kind::MoveLeader, 1, CHANGES, &[Members]),
-    (Kind::LearnerChange, 3, CHANGES, &[Members]),
+    (Kind::LearnerChange, 5, CHANGES, &[Members]),
     (Kind::MemberUpdate, 1, CHANGES, &[Members]),
     (Kind::Nonsense, 3, READS, &Topic::ALL),
 ];
@@ -159,6 +162,8 @@ pub(super) enum Episode {
 pub(super) enum Rival {
     /// A call that changes the racers' objects.
     Call,
+    /// A change that has returned, but that the racers' member has not yet applied.
+    Lag,
     /// A change that takes the racers' access away.
     Revocation,
     LeaderChange,

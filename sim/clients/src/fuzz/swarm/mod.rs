@@ -185,12 +185,45 @@ impl Generator {
         }
     }
 
+    /// Reads the state of the plan's topics. Gatehouse needs no calls for that, because it reports its state to the checker.
+    fn inspect(&mut self) {
+        if self.target == Target::Gatehouse {
+            return;
+        }
+        self.model.expire(self.script.now_ms);
+        let time_to_live = |lease: &i64| Op::LeaseTimeToLive {
+            lease: *lease,
+            keys: true,
+        };
+        let mut ops = Vec::from_iter(self.model.leases.keys().map(time_to_live));
+        for topic in &self.mix.topics {
+            ops.extend(match topic {
+                Topic::Leases => vec![Op::Leases {}],
+                Topic::Users => vec![Op::UserList {}, Op::RoleList {}],
+                Topic::Store => vec![Op::HashKv {}, Op::Status {}],
+                Topic::Members => vec![
+                    Op::MemberList {
+                        serializable: false,
+                    },
+                    Op::Alarms {},
+                ],
+                Topic::Keys | Topic::Watches | Topic::Locks => Vec::new(),
+            });
+        }
+        ops.into_iter().for_each(|op| self.send_as_root(op));
+    }
+
     /// Ends the plan with a look at every member. Only a restart shows what a member has stored.
     fn finish(mut self) -> Plan {
         self.disarm_alarms();
-        if !self.mix.faults.is_empty() && self.rng.chance(0.4) {
+        if self.rng.chance(0.3) {
+            // The members' timers need time, and so do the deadlines of leases and tokens.
+            self.script.pause(self.rng.between(0, self.mix.longest_ms));
+        }
+        if !self.mix.faults.is_empty() && self.rng.chance(0.5) {
             self.restart_members();
         }
+        self.inspect();
         self.focus = Focus::default();
         for member in self.serving() {
             let kind = self.kind(|kind| !kind.is_change() && kind != CallKind::Nonsense);
@@ -200,9 +233,10 @@ impl Generator {
             self.read_all_keys();
         }
         self.read_all_keys();
+        let (least_ms, most_ms) = self.mix.linger_ms;
         let linger_ms = self
             .rng
-            .logarithmic(self.script.call_ms, self.mix.linger_ms);
+            .logarithmic(least_ms.max(self.script.call_ms), most_ms);
         self.script.finish(linger_ms)
     }
 

@@ -75,18 +75,17 @@ impl Model {
         }
     }
 
-    /// Returns the users who lack a single permission for `op`, but have another one that touches its keys.
+    /// Returns the users who lack a single permission for `op`, but have another one that touches the keys of `op`.
     pub(super) fn nearly_allowed(&self, op: &Op) -> Vec<&str> {
         let accesses = self.accesses(op);
         let users = self.users.keys().filter(|user| {
-            let mut missing = accesses
+            let missing = accesses
                 .iter()
                 .filter(|it| self.grant_for(user, it).is_none());
-            let (Some((range, _)), None) = (missing.next(), missing.next()) else {
-                return false;
-            };
-            let mut grants = self.grants_of(user);
-            !self.is_admin(user) && grants.any(|(_, it)| range_of(it).touches(range))
+            let touches = |grant| accesses.iter().any(|it| range_of(grant).touches(&it.0));
+            missing.count() == 1
+                && !self.is_admin(user)
+                && self.grants_of(user).any(|(_, grant)| touches(grant))
         });
         users.map(String::as_str).collect()
     }
@@ -113,7 +112,10 @@ impl Model {
 
     fn accesses(&self, op: &Op) -> Vec<Access> {
         let of_lease = |lease: i64, kind| {
-            let keys = self.keys.iter().filter(move |(_, it)| **it == lease);
+            let keys = self
+                .keys
+                .iter()
+                .filter(move |(_, it)| lease != 0 && **it == lease);
             keys.map(move |(key, _)| (KeyRange::new(key, ""), kind))
         };
         let write = |prev_kv| match prev_kv {
@@ -145,7 +147,9 @@ impl Model {
             }
             _ if let Some(place) = op.place() => self.accesses(&place),
             _ if let Some(put) = op.as_put() => {
-                vec![(KeyRange::new(put.key, ""), write(put.prev_kv))]
+                let own = (KeyRange::new(put.key, ""), write(put.prev_kv));
+                let others = of_lease(put.lease, GrantKind::Write).filter(|it| it.0 != own.0);
+                [own.clone()].into_iter().chain(others).collect()
             }
             _ if let Some(get) = op.as_get() => vec![read(get.key, get.range_end)],
             _ if let Some(watch) = op.as_watch() => vec![read(watch.key, watch.range_end)],

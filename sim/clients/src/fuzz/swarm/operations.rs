@@ -130,6 +130,8 @@ impl Generator {
         if self.has_lost_data() || !self.absent.iter().all(|(_, ms)| *ms <= self.script.now_ms) {
             return;
         }
+        self.sequence(&self.mix.topics.clone(), 2);
+        self.sequence(&[Topic::Members], 2);
         let (survivor, at_ms) = (self.member(), self.rng.logarithmic(1, 511));
         let (when, member) = (self.fault_time(at_ms), MemberSelector::One(survivor));
         self.push_fault(FaultKind::ForceNewCluster { member }, when);
@@ -138,7 +140,7 @@ impl Generator {
         self.model.leader = Some(survivor);
         self.script
             .pause(at_ms + 3 * self.script.plan.cluster.election_ms);
-        self.sequence(&[Topic::Members], 2);
+        self.inspect();
     }
 
     pub(super) fn rolling_restart(&mut self) {

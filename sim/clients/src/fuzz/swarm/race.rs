@@ -38,11 +38,19 @@ impl Generator {
         }
         let (serving, other) = (self.serving(), self.member());
         let leader = self.model.leader.filter(|it| serving.contains(it));
-        let member = leader.filter(|_| self.rng.chance(0.3)).unwrap_or(other);
+        // The leader answers some calls for all members, and is seldom expected to lag.
+        let leader_share = if rival == Rival::Lag { 0.6 } else { 0.3 };
+        let member = leader
+            .filter(|_| self.rng.chance(leader_share))
+            .unwrap_or(other);
         let (mut change, mut topics) = (None, vec![topic]);
-        if rival == Rival::Call {
+        if rival == Rival::Call || rival == Rival::Lag {
             let kind = self.kind(|kind| kind.is_change() && kind.topics()[0] == topic);
-            (change, topics) = (self.rival_call(kind, member), kind.topics().to_vec());
+            let is_known = rival == Rival::Lag || self.rng.chance(0.6);
+            (change, topics) = (
+                self.rival_call(kind, member, is_known),
+                kind.topics().to_vec(),
+            );
         } else if rival == Rival::Revocation && self.rng.chance(0.5) {
             topics = Topic::ALL.to_vec();
         }
@@ -53,6 +61,7 @@ impl Generator {
         let earlier = self.model.clone();
         match rival {
             Rival::Call => self.race_with_call(&mut racers, change),
+            Rival::Lag => self.race_with_lag(&mut racers, change),
             Rival::Revocation => {
                 let change = self.revocation_for(&racers[0]);
                 self.race_with_call(&mut racers, change);
@@ -74,13 +83,13 @@ impl Generator {
         }
     }
 
-    /// Draws a change, usually for another member than `member`. Half of the time, the racers then build on its effect.
-    fn rival_call(&mut self, kind: CallKind, member: u64) -> Option<Call> {
+    /// Draws a change, usually for another member than `member`. If it `is_known`, the racers build on its effect.
+    fn rival_call(&mut self, kind: CallKind, member: u64, is_known: bool) -> Option<Call> {
         let members = [self.member(), self.member(), self.member()];
         let other = members.into_iter().find(|it| *it != member);
         let mut call = self.draw_call(kind, other.unwrap_or(member), Sender::Main)?;
         // The racers could otherwise log in as a user who does not exist yet.
-        if !is_auth_change(&call.step.op) && self.rng.chance(0.6) {
+        if !is_auth_change(&call.step.op) && is_known {
             self.note(&call);
             call.is_noted = true;
         }
@@ -97,12 +106,19 @@ impl Generator {
             } else {
                 self.member()
             };
-            let Some(mut racer) = self.draw_call(kind, member, Sender::Racer) else {
+            let Some(racer) = self.draw_call(kind, member, Sender::Racer) else {
                 continue;
             };
-            racer.client = racer.client.or_else(|| self.script.idle_client());
-            self.script.label(&mut racer.step);
-            racers.extend(racer.client.is_some().then_some(racer));
+            // Each copy of a read is suspended at other points.
+            let is_read = !kind.is_change() && !kind.listens();
+            let most = if is_read && self.mix.preempts { 7 } else { 1 };
+            for mut racer in
+                vec![racer; usize::try_from(self.rng.logarithmic(1, most)).unwrap_or(1)]
+            {
+                racer.client = racer.client.or_else(|| self.script.idle_client());
+                self.script.label(&mut racer.step);
+                racers.extend(racer.client.is_some().then_some(racer));
+            }
         }
         racers
     }
@@ -120,6 +136,30 @@ impl Generator {
     }
 
     pub(super) fn race_with_call(&mut self, racers: &mut [Call], rival: Option<Call>) {
+        let stall_ms = self.stall_ms();
+        let weights = if stall_ms.is_some() {
+            [9, 4, 4]
+        } else {
+            [6, 11, 3]
+        };
+        let orders = [Order::RacersFirst, Order::RivalFirst, Order::AfterRival];
+        let order = WeightedChoices::all_of(&Vec::from_iter(weights.into_iter().zip(orders)))
+            .choose(&mut self.rng);
+        self.race_in_order(racers, rival, order, stall_ms);
+    }
+
+    fn race_with_lag(&mut self, racers: &mut [Call], rival: Option<Call>) {
+        let longest_stall_ms = 8 * self.script.call_ms;
+        self.race_in_order(racers, rival, Order::AfterRival, Some(longest_stall_ms));
+    }
+
+    fn race_in_order(
+        &mut self,
+        racers: &mut [Call],
+        rival: Option<Call>,
+        order: Order,
+        stall_ms: Option<u64>,
+    ) {
         let Some(mut rival) = rival else {
             return self.start_racers(racers, exactly(0));
         };
@@ -129,15 +169,6 @@ impl Generator {
         }
         let (anchor, call_ms) = (self.anchor(), self.script.call_ms);
         let (own, first) = (self.script.label(&mut rival.step), label_of(&racers[0]));
-        let stall_ms = self.stall_ms();
-        let weights = if stall_ms.is_some() {
-            [9, 4, 7]
-        } else {
-            [6, 11, 3]
-        };
-        let orders = [Order::RacersFirst, Order::RivalFirst, Order::AfterRival];
-        let order = WeightedChoices::all_of(&Vec::from_iter(weights.into_iter().zip(orders)))
-            .choose(&mut self.rng);
         // A write is applied about half-way through its call, and even sooner by a single member.
         let is_slow =
             self.model.voters.len() > 1 && order == Order::RivalFirst || self.rng.chance(0.2);

@@ -11,6 +11,7 @@ use crate::fuzz::target::{Feature, Target};
 use crate::fuzz::topics::jwt;
 use crate::plan::{ClusterSpec, EtcdLimit, MEMBERS_MAX, Plan, PlanStep, RandomRange};
 use crate::rng::Rng;
+use gatehouse::window::ServerDelayPoint;
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::record::Op;
 
@@ -39,8 +40,8 @@ pub(super) struct Mix {
     pub(super) longest_ms: u64,
     /// Longest pause between two episodes, plus one.
     pub(super) pause_ms: u64,
-    /// Longest time by which watches outlast the other calls.
-    pub(super) linger_ms: u64,
+    /// Shortest and longest time by which watches outlast the other calls.
+    pub(super) linger_ms: (u64, u64),
     pub(super) value_bytes: u64,
     pub(super) quota_bytes: Option<u64>,
     /// Share of the races that have a stall.
@@ -53,6 +54,8 @@ pub(super) struct Mix {
     pub(super) denied_share: f64,
     /// Share of the calls that are sent several times.
     pub(super) batch_share: f64,
+    /// Whether a member can suspend a call between two reads of shared state.
+    pub(super) preempts: bool,
     /// Whether a token is used before every member can have heard of its login.
     pub(super) is_eager: bool,
     /// Whether the plan may force a new cluster. It then loses no other data.
@@ -103,6 +106,7 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
         (true, 1) => 3,
         (true, _) => 2,
     };
+    let preemption = ServerDelayPoint::SharedReadToNext.name();
     Mix {
         kinds: kinds(&topics, has_users, rng),
         episodes: episodes(
@@ -118,7 +122,7 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
             } else {
                 0
             },
-            (!faults.is_empty(), is_calm),
+            (!faults.is_empty(), has_stalls, is_calm),
             rng,
         ),
         faults,
@@ -127,10 +131,11 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
         duration_ms: 2 * longest_ms + if is_simulated { 4_000 } else { 8_000 },
         longest_ms,
         pause_ms: rng.logarithmic(1, longest_ms / 8),
-        linger_ms: if is_calm && is_simulated {
-            4_095
-        } else {
-            longest_ms.max(256)
+        linger_ms: match target {
+            // Only such a long watch shows that a response of etcd is overdue.
+            Target::Etcd if is_calm => (2_500, 4_095),
+            Target::Gatehouse if is_calm => (1, 4_095),
+            _ => (1, longest_ms.max(256)),
         },
         value_bytes: rng.logarithmic(1, 1 << 16).min(rng.logarithmic(1, 1 << 16)),
         quota_bytes: has_quota.then(|| quota(target, plan, rng)),
@@ -139,6 +144,8 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
         lease_share: f64::from(topics.contains(&Topic::Leases)) * rng.one_of(&[0.3, 0.7]),
         denied_share: rng.one_of(&[0.05, 0.3, 0.6]),
         batch_share: rng.one_of(&[0.0, 0.0, 0.05, 0.3]),
+        preempts: target.has(Feature::Extensions)
+            && plan.windows.iter().any(|it| it.name == preemption),
         is_eager: rng.chance(if target == Target::Etcd { 0.15 } else { 0.6 }),
         forces,
         toggles_auth,
@@ -227,7 +234,7 @@ fn episodes(
 fn rivals(
     plan: &Plan,
     revocation_weight: u64,
-    (has_faults, is_calm): (bool, bool),
+    (has_faults, has_stalls, is_calm): (bool, bool, bool),
     rng: &mut Rng,
 ) -> WeightedChoices<Rival> {
     let mut some = |weight: u64| weight * rng.one_of(&[0, 1, 1, 3]);
@@ -235,6 +242,10 @@ fn rivals(
     let has_elections = plan.cluster.members > 1 && !is_calm;
     WeightedChoices::all_of(&[
         (6 + some(4), Rival::Call),
+        (
+            (5 + some(5)) * u64::from(has_stalls && has_elections),
+            Rival::Lag,
+        ),
         (access, Rival::Revocation),
         ((3 + some(3)) * u64::from(has_faults), Rival::Fault),
         (some(3) * u64::from(has_elections), Rival::LeaderChange),
