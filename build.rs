@@ -5,8 +5,8 @@
 //! flag:
 //!
 //! - a release build of only the server, in a checkout;
-//! - a build with the `real` feature. The compiler flags stay the same, so both builds share their compiled
-//!   dependencies.
+//! - a build with `--cfg real`, or with the `real` feature. With the feature, the compiler flags stay the same, so both
+//!   builds share their compiled dependencies.
 //!
 //! The real build also gets the git commit, for `--version`.
 
@@ -18,12 +18,15 @@ fn main() {
     println!("cargo::rustc-check-cfg=cfg(simulated)");
     let is_set = |variable: &str| env::var_os(variable).is_some();
     let madsim = is_set("CARGO_CFG_MADSIM");
-    if madsim && is_set("CARGO_CFG_REAL") {
-        println!("cargo::error=`--cfg madsim` and `--cfg real` cannot be used together");
+    let is_for_simulator = is_set("CARGO_FEATURE_SIMULATION");
+    if madsim && is_for_simulator && is_set("CARGO_CFG_REAL") {
+        println!("cargo::error=the simulator cannot be built with `--cfg real`");
     }
     let is_optimised = env::var("PROFILE").is_ok_and(|profile| profile == "release");
-    let is_real = is_set("CARGO_FEATURE_REAL") || is_optimised && is_set("GATEHOUSE_CHECKOUT");
-    if madsim && (is_set("CARGO_FEATURE_SIMULATION") || !is_real) {
+    let is_real = is_set("CARGO_FEATURE_REAL")
+        || is_set("CARGO_CFG_REAL")
+        || is_optimised && is_set("GATEHOUSE_CHECKOUT");
+    if madsim && (is_for_simulator || !is_real) {
         println!("cargo::rustc-cfg=simulated");
     } else {
         gatehouse_commit::emit(".", &["."]);

@@ -13,14 +13,6 @@
 //! failure, `explore` tries all delays within a bound, and `report` renders a history as HTML. `etcd` builds
 //! unmodified etcd as another server for the same runs.
 
-#[cfg(not(madsim))]
-compile_error!(
-    "the simulator must be built with `--cfg madsim`. Inside a checkout, `cargo build`, `cargo run` and `cargo \
-     test` set this flag automatically, unless RUSTFLAGS is set. In that case unset RUSTFLAGS, even if its value is \
-     empty. Outside a checkout, run: RUSTFLAGS='--cfg madsim --cfg getrandom_backend=\"linux_getrandom\"' cargo \
-     install --git URL gatehouse-sim"
-);
-
 extern crate simulated_tokio as tokio;
 
 #[doc(hidden)]
