@@ -7,6 +7,8 @@ COPY . .
 RUN cargo install --path . --locked --root /installed
 
 FROM docker.io/library/debian:bookworm-slim
+# A peer without a CA file is verified with the system's certificates.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --uid 2379 --home-dir /data gatehouse && install -d -o gatehouse -m 0700 /data
 COPY --from=build /installed/bin/gatehouse /usr/local/bin/
 # Kubernetes can verify `runAsNonRoot` only if the user is a number.

@@ -23,10 +23,13 @@ jobs:
       matrix:
         shard: [1, 2, 3, 4]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: Swatinem/rust-cache@v2
+        with:
+          shared-key: fuzz
       - run: bash .ci/nightly "${{ inputs.minutes || '60' }}" "${{ matrix.shard }}/4"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: shard-${{ matrix.shard }}
@@ -42,9 +45,12 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - uses: actions/download-artifact@v4
+      - uses: Swatinem/rust-cache@v2
+        with:
+          shared-key: fuzz
+      - uses: actions/download-artifact@v8
         with:
           pattern: shard-*
           path: shards
@@ -52,7 +58,7 @@ jobs:
       - run: bash .ci/nightly sum shards/reports/nightly
       - run: cat shards/reports/nightly/summary.md >>"$GITHUB_STEP_SUMMARY"
         if: always()
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: report
@@ -65,7 +71,7 @@ jobs:
     outputs:
       jobs: ${{ steps.list.outputs.jobs }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - id: list
         # An explicit shell turns on pipefail.
         shell: bash
@@ -88,22 +94,27 @@ jobs:
       matrix:
         job: ${{ fromJSON(needs.list.outputs.jobs) }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The API check compares with earlier commits.
           fetch-depth: 0
       # The checkout belongs to the runner's user, not to root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.26"
           cache: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         if: matrix.job == 'kubernetes' || matrix.job == 'auth-delays'
         with:
           init-shell: none
+      - uses: Swatinem/rust-cache@v2
+        with:
+          # One cache for each job would exceed the repository's quota. This job builds the release simulator.
+          shared-key: jobs
+          save-if: ${{ matrix.job == 'determinism' }}
       - run: bash .ci/nightly --only "${{ matrix.job }}"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: job-${{ matrix.job }}

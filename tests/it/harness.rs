@@ -68,8 +68,11 @@ pub(crate) fn free_port() -> u16 {
 /// Creates a temporary directory. If possible, the directory is on the RAM-backed file system `/dev/shm`. Use it for
 /// tests that check only the server's responses, so that they do not spend their time waiting for the disk.
 pub(crate) fn scratch_dir() -> TempDir {
+    // A container usually has only 64 MB there, and one member of etcd allocates twice that.
+    const FREE_BYTES_MIN: u64 = 4 << 30;
     let memory = Path::new("/dev/shm");
-    let directory = if memory.is_dir() {
+    let free_bytes = rustix::fs::statvfs(memory).map_or(0, |it| it.f_bavail * it.f_frsize);
+    let directory = if free_bytes >= FREE_BYTES_MIN {
         TempDir::new_in(memory)
     } else {
         TempDir::new()

@@ -1,0 +1,39 @@
+# Runs `.ci/run` for every push to main and every pull request.
+name: ci
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  run:
+    runs-on: ubuntu-latest
+    # The script installs Debian's packages as root.
+    container:
+      image: rust:1.95-bookworm
+      # The tests kill members, and an init process must reap those whose parent has exited.
+      options: --init
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v7
+      # The checkout belongs to the runner's user, not to root.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup component add clippy rustfmt
+      - run: apt-get update && apt-get install -y --no-install-recommends default-jdk-headless maven python3-pip python3-venv
+      - uses: actions/setup-go@v7
+        with:
+          go-version: "1.26"
+          cache-dependency-path: tests/**/*.sum
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 22
+      - uses: Swatinem/rust-cache@v2
+      - run: bash .ci/run
