@@ -1,7 +1,7 @@
 //! Builds a release or a checkout of etcd for the simulator, in a cache directory.
 
 use super::error::EtcdBuildError;
-use super::overlay::{GO_RELEASE, Overlay};
+use super::overlay::{GO_RELEASE, GOARCH, Overlay};
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
@@ -225,8 +225,9 @@ fn go_command() -> Command {
         ("GOFIPS140", "off"),
         ("CGO_ENABLED", "0"),
         ("GOOS", "linux"),
-        ("GOARCH", "amd64"),
+        ("GOARCH", GOARCH),
         ("GOAMD64", "v1"),
+        ("GOARM64", "v8.0"),
     ]);
     command
 }

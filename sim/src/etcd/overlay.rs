@@ -9,6 +9,14 @@ use std::path::{Path, PathBuf};
 /// The oldest Go release whose library the edits fit.
 pub(super) const GO_RELEASE: &str = "1.26";
 
+/// Go's name for this machine's architecture, and the file with its system calls.
+pub(super) const GOARCH: &str = ARCHITECTURE.0;
+const SYSCALLS: &str = ARCHITECTURE.1;
+const ARCHITECTURE: (&str, &str) = match cfg!(target_arch = "aarch64") {
+    true => ("arm64", "syscall/zsyscall_linux_arm64.go"),
+    false => ("amd64", "syscall/zsyscall_linux_amd64.go"),
+};
+
 /// An edit of the first line that begins with the first string, apart from indentation.
 enum Edit {
     /// Inserts the second string after the line.
@@ -50,7 +58,7 @@ const EDITS: &[(&str, &[Edit])] = &[
     // A thread that waits for signals counts as running, so the virtual clock would never advance.
     ("os/signal/signal.go", &[After("func Notify(", "return")]),
     // Syncs and preallocation only cost time, because a killed process loses no written data.
-    ("syscall/zsyscall_linux_amd64.go", &[
+    (SYSCALLS, &[
         After("func Fsync(", "return nil"),
         After("func Fdatasync(", "return nil"),
         After("func Fallocate(", "return ENOTSUP"),
