@@ -439,6 +439,10 @@ bugs! {
     MirrorNeverReadyE = "mirror-never-ready/e" [P36],
     /// The mirror forgets the renewals in the source that it sees during a long step, so expired keys do not return.
     MirrorNeverReadyF = "mirror-never-ready/f" [P36],
+    /// The mirror reads all values again whenever a compaction has interrupted its comparison.
+    MirrorNeverReadyG = "mirror-never-ready/g" [P36],
+    /// Once the mirror skips values, it goes on for as long as it finds any to skip.
+    MirrorKeepsSkipping = "mirror-keeps-skipping" [P36],
     /// A write without credentials becomes a log entry, and is denied only there.
     AnonymousWritesProposed = "anonymous-writes-proposed" [P32],
     /// A keep-alive stream queues all its renewals at once, before its client is identified.

@@ -28,8 +28,8 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use std::collections::BTreeSet;
 
-/// Number of missing keys whose values the mirror reads at once.
-const CONCURRENT_READS: usize = 64;
+/// Number of single keys whose values the mirror reads at once.
+pub(super) const CONCURRENT_READS: usize = 64;
 
 /// Action for one change of the source.
 #[derive(Clone, Copy, PartialEq)]
@@ -61,11 +61,11 @@ impl MirrorSession<'_, '_> {
     /// Applies `changes`, with which all keys before `next_key` reach the source's state at `position`.
     pub(super) async fn apply_part(
         &mut self,
-        changes: Vec<KeyChange>,
+        changes: &[KeyChange],
         position: MirrorPosition,
         next_key: &Bytes,
     ) -> Result<(), MirrorError> {
-        self.apply(&changes, position, Some(next_key), false).await
+        self.apply(changes, position, Some(next_key), false).await
     }
 
     /// Renews the leases that are due, and copies missing keys again whose owner still uses the source.

@@ -77,12 +77,12 @@ impl KeyChange {
 /// one change per key, because a transaction may change each key only once.
 pub(super) struct KeyChangeBatch {
     changes: Vec<KeyChange>,
-    /// Position of each key in `changes`.
-    keys: BTreeMap<Bytes, usize>,
+    /// Position of each key in `changes`, and the value of `saved_batches` at its last change.
+    keys: BTreeMap<Bytes, (usize, u32)>,
     bytes: usize,
     changes_max: usize,
-    /// Whether a change has replaced one that was added earlier.
-    pub(super) has_replaced: bool,
+    /// Number of further batches that the changes would need if none replaced another.
+    pub(super) saved_batches: u32,
 }
 
 impl KeyChangeBatch {
@@ -93,7 +93,7 @@ impl KeyChangeBatch {
             keys: BTreeMap::new(),
             bytes: 0,
             changes_max: keys_per_txn,
-            has_replaced: false,
+            saved_batches: 0,
         }
     }
 
@@ -125,12 +125,12 @@ impl KeyChangeBatch {
         for change in changes {
             bytes += change.bytes();
             match self.keys.get(change.key()) {
-                Some(at) => bytes = bytes.saturating_sub(self.changes[*at].bytes()),
+                Some((at, _)) => bytes = bytes.saturating_sub(self.changes[*at].bytes()),
                 None => count += 1,
             }
         }
         // In a small batch, few changes would meet.
-        let keys_max = match self.has_replaced {
+        let keys_max = match self.saved_batches > 0 {
             true => REPLACING_KEYS_MAX,
             false => DEFAULT_KEYS_PER_TXN,
         };
@@ -139,15 +139,18 @@ impl KeyChangeBatch {
 
     pub(super) fn add(&mut self, changes: Vec<KeyChange>) {
         let earlier = self.changes.len();
+        let mut known = changes.iter().filter_map(|it| self.keys.get(it.key()));
+        if known.any(|(_, batch)| *batch == self.saved_batches) {
+            self.saved_batches = self.saved_batches.saturating_add(1);
+        }
         for change in changes {
             self.bytes += change.bytes();
-            let at = *self
-                .keys
-                .entry(change.key().clone())
-                .or_insert(self.changes.len());
+            let entry = self.keys.entry(change.key().clone());
+            let (at, batch) = entry.or_insert((self.changes.len(), 0));
+            let at = *at;
+            *batch = self.saved_batches;
             if at < earlier {
                 self.bytes -= std::mem::replace(&mut self.changes[at], change).bytes();
-                self.has_replaced = true;
             } else {
                 self.changes.push(change);
             }
@@ -161,7 +164,7 @@ impl KeyChangeBatch {
     /// Removes and returns all changes of the batch.
     pub(super) fn take(&mut self) -> Vec<KeyChange> {
         self.keys.clear();
-        (self.bytes, self.has_replaced) = (0, false);
+        (self.bytes, self.saved_batches) = (0, 0);
         std::mem::take(&mut self.changes)
     }
 }
@@ -185,6 +188,16 @@ mod tests {
             value: vec![0; value].into(),
             ..Default::default()
         })
+    }
+
+    #[test]
+    fn mirror_batch_counts_the_batches_that_replaced_changes_would_need() {
+        let mut batch = KeyChangeBatch::new(9);
+        let saved = ["a", "b", "a", "b", "c", "b"].map(|key| {
+            batch.add(vec![delete(key)]);
+            batch.saved_batches
+        });
+        assert_eq!(saved, [0, 0, 1, 1, 1, 2]);
     }
 
     #[test]

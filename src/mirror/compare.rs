@@ -1,22 +1,37 @@
 //! Compares all keys of both clusters, to find the source's changes without a watch, and to learn the keys' leases.
 
+use super::apply::CONCURRENT_READS;
 use super::change::{KeyChange, KeyChangeBatch, has_same_contents};
+use super::compared_part::ComparedPart;
 use super::error::MirrorError;
 use super::leases::{CONCURRENT_CALLS, observe};
 use super::pages::RangePager;
 use super::position::{MirrorPosition, revision_fingerprint};
-use super::report::MirrorPhase;
+use super::report::{MirrorPhase, MirrorReport};
 use super::session::{MirrorSession, keys_written_at, range_request, source_header};
 use super::writers::{RevisionWriters, Writer};
-use crate::pb::mvccpb::KeyValue;
+use crate::pb::{etcdserverpb as pb, mvccpb::KeyValue};
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
+use futures_util::future::{try_join, try_join_all};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
 /// Number of compared keys after which the mirror reports its progress and renews leases.
 const KEYS_PER_REPORT: u64 = 1000;
+
+/// Number of compactions after which the mirror warns that its comparison gets no further.
+const INTERRUPTIONS_PER_WARNING: u32 = 3;
+
+/// One pass over the mirrored range, at the source revision of `position`.
+struct Comparison {
+    position: MirrorPosition,
+    batch: KeyChangeBatch,
+    leases: ComparedLeases,
+    /// Number of keys that it has passed.
+    keys: u64,
+}
 
 /// Leases that a comparison has met.
 #[derive(Default)]
@@ -42,12 +57,23 @@ impl MirrorSession<'_, '_> {
         }
     }
 
+    /// Like [`Self::compare_with_newest`], after the source has compacted a revision that the mirror needed.
+    pub(super) async fn compare_after_compaction(&mut self) -> Result<(), MirrorError> {
+        let interruptions = &mut self.state.compared.interruptions;
+        *interruptions = (*interruptions + 1) % INTERRUPTIONS_PER_WARNING;
+        if *interruptions == 0 {
+            let reason = "the source compacts its history before all keys can be compared";
+            (self.state.report)(MirrorReport::TooSlow(reason));
+        }
+        self.compare_with_newest().await
+    }
+
     /// Applies the differences between the last copied revision of the source and its current revision.
-    pub(super) async fn compare_with_newest(&mut self) -> Result<(), MirrorError> {
+    async fn compare_with_newest(&mut self) -> Result<(), MirrorError> {
         if planted(Bug::MirrorRevertsMovedClients) && self.copied != 0 {
             self.target.read(&[]).await?;
             self.target.record.writers = RevisionWriters::starting_at(self.target.newest);
-            self.copied = 0;
+            (self.copied, self.state.compared) = Default::default();
         }
         let revision = source_header(self.from, self.settings).await?.revision;
         let written = keys_written_at(self.from, self.settings, revision).await?;
@@ -64,50 +90,126 @@ impl MirrorSession<'_, '_> {
     /// Compares the destination with the source at `position.revision`.
     async fn compare(&mut self, position: MirrorPosition) -> Result<(), MirrorError> {
         self.state.leases.complete = false;
-        let (settings, mut leases) = (self.settings, ComparedLeases::default());
-        let pager = |cluster, revision| {
-            RangePager::new(
-                cluster,
-                range_request(settings, revision),
-                &settings.position_key,
-            )
+        let mut pass = Comparison {
+            position,
+            batch: KeyChangeBatch::divisible(self.target.keys_per_txn),
+            leases: ComparedLeases::default(),
+            keys: 0,
         };
-        let (mut source, mut destination) =
-            (pager(self.from, position.revision), pager(self.to, 0));
-        let mut batch = KeyChangeBatch::divisible(self.target.keys_per_txn);
-        let mut compared = 0;
-        loop {
-            let order = match (source.peek().await?, destination.peek().await?) {
-                (None, None) => break,
-                (Some(one), Some(other)) => one.key.cmp(&other.key),
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
+        let mut rest = range_request(self.settings, position.revision);
+        let end = self.state.compared.end(position.revision);
+        if let Some(end) = end.filter(|_| !planted(Bug::MirrorNeverReadyG)) {
+            let part = pb::RangeRequest {
+                range_end: end.clone(),
+                keys_only: true,
+                ..rest.clone()
             };
-            if order.is_lt() {
-                self.look_up_leases(&source, &mut leases).await?;
+            self.compare_range(part, &mut pass).await?;
+            rest.key = end;
+        } else {
+            self.state.compared = ComparedPart::default();
+        }
+        self.compare_range(rest, &mut pass).await?;
+        if position.unfinished || !pass.batch.is_empty() {
+            self.apply_changes(pass.batch.take(), position).await?;
+            self.report_phase(MirrorPhase::Copying(pass.keys));
+        }
+        self.state.leases.retain_keys(&pass.leases.keys);
+        self.state.leases.complete = true;
+        self.state.compared = ComparedPart::default();
+        Ok(())
+    }
+
+    /// Compares the keys in `range`. With `keys_only`, these have been compared before, and only those that may have
+    /// changed since are read with their values.
+    async fn compare_range(
+        &mut self,
+        range: pb::RangeRequest,
+        pass: &mut Comparison,
+    ) -> Result<(), MirrorError> {
+        let (is_repeated, position_key) = (range.keys_only, &self.settings.position_key);
+        let current = pb::RangeRequest {
+            revision: 0,
+            ..range.clone()
+        };
+        let mut source = RangePager::new(self.from, range, position_key);
+        let mut destination = RangePager::new(self.to, current, position_key);
+        let mut changed = Vec::new();
+        loop {
+            let (order, key) = match (source.peek().await?, destination.peek().await?) {
+                (None, None) => return self.read_and_compare(changed, pass).await,
+                (Some(one), Some(other)) => (one.key.cmp(&other.key), (&one.key).min(&other.key)),
+                (Some(one), None) => (Ordering::Less, &one.key),
+                (None, Some(other)) => (Ordering::Greater, &other.key),
+            };
+            let key = key.clone();
+            if order.is_lt() && !is_repeated {
+                self.look_up_leases(source.fetched(), &mut pass.leases)
+                    .await?;
             }
             let kv = order.is_le().then(|| source.advance()).flatten();
             let found = order.is_ge().then(|| destination.advance()).flatten();
-            if let Some(change) = self.difference(kv, found, &mut leases).await? {
-                let change = vec![change];
-                if !batch.has_room(&change) {
-                    self.apply_part(batch.take(), position, change[0].key())
-                        .await?;
-                }
-                batch.add(change);
+            let is_current = |kv: &KeyValue| self.state.compared.is_current(&key, kv.mod_revision);
+            if !is_repeated {
+                self.compare_key(&key, (kv, found), pass).await?;
+            } else if order.is_ne() || !kv.as_ref().is_some_and(is_current) {
+                changed.push(key);
+            } else if self.state.leases.has_key(&key) {
+                pass.leases.keys.insert(Bytes::copy_from_slice(&key));
             }
-            compared += 1;
-            if compared % KEYS_PER_REPORT == 0 || self.state.leases.is_round_due() {
-                self.report_phase(MirrorPhase::Copying(compared));
+            if changed.len() == CONCURRENT_READS {
+                self.read_and_compare(std::mem::take(&mut changed), pass)
+                    .await?;
+            }
+            pass.keys += 1;
+            if pass.keys.is_multiple_of(KEYS_PER_REPORT) || self.state.leases.is_round_due() {
+                self.report_phase(MirrorPhase::Copying(pass.keys));
                 self.state.leases.renew([self.from, self.to]).await?;
             }
         }
-        if position.unfinished || !batch.is_empty() {
-            self.apply_changes(batch.take(), position).await?;
-            self.report_phase(MirrorPhase::Copying(compared));
+    }
+
+    async fn read_and_compare(
+        &mut self,
+        keys: Vec<Bytes>,
+        pass: &mut Comparison,
+    ) -> Result<(), MirrorError> {
+        let read = |key| {
+            try_join(
+                self.from.get(key, pass.position.revision),
+                self.to.get(key, 0),
+            )
+        };
+        let pairs = try_join_all(keys.iter().map(read)).await?;
+        let missing = pairs.iter().filter(|(_, found)| found.is_none());
+        let missing = missing.filter_map(|(kv, _)| kv.as_ref());
+        let missing = missing.filter(|kv| self.needs_lease(kv, &pass.leases));
+        self.look_up_leases(Vec::from_iter(missing), &mut pass.leases)
+            .await?;
+        for (key, pair) in keys.iter().zip(pairs) {
+            self.compare_key(key, pair, pass).await?;
         }
-        self.state.leases.retain_keys(&leases.keys);
-        self.state.leases.complete = true;
+        Ok(())
+    }
+
+    /// Adds the change of `key` to the batch, if there is one. The key is `kv` in the source, and `found` in the destination.
+    async fn compare_key(
+        &mut self,
+        key: &Bytes,
+        (kv, found): (Option<KeyValue>, Option<KeyValue>),
+        pass: &mut Comparison,
+    ) -> Result<(), MirrorError> {
+        let change = Vec::from_iter(self.difference(kv, found, &mut pass.leases).await?);
+        let revision = pass.position.revision;
+        self.state.compared.add(key, revision, !change.is_empty());
+        if !change.is_empty() && !pass.batch.has_room(&change) {
+            let changes = pass.batch.take();
+            self.apply_part(&changes, pass.position, key).await?;
+            for change in &changes {
+                self.state.compared.unapplied.remove(change.key());
+            }
+        }
+        pass.batch.add(change);
         Ok(())
     }
 
@@ -153,24 +255,27 @@ impl MirrorSession<'_, '_> {
         Ok(None)
     }
 
-    /// Prepares [`Self::may_have_ended`] for the next key of `source`, which the destination lacks. The following keys are
+    /// Prepares [`Self::may_have_ended`] for the first of `next`, which the destination lacks. The following keys are
     /// probably missing too, so their leases are looked up at the same time.
     async fn look_up_leases(
         &self,
-        source: &RangePager<'_>,
+        next: impl IntoIterator<Item = &KeyValue>,
         leases: &mut ComparedLeases,
     ) -> Result<(), MirrorError> {
-        let is_unknown = |kv: &&KeyValue| {
-            kv.lease != 0
-                && kv.mod_revision <= self.copied_revision(&kv.key)
-                && !leases.valid_until.contains_key(&kv.lease)
-        };
-        if source.fetched().next().filter(is_unknown).is_none() {
+        let mut next = next.into_iter().take(CONCURRENT_CALLS).peekable();
+        if !next.peek().is_some_and(|kv| self.needs_lease(kv, leases)) {
             return Ok(());
         }
-        let next = source.fetched().take(CONCURRENT_CALLS).filter(is_unknown);
+        let next = next.filter(|kv| self.needs_lease(kv, leases));
         let ids = Vec::from_iter(BTreeSet::from_iter(next.map(|kv| kv.lease)));
         self.observe_leases(&ids, leases).await
+    }
+
+    /// Whether the lease of `kv` has yet to be looked up, if the destination lacks that key.
+    fn needs_lease(&self, kv: &KeyValue, leases: &ComparedLeases) -> bool {
+        kv.lease != 0
+            && kv.mod_revision <= self.copied_revision(&kv.key)
+            && !leases.valid_until.contains_key(&kv.lease)
     }
 
     async fn observe_leases(

@@ -2,9 +2,10 @@
 
 use super::change::{KeyChange, KeyChangeBatch};
 use super::error::MirrorError;
+use super::pace::Pace;
 use super::position::{MirrorPosition, is_position_key, revision_fingerprint};
 use super::remote::OpenWatch;
-use super::report::MirrorPhase;
+use super::report::{MirrorPhase, MirrorReport};
 use super::scans::{ScanSchedule, WritersShrinker};
 use super::session::{MirrorSession, range_request, source_header};
 use crate::pb::{etcdserverpb as pb, mvccpb};
@@ -18,9 +19,6 @@ use tokio::time::{Instant, sleep_until};
 /// Interval between two polls. In each poll, the mirror renews the leases that are due and measures its lag. The lag is
 /// zero if the mirror copies the measured revision before the next poll.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Time with a lag after which the mirror skips values even if the lag is falling.
-const LAG_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// Number of unanswered progress requests after which the mirror does not rely on them.
 /// etcd's gRPC proxy reports the version of its cluster, but ignores progress requests.
@@ -44,15 +42,7 @@ struct Follower<'a> {
     position: MirrorPosition,
     /// A source revision that changed no mirrored key, and is copied as soon as `batch` is.
     passed: i64,
-    /// Whether a change replaces an earlier one of its key in `batch`. Otherwise each needs a transaction of its own,
-    /// and the mirror could never catch up with a key that changes often.
-    skips_values: bool,
-    /// Whether a change has been replaced since the last report.
-    has_skipped: bool,
-    /// Number of uncopied revisions in the last report.
-    last_lag: i64,
-    /// Time of the last report without uncopied revisions, or of the watch's start.
-    caught_up: Instant,
+    pace: Pace,
     /// Whether the mirror has applied all events that have arrived.
     is_idle: bool,
     /// Whether a progress notification proves that all earlier events have arrived. Older releases of etcd send it ahead
@@ -88,10 +78,7 @@ impl<'a> MirrorSession<'a, '_> {
             batch: KeyChangeBatch::new(self.target.keys_per_txn),
             position: self.target.record.position,
             passed: 0,
-            skips_values: false,
-            has_skipped: false,
-            last_lag: 0,
-            caught_up: Instant::now(),
+            pace: Pace::new(),
             is_idle: true,
             unanswered_requests: 0,
             unchanged_until: 0,
@@ -141,11 +128,15 @@ impl<'a> MirrorSession<'a, '_> {
                     follower.is_idle = true;
                     self.report_if_caught_up(&mut follower);
                     let urgent = self.state.leases.urgent.unwrap_or(next_poll);
-                    tokio::select! {
+                    let idle_since = Instant::now();
+                    let response = tokio::select! {
                         biased;
-                        response = follower.watch.next() => response?,
-                        () = sleep_until(next_poll.min(urgent)) => continue,
-                    }
+                        response = follower.watch.next() => Some(response?),
+                        () = sleep_until(next_poll.min(urgent)) => None,
+                    };
+                    follower.pace.load.idle += idle_since.elapsed();
+                    let Some(response) = response else { continue };
+                    response
                 }
             };
             if response.canceled {
@@ -178,7 +169,7 @@ impl<'a> MirrorSession<'a, '_> {
             return Ok(());
         }
         (follower.is_idle, follower.unchanged_until) = (false, 0);
-        let has_room = match follower.skips_values {
+        let has_room = match follower.pace.skips_values {
             true => follower.batch.has_room_to_replace(&changes),
             false => follower.batch.has_room(&changes),
         };
@@ -190,16 +181,18 @@ impl<'a> MirrorSession<'a, '_> {
         follower.position.revision = revision;
         follower.position.fingerprint = revision_fingerprint(written);
         follower.batch.add(changes);
-        follower.has_skipped |= follower.batch.has_replaced;
         Ok(())
     }
 
     async fn flush(&mut self, follower: &mut Follower<'_>) -> Result<(), MirrorError> {
+        let (start, saved_batches) = (Instant::now(), follower.batch.saved_batches);
         let changes = follower.batch.take();
-        if !follower.batch.has_room(&changes) {
-            self.apply_in_parts(changes, follower.position).await?;
-        } else if !changes.is_empty() {
-            self.apply_changes(changes, follower.position).await?;
+        if !changes.is_empty() {
+            match follower.batch.has_room(&changes) {
+                true => self.apply_changes(changes, follower.position).await?,
+                false => self.apply_in_parts(changes, follower.position).await?,
+            }
+            follower.pace.load.add_batch(start.elapsed(), saved_batches);
         }
         self.copied = self.copied.max(follower.passed);
         Ok(())
@@ -224,7 +217,7 @@ impl<'a> MirrorSession<'a, '_> {
         for change in changes {
             let change = vec![change];
             if !batch.has_room(&change) {
-                self.apply_part(batch.take(), between, change[0].key())
+                self.apply_part(&batch.take(), between, change[0].key())
                     .await?;
                 self.renew_if_overdue().await?;
             }
@@ -244,13 +237,7 @@ impl<'a> MirrorSession<'a, '_> {
             self.target.read(&[]).await?;
             Ok(source_header(self.from, self.settings).await?.revision)
         };
-        let poll_ended = async {
-            for key in self.state.leases.poll_ended(self.to).await? {
-                self.state.lease_conflicts += 1;
-                self.state.report_conflict(key);
-            }
-            Ok(())
-        };
+        let poll_ended = self.state.leases.poll_ended(self.to);
         let (newest, (), ()) = try_join3(measure, poll_ended, follower.shrinker.read()).await?;
         follower.shrinker.finish_if_read(&mut self.target.record);
         self.state.leases.note_source_revision(newest);
@@ -301,14 +288,11 @@ impl<'a> MirrorSession<'a, '_> {
             return;
         };
         let lag = self.lag(follower, newest);
-        if lag == 0 {
-            follower.caught_up = Instant::now();
+        follower.pace.measured(lag, began);
+        if follower.pace.take_warning() {
+            let reason = "the keys change faster than they can be copied";
+            (self.state.report)(MirrorReport::TooSlow(reason));
         }
-        let is_too_slow =
-            (1..=lag).contains(&follower.last_lag) || follower.caught_up.elapsed() >= LAG_TIME_MAX;
-        follower.skips_values = std::mem::take(&mut follower.has_skipped)
-            || is_too_slow && !planted(Bug::MirrorNeverReadyD);
-        follower.last_lag = lag;
         self.report_phase(MirrorPhase::Following {
             behind: lag + i64::try_from(self.state.leases.behind()).unwrap_or(i64::MAX),
             measured: began,

@@ -103,7 +103,7 @@ enum DestinationLease {
 /// A lease that may have expired in the source, and whose keys the destination still has.
 #[derive(Default)]
 struct EndedLease {
-    /// The keys that have not been reported as conflicts.
+    /// Empty once a client has renewed the lease in the destination.
     keys: BTreeSet<Bytes>,
     is_renewed: bool,
     due: Option<Instant>,
@@ -149,6 +149,10 @@ impl MirroredLeases {
         for key in stale.cloned().collect::<Vec<_>>() {
             self.attach(&key, 0);
         }
+    }
+
+    pub(super) fn has_key(&self, key: &Bytes) -> bool {
+        self.keys.contains_key(key)
     }
 
     pub(super) fn is_missing(&self, key: &Bytes) -> bool {
@@ -371,10 +375,13 @@ impl MirroredLeases {
                 continue;
             };
             let renewed = seen.renewed_since(&mut lease.reference);
-            // Only the leader expires leases. A follower of Gatehouse reports too much time after a restart.
-            let exact = (term_as_leader == Some(seen.term)).then(|| seen.deadline());
+            // Only the leader expires leases.
+            let reported = match term_as_leader == Some(seen.term) {
+                true => Some(seen.deadline()),
+                false => seen.deadline_at_leader(),
+            };
             let witnessed = renewed.map(|before| before + seconds(seen.granted));
-            lease.valid_until = lease.valid_until.max(exact).max(witnessed);
+            lease.valid_until = lease.valid_until.max(reported).max(witnessed);
             lease.is_placeholder = false;
             if renewed.is_some() {
                 self.restorable.extend(lease.missing.iter().cloned());
@@ -420,17 +427,12 @@ impl MirroredLeases {
         valid.flat_map(|(_, lease)| lease.keys).collect()
     }
 
-    /// Looks at the leases that have ended in the source. Returns the keys that stay in the destination, because a
-    /// client has turned out to renew their lease there.
-    pub(super) async fn poll_ended(
-        &mut self,
-        to: &ClusterClient,
-    ) -> Result<Vec<Bytes>, MirrorError> {
+    /// Looks at the leases that have ended in the source, until they end in the destination or a client renews them there.
+    pub(super) async fn poll_ended(&mut self, to: &ClusterClient) -> Result<(), MirrorError> {
         // The mirror itself still renews a lease while it has deletions left to copy.
         let due = self.ended.iter();
         let due = due.filter(|(id, lease)| is_due(lease.due) && !self.by_id.contains_key(id));
         let due: Vec<i64> = due.map(|(id, _)| *id).collect();
-        let mut kept = Vec::new();
         for (id, seen) in observe(to, &due).await? {
             let (Some(lease), Some(seen)) = (self.ended.get_mut(&id), seen) else {
                 self.ended.remove(&id);
@@ -439,10 +441,10 @@ impl MirroredLeases {
             lease.due = Some(next_poll(seen));
             if lease.is_renewed || seen.renewed_since(&mut lease.reference).is_some() {
                 (lease.is_renewed, lease.due) = (true, Some(seen.deadline()));
-                kept.extend(std::mem::take(&mut lease.keys));
+                lease.keys.clear();
             }
         }
-        Ok(kept)
+        Ok(())
     }
 }
 

@@ -9,6 +9,7 @@
 mod apply;
 mod change;
 mod compare;
+mod compared_part;
 mod copied_ranges;
 mod deletions;
 mod destination;
@@ -16,6 +17,7 @@ mod error;
 mod follow;
 mod lease_observation;
 mod leases;
+mod pace;
 mod pages;
 mod position;
 mod remote;
@@ -26,6 +28,8 @@ mod settings;
 mod start;
 mod writers;
 
+#[doc(hidden)]
+pub use pace::MEASUREMENT_AGE_MAX;
 pub use report::{MirrorPhase, MirrorProgress, MirrorReport};
 pub use settings::{
     ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials, MirrorSettings,
@@ -71,9 +75,10 @@ impl Mirror {
         let mut state = ProcessState::new(self.settings.overwrite, report);
         let mut failures = 0;
         loop {
-            let changes = state.progress.changes;
+            let (changes, compared) = (state.progress.changes, state.compared.last.clone());
             let result = self.attempt(&mut state).await;
             if state.progress.changes > changes
+                || state.compared.last > compared
                 || matches!(
                     state.progress.phase,
                     MirrorPhase::Following { behind: 0, .. }
@@ -84,7 +89,7 @@ impl Mirror {
             state.report_phase(MirrorPhase::Connecting);
             match result {
                 Err(MirrorError::Permanent(reason)) => return reason,
-                // The first failure is not reported, because the next attempt usually fixes an expired token or a
+                // The first failure is not reported, because the next attempt usually fixes a cancelled watch or a
                 // leader change.
                 Err(MirrorError::Transient(reason)) if failures > 0 => {
                     report(MirrorReport::Retry(reason));
@@ -111,7 +116,7 @@ impl Mirror {
             };
             copied = match followed {
                 // The missed changes are compacted, so compare all keys to find the differences.
-                Err(MirrorError::Compacted) => session.compare_with_newest().await,
+                Err(MirrorError::Compacted) => session.compare_after_compaction().await,
                 ended => return ended,
             };
         }

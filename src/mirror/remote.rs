@@ -15,8 +15,9 @@ use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{OnceCell, mpsc};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::AsciiMetadataValue;
@@ -37,13 +38,19 @@ const SOURCE_KEEPALIVE: Keepalive = Keepalive {
     timeout: Duration::from_secs(10),
 };
 
+/// Number of times that the mirror logs in again for one call. Auth may be changing at that moment.
+const LOGINS_PER_CALL_MAX: u32 = 2;
+
+/// The result of a login, which concurrent calls share. It has no token if authentication was off.
+type Login = Arc<OnceCell<Option<AsciiMetadataValue>>>;
+
 /// gRPC client for the mirror's source or destination cluster. It sends requests to one member at a time.
 pub(super) struct ClusterClient {
     members: Vec<(String, Channel)>,
     /// Position in `members` of the cluster member to which this client currently sends its requests.
     current: usize,
-    login: Option<MirrorCredentials>,
-    token: Option<AsciiMetadataValue>,
+    credentials: Option<MirrorCredentials>,
+    login: Mutex<Login>,
 }
 
 impl ClusterClient {
@@ -66,8 +73,8 @@ impl ClusterClient {
         Ok(ClusterClient {
             members: members.collect(),
             current: 0,
-            login: connection.login.clone(),
-            token: None,
+            credentials: connection.login.clone(),
+            login: Mutex::default(),
         })
     }
 
@@ -78,32 +85,55 @@ impl ClusterClient {
 
     /// Logs in and stores the token, if a user is configured.
     pub(super) async fn log_in(&mut self) -> Result<(), MirrorError> {
-        self.token = None;
-        let Some(login) = &self.login else {
-            return Ok(());
+        self.login = Mutex::default();
+        let result = self.token(&self.latest_login(None)).await;
+        result.map_err(|status| self.classify_error(&status))?;
+        Ok(())
+    }
+
+    /// Returns the latest login. If that is `rejected`, it is first replaced by one that has yet to be made.
+    fn latest_login(&self, rejected: Option<&Login>) -> Login {
+        let mut login = self.login.lock().unwrap_or_else(PoisonError::into_inner);
+        if rejected.is_some_and(|rejected| Arc::ptr_eq(rejected, &login)) {
+            *login = Login::default();
+        }
+        Arc::clone(&login)
+    }
+
+    async fn token(&self, login: &Login) -> Result<Option<AsciiMetadataValue>, Status> {
+        login.get_or_try_init(|| self.authenticate()).await.cloned()
+    }
+
+    async fn authenticate(&self) -> Result<Option<AsciiMetadataValue>, Status> {
+        let Some(credentials) = &self.credentials else {
+            return Ok(None);
         };
         let request = pb::AuthenticateRequest {
-            name: login.name.clone(),
-            password: login.password.clone().unwrap_or_default(),
+            name: credentials.name.clone(),
+            password: credentials.password.clone().unwrap_or_default(),
         };
-        let response = self.call_member(request, |channel, request| async move {
-            AuthClient::new(channel).authenticate(request).await
-        });
-        match response.await {
-            Ok(response) => {
-                let token = response.token.parse();
-                let unusable = |_| {
-                    MirrorError::Permanent(
-                        self.with_endpoint("the token from the login is not a valid header value"),
-                    )
-                };
-                self.token = Some(token.map_err(unusable)?);
-                Ok(())
-            }
-            // With auth disabled, no token is needed.
-            Err(status) if status.message().contains("authentication is not enabled") => Ok(()),
-            Err(status) => Err(self.classify_error(&status)),
+        let mut client = AuthClient::new(self.channel());
+        match with_deadline(CALL_TIMEOUT, request, |it| client.authenticate(it)).await {
+            Ok(response) => response.into_inner().token.parse().map(Some).map_err(|_| {
+                Status::invalid_argument("the token from the login is not a valid header value")
+            }),
+            Err(status) if status.message().contains("authentication is not enabled") => Ok(None),
+            Err(status) => Err(status),
         }
+    }
+
+    /// Whether a new login may cure the error `text` of a call that had a token, or had none.
+    fn needs_login(&self, text: &str, had_token: bool) -> bool {
+        let causes = match had_token {
+            true => ["invalid auth token", "revision of auth store is old"],
+            // Authentication has been enabled since the login.
+            false => ["user name is empty", "permission denied"],
+        };
+        self.credentials.is_some() && causes.iter().any(|cause| text.contains(cause))
+    }
+
+    fn channel(&self) -> Channel {
+        self.members[self.current].1.clone()
     }
 
     pub(super) async fn range(
@@ -249,19 +279,22 @@ impl ClusterClient {
         let _ = requests.try_send(pb::WatchRequest {
             request_union: Some(RequestUnion::CreateRequest(create)),
         });
-        let mut request = Request::new(ReceiverStream::new(receiver));
-        self.add_token(&mut request);
+        let token = self.token(&self.latest_login(None)).await;
+        let token = token.map_err(|status| self.classify_error(&status))?;
+        let has_token = token.is_some();
+        let mut request = with_token(Request::new(ReceiverStream::new(receiver)), token);
         let yes = AsciiMetadataValue::from_static("true");
         request.metadata_mut().insert("hasleader", yes);
-        let client = WatchClient::new(self.members[self.current].1.clone());
+        let client = WatchClient::new(self.channel());
         // A single response can be huge, because one transaction may delete a million keys.
         let mut client = client.max_decoding_message_size(usize::MAX);
         let opened = tokio::time::timeout(CALL_TIMEOUT, client.watch(request)).await;
         let opened = opened
             .unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out opening the watch")));
-        let opened = opened.map_err(|status| self.classify_error(&status))?;
+        let opened = opened.map_err(|status| self.classify_watch_error(&status, has_token))?;
         Ok(OpenWatch {
             remote: self,
+            has_token,
             requests,
             responses: opened.into_inner(),
         })
@@ -283,33 +316,49 @@ impl ClusterClient {
         })
     }
 
-    fn add_token<M>(&self, request: &mut Request<M>) {
-        if let Some(token) = &self.token {
-            request.metadata_mut().insert("token", token.clone());
+    /// Like [`Self::classify_error`], for a watch. The next attempt logs in again, and opens a new watch.
+    fn classify_watch_error(&self, status: &Status, had_token: bool) -> MirrorError {
+        match self.needs_login(status.message(), had_token) {
+            true => MirrorError::Transient(self.with_endpoint(status.message())),
+            false => self.classify_error(status),
         }
     }
 
-    async fn call_member<M, R, F>(
+    /// Makes a call. If its token is rejected, the call has had no effect, and is repeated after a new login.
+    async fn call_member<M: Clone, R, F>(
         &self,
         message: M,
-        call: impl FnOnce(Channel, Request<M>) -> F,
+        call: impl Fn(Channel, Request<M>) -> F,
     ) -> Result<R, Status>
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        let channel = self.members[self.current].1.clone();
-        let with_token = |mut request| {
-            self.add_token(&mut request);
-            call(channel, request)
-        };
-        let response = with_deadline(CALL_TIMEOUT, message, with_token).await;
-        response.map(Response::into_inner)
+        let (mut login, mut logins_left) = (self.latest_login(None), LOGINS_PER_CALL_MAX);
+        loop {
+            let token = self.token(&login).await?;
+            let has_token = token.is_some();
+            let send = |request| call(self.channel(), with_token(request, token));
+            match with_deadline(CALL_TIMEOUT, message.clone(), send).await {
+                Err(status) if logins_left > 0 && self.needs_login(status.message(), has_token) => {
+                    (login, logins_left) = (self.latest_login(Some(&login)), logins_left - 1);
+                }
+                response => return response.map(Response::into_inner),
+            }
+        }
     }
+}
+
+fn with_token<M>(mut request: Request<M>, token: Option<AsciiMetadataValue>) -> Request<M> {
+    if let Some(token) = token {
+        request.metadata_mut().insert("token", token);
+    }
+    request
 }
 
 /// A stream with one watch. Unread responses wait in the cluster, under the flow control of HTTP/2.
 pub(super) struct OpenWatch<'a> {
     remote: &'a ClusterClient,
+    has_token: bool,
     requests: mpsc::Sender<pb::WatchRequest>,
     responses: Streaming<pb::WatchResponse>,
 }
@@ -326,7 +375,8 @@ impl OpenWatch<'_> {
     /// error, unless the cause is a compaction.
     pub(super) async fn next(&mut self) -> Result<pb::WatchResponse, MirrorError> {
         let response = self.responses.message().await;
-        let response = response.map_err(|status| self.remote.classify_error(&status))?;
+        let classify = |status| self.remote.classify_watch_error(&status, self.has_token);
+        let response = response.map_err(classify)?;
         let reason = match &response {
             None => "the watch stream was closed",
             Some(response) => match response.cancel_reason.as_str() {
@@ -339,11 +389,14 @@ impl OpenWatch<'_> {
             .as_ref()
             .is_none_or(|response| response.canceled && response.compact_revision == 0)
         {
+            let is_denied = reason.contains("permission denied");
             let text = self.remote.with_endpoint(reason);
-            return Err(match reason.contains("permission denied") {
-                true => MirrorError::Permanent(text),
-                false => MirrorError::Transient(text),
-            });
+            return Err(
+                match is_denied && !self.remote.needs_login(reason, self.has_token) {
+                    true => MirrorError::Permanent(text),
+                    false => MirrorError::Transient(text),
+                },
+            );
         }
         Ok(response.unwrap_or_default())
     }

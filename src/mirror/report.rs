@@ -14,6 +14,8 @@ pub enum MirrorReport {
     Conflict(Bytes),
     /// The mirror retries after this error.
     Retry(String),
+    /// The mirror keeps running, but does not catch up, for this reason.
+    TooSlow(&'static str),
     /// The mirror sends a transaction. If no response arrives, the destination can still apply it after later reports.
     Write {
         /// Value for the position key.

@@ -1,5 +1,6 @@
 //! State of one attempt to mirror keys, which runs until the first error, and the state that outlives an attempt.
 
+use super::compared_part::ComparedPart;
 use super::deletions::RecentDeletions;
 use super::destination::MirrorDestination;
 use super::error::MirrorError;
@@ -18,9 +19,7 @@ pub(super) struct ProcessState<'r> {
     pub(super) may_overwrite: bool,
     pub(super) leases: MirroredLeases,
     pub(super) progress: MirrorProgress,
-    /// Number of keys that stay in the destination because a client renews their lease there. Every process finds them
-    /// again, so they are not part of the stored number of conflicts.
-    pub(super) lease_conflicts: u64,
+    pub(super) compared: ComparedPart,
     pub(super) report: &'r dyn Fn(MirrorReport),
 }
 
@@ -30,7 +29,7 @@ impl<'r> ProcessState<'r> {
             may_overwrite,
             leases: MirroredLeases::default(),
             progress: MirrorProgress::default(),
-            lease_conflicts: 0,
+            compared: ComparedPart::default(),
             report,
         }
     }
@@ -75,8 +74,7 @@ impl MirrorSession<'_, '_> {
     }
 
     pub(super) fn report_phase(&mut self, phase: MirrorPhase) {
-        let stored = self.target.record.conflicts;
-        self.state.progress.conflicts = stored.saturating_add(self.state.lease_conflicts);
+        self.state.progress.conflicts = self.target.record.conflicts;
         self.state.progress.expiring_leases = self.state.leases.expiring();
         self.state.report_phase(phase);
     }

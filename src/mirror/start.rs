@@ -3,7 +3,6 @@
 use super::deletions::RecentDeletions;
 use super::destination::MirrorDestination;
 use super::error::{MirrorError, unless_compacted};
-use super::leases::MirroredLeases;
 use super::pages::RangePager;
 use super::position::{MirrorPosition, PositionRecord, revision_fingerprint};
 use super::remote::ClusterClient;
@@ -32,7 +31,7 @@ impl<'a, 'r> MirrorSession<'a, 'r> {
             return Err(MirrorError::Permanent(to.with_endpoint(text)));
         }
         if obstacle.is_some() || target.stored_position().is_none() {
-            (state.leases, state.lease_conflicts) = (MirroredLeases::default(), 0);
+            (state.leases, state.compared) = Default::default();
             target.start_anew(&source, from).await?;
         }
         state.may_overwrite = false;

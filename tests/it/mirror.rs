@@ -611,10 +611,49 @@ fn mirror_copies_the_revocation_of_a_lease_but_not_its_expiry() {
     block_on(source.lease_revoke(pb::LeaseRevokeRequest { id: 1 })).unwrap();
     eventually("the mirror to notice the renewals", || {
         assert_eq!(block_on(target.lease_keep_alive(2)).unwrap().ttl, 5);
-        mirror.log().contains("a change of \"moved\"").then_some(())
+        let log = mirror.log();
+        let (_, later) = log.rsplit_once("left to expire")?;
+        later.contains("following").then_some(())
     });
     mirror.wait_for_zero_lag();
     assert_eq!((get("moved"), get("revoked")), (Some(String::new()), None));
+    assert!(!mirror.log().contains("conflict"), "{}", mirror.log());
+}
+
+/// Both clusters start with the lease, as after a restore, and nobody renews it.
+#[test]
+fn mirror_of_a_follower_copies_the_revocation_of_a_lease() {
+    let (old, new) = (
+        GatehouseCluster::start(3, &[]),
+        GatehouseCluster::start(1, &[]),
+    );
+    let addresses = old.addresses();
+    let is_follower = |address: &&str| {
+        let status =
+            block_on(GrpcTestClient::anonymous(address).status(pb::StatusRequest {})).unwrap();
+        status.header.unwrap().member_id != status.leader
+    };
+    let (from, to) = (
+        addresses.split(',').find(is_follower).unwrap(),
+        new.addresses(),
+    );
+    let [source, target] = [from, &to].map(GrpcTestClient::anonymous);
+    for cluster in [&source, &target] {
+        block_on(cluster.lease_grant(pb::LeaseGrantRequest { id: 1, ttl: 600 })).unwrap();
+    }
+    for address in [from, &to] {
+        run_commands(address, &["put --lease=1 key value"]);
+    }
+    let mirror = MirrorProcess::start(from, &to, &["--overwrite"]);
+    mirror.wait_for_zero_lag();
+    // A key that the mirror has written is not deleted as part of the first comparison.
+    run_commands(from, &["put --lease=1 key new"]);
+    let get = || block_on(target.get("key")).unwrap();
+    eventually("the put to be copied", || {
+        get().filter(|value| value == "new")
+    });
+    block_on(source.lease_revoke(pb::LeaseRevokeRequest { id: 1 })).unwrap();
+    eventually("the key to be deleted", || get().is_none().then_some(()));
 }
 
 /// A client revokes one lease in the destination, so that its key waits to be copied again. That must not bring back

@@ -15,7 +15,10 @@ pub(crate) struct Session {
 
 impl Session {
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {
-        let mut request = Request::new(message);
+        self.authorise(Request::new(message))
+    }
+
+    pub(crate) fn authorise<T>(&self, mut request: Request<T>) -> Request<T> {
         if let Some(token) = self.token.as_ref().and_then(|token| token.parse().ok()) {
             request.metadata_mut().insert("token", token);
         }

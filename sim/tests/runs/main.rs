@@ -434,6 +434,39 @@ fn scenario_exercises_the_properties_of_its_race_and_not_others() {
 }
 
 #[test]
+fn mirror_says_when_it_cannot_catch_up() {
+    let warnings = |settings: &str| {
+        let plan = format!("version = 1\nname = 'slow'\ncluster.members = 1\n{settings}");
+        let run = run_plan(&plan, false);
+        assert_eq!(verdict(&run), (VerdictKind::Ok, None), "{}", run.verdict);
+        let texts = run
+            .history
+            .events
+            .into_iter()
+            .filter_map(|event| match event.what {
+                HistoryEventKind::Fault { what } => Some(what),
+                _ => None,
+            });
+        String::from_iter(texts.filter(|text| text.contains("cannot catch up")))
+    };
+    let busy = |latency_ms| {
+        warnings(&format!(
+            "network.latency_ms = [{latency_ms}, {latency_ms}]
+            mirror = {{ max_txn_ops = 2, duration_ms = 100000, clients = [{0}, {0}, {0}] }}",
+            "{ pause_ms = [500, 1000] }"
+        ))
+    };
+    assert!(busy(200).contains("the keys change faster"));
+    assert_eq!(busy(5), "");
+    let compacted = warnings(
+        "network.latency_ms = [50, 50]
+        tuning = { mirror_page_bytes = 64, mirror_first_page_keys = 1 }
+        mirror = { idle_keys = 40, compact_every_ms = 500, duration_ms = 15000, clients = [{ pause_ms = [100, 200] }] }",
+    );
+    assert!(compacted.contains("compacts its history"));
+}
+
+#[test]
 fn malformed_history_of_the_mirror_is_undecided() {
     let plan = scenarios::named("mirror-moved-clients").unwrap().plan;
     let mut history = run(&plan, plan.seeds[0], &RunOptions::default()).history;

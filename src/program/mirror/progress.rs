@@ -1,15 +1,12 @@
 //! Progress output of the mirror: a continuously updated line on a terminal, and periodic lines otherwise.
 
-use gatehouse::mirror::{MirrorPhase, MirrorProgress, MirrorReport};
+use gatehouse::mirror::{MEASUREMENT_AGE_MAX, MirrorPhase, MirrorProgress, MirrorReport};
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Interval between progress lines when standard error is not a terminal.
 const LOG_INTERVAL: Duration = Duration::from_mins(1);
-
-/// Age at which a measured lag is no longer shown. The mirror measures once a second, unless a cluster is slow.
-const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// Maximum number of conflicts whose keys are printed in one `LOG_INTERVAL`. All conflicts are counted.
 const CONFLICT_LINES_MAX: u32 = 100;
@@ -56,6 +53,10 @@ impl ProgressReporter {
                 self.print_message(&format!("{error}; trying again"));
                 self.last_error = Some(error);
             }
+            MirrorReport::TooSlow(reason) => self.print_message(&format!(
+                "cannot catch up: {reason}; run the mirror nearer to the clusters, or run several mirrors with \
+                 different prefixes"
+            )),
             MirrorReport::Conflict(key) => {
                 if self.conflict_lines.0.elapsed() >= LOG_INTERVAL {
                     self.conflict_lines = (Instant::now(), 0);

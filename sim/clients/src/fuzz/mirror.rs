@@ -3,8 +3,8 @@
 use super::base::{GeneratedPlanPart, empty_plan, part_rng};
 use super::profile::FuzzProfile;
 use crate::plan::{
-    ClusterSpec, MirrorFault, MirrorFaultKind, MirrorSide, MirrorSpec, MovingClient, NetworkSpec,
-    Plan, RandomRange,
+    ClusterSpec, JwtConfig, MirrorFault, MirrorFaultKind, MirrorSide, MirrorSpec, MovingClient,
+    NetworkSpec, Plan, RandomRange,
 };
 use crate::rng::Rng;
 
@@ -38,6 +38,7 @@ pub(super) fn plan(seed: u64) -> Plan {
             &mut rng_of(GeneratedPlanPart::Clients),
         ),
         faults,
+        ..MirrorSpec::default()
     };
     if rng.chance(0.25) && high <= 10 {
         mirror.clients.push(lease_per_put_client(1_500, rng));
@@ -83,9 +84,40 @@ pub(super) fn plan(seed: u64) -> Plan {
         }];
         mirror.duration_ms = 54_000;
     }
-    Plan {
-        mirror: Some(mirror),
-        ..empty_plan(FuzzProfile::Mirror, seed, cluster, network)
+    let mut plan = empty_plan(FuzzProfile::Mirror, seed, cluster, network);
+    add_routine_work(&mut plan, &mut mirror, rng);
+    plan.mirror = Some(mirror);
+    plan
+}
+
+/// Adds what clusters in use have beside their clients: authentication, compactions and keys that never change.
+fn add_routine_work(plan: &mut Plan, mirror: &mut MirrorSpec, rng: &mut Rng) {
+    if rng.chance(0.4) {
+        mirror.auth_ms = Some(rng.between(0, mirror.duration_ms) * u64::from(rng.chance(0.6)));
+        plan.cluster.signed_tokens = rng.chance(0.6).then(|| JwtConfig {
+            method: "HS256".to_owned(),
+            ttl_s: rng.logarithmic(3, 15),
+            ..JwtConfig::default()
+        });
+    }
+    if rng.chance(0.3) {
+        mirror.compact_every_ms = Some(rng.between(1_500, 4_000));
+        mirror.idle_keys = rng.chance(0.6).then(|| rng.logarithmic(16, 255));
+        // Small pages make a comparison outlast the history, but must leave time to list the keys.
+        let pages = [
+            ("mirror_page_bytes", 4_096),
+            ("mirror_first_page_keys", 128),
+        ];
+        plan.tuning
+            .extend(pages.map(|(name, value)| (name.to_owned(), value)));
+    }
+    let first = &mut mirror.clients[0];
+    if first.lease_s.is_none()
+        && first.move_ms.is_none()
+        && first.pause_ms.high > 20
+        && rng.chance(0.5)
+    {
+        first.burst = Some(rng.between(2, 5));
     }
 }
 
@@ -99,6 +131,7 @@ fn lease_per_put_client(high: u64, rng: &mut Rng) -> MovingClient {
         renews_in_source: false,
         lease_per_put: true,
         held_leases: None,
+        burst: None,
     }
 }
 
@@ -124,6 +157,7 @@ fn clients(duration_ms: u64, faults: &[MirrorFault], rng: &mut Rng) -> Vec<Movin
             renews_in_source: false,
             lease_per_put: false,
             held_leases: None,
+            burst: None,
         }
     };
     (0..count).map(client).collect()

@@ -26,7 +26,7 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
         let max = plan.cluster.row_us.map_or(real, |_| default);
         let value = pick(min, max, rng);
         if rng.chance(share) && value != default {
-            plan.tuning.insert(name.to_owned(), value);
+            plan.tuning.entry(name.to_owned()).or_insert(value);
         }
     }
 }

@@ -1,5 +1,5 @@
 //! The section `[mirror]` of a plan: a mirror between two clusters, the clients that move from one to the other, and
-//! the faults. Both clusters have the size and the timeouts in `[cluster]`.
+//! the faults. Both clusters have the size, the timeouts and the JWTs in `[cluster]`.
 
 use super::RandomRange;
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,17 @@ pub struct MirrorSpec {
     pub max_txn_ops: usize,
     /// Time at which the clients stop, in milliseconds.
     pub duration_ms: u64,
+    /// Number of further keys, of 1 KB each, that the source starts with and that never change. With `overwrite`, the
+    /// destination starts with them too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub idle_keys: Option<u64>,
+    /// Interval at which the source is compacted until the clients stop, in milliseconds. Each compaction keeps the
+    /// history since the previous one, as those of Kubernetes do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compact_every_ms: Option<u64>,
+    /// Time at which both clusters enable authentication, in milliseconds. The mirror and the clients then log in.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub auth_ms: Option<u64>,
     /// The clients, each of which has keys of its own.
     pub clients: Vec<MovingClient>,
     /// The faults and compactions.
@@ -30,6 +41,9 @@ impl Default for MirrorSpec {
             overwrite: false,
             max_txn_ops: 128,
             duration_ms: 10_000,
+            idle_keys: None,
+            compact_every_ms: None,
+            auth_ms: None,
             clients: Vec::new(),
             faults: Vec::new(),
         }
@@ -65,6 +79,9 @@ pub struct MovingClient {
     /// `lease_s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_leases: Option<u64>,
+    /// Number of puts of one key that the client sends at the same time, in place of each of its calls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub burst: Option<u64>,
 }
 
 /// A fault or a compaction in a run of the mirror.

@@ -60,6 +60,7 @@ rules! {
     MirroredKey = "the mirror copies the changes of a key",
     MirrorSignal = "the mirror keeps giving its signal to switch",
     OrdinaryCall = "a call is served beside greedy clients",
+    MirroredValue = "the mirror copies every value of a key",
 }
 
 /// The numbers of cases of one rule.

@@ -10,6 +10,7 @@ impl Plan {
             members: self.cluster.members,
             heartbeat_ms: self.cluster.heartbeat_ms,
             election_ms: self.cluster.election_ms,
+            signed_tokens: (self.mirror.as_ref()).and(self.cluster.signed_tokens.clone()),
             ..ClusterSpec::default()
         };
         let unsupported = [
@@ -29,8 +30,10 @@ impl Plan {
             return invalid(*field, format!("cannot be used in a plan with {section}"));
         }
         if self.cluster != supported {
-            let problem =
-                format!("a plan with {section} can set only members, heartbeat_ms and election_ms");
+            let jwts = self.mirror.as_ref().map_or("", |_| " signed_tokens,");
+            let problem = format!(
+                "a plan with {section} can set only members,{jwts} heartbeat_ms and election_ms"
+            );
             return invalid("cluster", problem);
         }
         Ok(())

@@ -67,6 +67,7 @@ pub(super) fn check(
         let violation = |sentence| checker.violation(Property::P36, key, None, sentence);
         checker.check_no_gap(key).map_err(violation)?;
     }
+    checker.check_no_skips(copy, coverage)?;
     // `docs/moving.md`: the signal may never appear "if copying the changing keys takes over three seconds".
     let is_long = evidence.calm.start.saturating_add(GAP_MAX) < evidence.calm.end;
     match is_long && coverage.count(Rule::MirrorSignal, copy <= MEASUREMENT_AGE_MAX) {
@@ -163,6 +164,46 @@ impl Checker<'_> {
                     "no fault was active and the source had {key}, but the destination lacked it from revision {} to {}",
                     gap.revision, after.revision
                 ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that each put without a lease arrives, if it was made in the calm period after the mirror had caught up.
+    fn check_no_skips(
+        &self,
+        copy: Duration,
+        coverage: &mut RuleCoverage,
+    ) -> Result<(), RunFinding> {
+        let (evidence, second) = (self.evidence, Duration::from_secs(1));
+        let mut zeros = evidence.zeros.iter();
+        let Some(zero) = zeros.find(|zero| evidence.calm.contains(&zero.measured)) else {
+            return Ok(());
+        };
+        // `docs/moving.md`: the mirror skips values "if it cannot keep up". It can if it needs at most half of every second.
+        let mut sent = Vec::from_iter(evidence.calls.iter().map(|call| call.sent));
+        sent.retain(|time| *time >= evidence.calm.start);
+        sent.sort_unstable();
+        let most = usize::try_from(second.as_millis() / 2 / copy.as_millis().max(1)).unwrap_or(0);
+        let mut windows = sent.iter().zip(sent.iter().skip(most));
+        let can_keep_up = !copy.is_zero()
+            && self.calls(true).all(|call| call.sent < evidence.calm.start)
+            && windows.all(|(first, last)| *last - *first > second);
+        // The mirror decides once a second whether it skips values.
+        let period = zero.reported.saturating_add(MEASUREMENT_AGE_MAX)..evidence.calm.end;
+        for call in self.calls(false).filter(|call| period.contains(&call.sent)) {
+            if let ClientRequest::Write(changes) = &call.request
+                && let [(key, state @ Some((_, 0)))] = &changes[..]
+                && call.acknowledged.is_some()
+                && key.starts_with(PREFIX)
+                && coverage.count(Rule::MirroredValue, can_keep_up)
+                && !events_of(&evidence.destination, key).any(|event| event.state == *state)
+            {
+                let sentence = format!(
+                    "the mirror could keep up, but skipped {} of {key}",
+                    describe(state)
+                );
+                return Err(self.violation(Property::P36, key, Some(call.sent), sentence));
             }
         }
         Ok(())

@@ -1,6 +1,8 @@
 //! A client that writes its own keys, first in the source and then in the destination.
 
 use super::context::{CALL_TIMEOUT, MirrorContext, now};
+use crate::support::session::Session;
+use futures_util::future::join_all;
 use gatehouse::mirror::POSITION_KEY_PREFIX;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, with_deadline};
@@ -8,7 +10,6 @@ use gatehouse_clients::plan::{MirrorSide, MovingClient};
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::workload::{ClientCall, ClientRequest, KeyState};
 use gatehouse_judge::workloads::mirror_evidence::{ClusterHistory, POSITION_KEY, PREFIX};
-use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::request_op::Request;
 use std::collections::{BTreeMap, BTreeSet};
@@ -112,6 +113,8 @@ impl Client {
                         next_refresh = now() + self.ttl / 3;
                     }
                     self.put_with_new_lease(refreshes).await;
+                } else if let Some(count) = spec.burst {
+                    self.put_at_once(count).await;
                 } else if writes {
                     self.random_call().await;
                 }
@@ -136,6 +139,24 @@ impl Client {
                 .await;
         }
         id
+    }
+
+    async fn put_at_once(&mut self, count: u64) {
+        let key = format!("{PREFIX}{}/burst", self.number);
+        let calls = Vec::from_iter((0..count).map(|_| {
+            self.created += 1;
+            let state = Some((format!("{}-{}", self.side.name(), self.created), 0));
+            (
+                self.session(),
+                ClientRequest::Write(vec![(key.clone(), state)]),
+            )
+        }));
+        join_all(
+            calls
+                .into_iter()
+                .map(|(session, put)| self.send(session, put)),
+        )
+        .await;
     }
 
     async fn random_call(&mut self) {
@@ -210,12 +231,27 @@ impl Client {
 
     /// Sends `request` once to a random member, and records the call. Returns whether it was acknowledged.
     pub(super) async fn call(&mut self, request: ClientRequest) -> bool {
-        let channels = &self.context.cluster(self.side).channels;
-        let channel = self.rng.pick(channels).expect("a cluster has a member");
-        let channel = self.own_channel.as_ref().unwrap_or(channel);
+        let session = self.session();
+        let result = self.send(session, request).await;
+        if (result.as_ref()).is_err_and(|status| status.message().contains("lease not found")) {
+            self.lease = None;
+        }
+        result.is_ok()
+    }
+
+    fn session(&mut self) -> Session {
+        let cluster = self.context.cluster(self.side);
+        let channel = self
+            .rng
+            .pick(&cluster.channels)
+            .expect("a cluster has a member");
+        cluster.session(self.own_channel.as_ref().unwrap_or(channel))
+    }
+
+    async fn send(&self, session: Session, request: ClientRequest) -> Result<(), Status> {
         let sent = now();
         let ttl = self.ttl.as_secs().cast_signed();
-        let sending = send(channel.clone(), &request, ttl);
+        let sending = send(session, &request, ttl);
         let result = with_deadline(CALL_TIMEOUT, (), |_| sending).await;
         let outcome = result.as_ref().map_or_else(Status::message, |_| "ok");
         tracing::debug!(
@@ -223,12 +259,8 @@ impl Client {
             self.number,
             self.side.name()
         );
-        if outcome.contains("lease not found") {
-            self.lease = None;
-        }
-        let acknowledged = result
-            .ok()
-            .map(|header| (now(), header.unwrap_or_default().revision));
+        let acknowledged =
+            (result.as_ref().ok()).map(|header| (now(), header.unwrap_or_default().revision));
         let revision = acknowledged.map_or(0, |(_, revision)| revision.cast_unsigned());
         self.context.recorder.count_call();
         self.context.recorder.add_to_trace(&[self.number, revision]);
@@ -236,16 +268,16 @@ impl Client {
         let mut call = ClientCall::new(in_destination, request, sent, self.ttl);
         call.acknowledged = acknowledged;
         self.context.evidence().calls.push(call);
-        acknowledged.is_some()
+        result.map(drop)
     }
 }
 
 async fn send(
-    channel: Channel,
+    session: Session,
     request: &ClientRequest,
     ttl: i64,
 ) -> Result<Option<pb::ResponseHeader>, Status> {
-    let mut leases = LeaseClient::new(channel.clone());
+    let mut leases = LeaseClient::new(session.channel.clone());
     Ok(match *request {
         ClientRequest::Write(ref changes) => {
             // Only in nested transactions can a key be written and then deleted.
@@ -258,20 +290,27 @@ async fn send(
                 true => operations.map(nest).collect(),
                 false => operations.collect(),
             });
-            KvClient::new(channel).txn(txn).await?.into_inner().header
+            session
+                .kv()
+                .txn(session.request(txn))
+                .await?
+                .into_inner()
+                .header
         }
         ClientRequest::Grant(id) => {
             let response = leases
-                .lease_grant(pb::LeaseGrantRequest { id, ttl })
+                .lease_grant(session.request(pb::LeaseGrantRequest { id, ttl }))
                 .await?;
             response.into_inner().header
         }
         ClientRequest::Revoke(id) => {
-            let response = leases.lease_revoke(pb::LeaseRevokeRequest { id }).await?;
+            let response = leases
+                .lease_revoke(session.request(pb::LeaseRevokeRequest { id }))
+                .await?;
             response.into_inner().header
         }
         ClientRequest::Renew(id) => {
-            let renewal = tokio_stream::once(pb::LeaseKeepAliveRequest { id });
+            let renewal = session.request(tokio_stream::once(pb::LeaseKeepAliveRequest { id }));
             let mut responses = leases.lease_keep_alive(renewal).await?.into_inner();
             match responses.message().await? {
                 Some(response) if response.ttl > 0 => response.header,

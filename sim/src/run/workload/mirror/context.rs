@@ -3,12 +3,12 @@
 use super::process_faults::ProcessFaults;
 use crate::run::cluster::SimulatedCluster;
 use crate::run::recorder::HistoryRecorder;
+use crate::support::session::Session;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, with_deadline};
 use gatehouse_clients::plan::{MirrorSide, MirrorSpec};
 use gatehouse_judge::workloads::mirror_evidence::{ClusterHistory, MirrorEvidence};
 use madsim::time::TimeHandle;
-use pb::kv_client::KvClient;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -22,6 +22,21 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct MirroredCluster {
     pub(super) members: SimulatedCluster,
     pub(super) channels: Vec<Channel>,
+    /// The token of the simulator's own calls, once authentication is on.
+    pub(super) token: Mutex<Option<String>>,
+}
+
+impl MirroredCluster {
+    pub(super) fn token(&self) -> MutexGuard<'_, Option<String>> {
+        self.token.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn session(&self, channel: &Channel) -> Session {
+        Session {
+            channel: channel.clone(),
+            token: self.token().clone(),
+        }
+    }
 }
 
 /// A start or a progress report of the mirror. It is not preparing a transaction at that moment.
@@ -85,9 +100,9 @@ impl MirrorContext {
                 key: "revision".into(),
                 ..Default::default()
             };
-            let mut client = KvClient::new(channels[turn % channels.len()].clone());
-            if let Ok(response) = with_deadline(CALL_TIMEOUT, read, |read| client.range(read)).await
-            {
+            let session = self.cluster(side).session(&channels[turn % channels.len()]);
+            let send = async |read| session.kv().range(session.authorise(read)).await;
+            if let Ok(response) = with_deadline(CALL_TIMEOUT, read, send).await {
                 return response.into_inner().header.unwrap_or_default().revision;
             }
             turn += 1;

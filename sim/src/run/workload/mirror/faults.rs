@@ -1,14 +1,13 @@
 //! Injects the faults and compactions of a mirror's run. Each fault ends by itself.
 
-use super::context::{CALL_TIMEOUT, MirrorContext};
+use super::context::{CALL_TIMEOUT, MirrorContext, now};
 use crate::run::cluster::{Effect, NetworkEffect};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::links::{self, LinkFault};
 use gatehouse::platform::with_deadline;
-use gatehouse_clients::plan::{MirrorFault, MirrorFaultKind};
+use gatehouse_clients::plan::{MirrorFault, MirrorFaultKind, MirrorSide};
 use gatehouse_judge::record::FaultEvent;
 use madsim::task::NodeId;
-use pb::kv_client::KvClient;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -36,7 +35,8 @@ pub(super) async fn run(
     match fault.kind {
         MirrorFaultKind::Compact => {
             sleep(duration).await;
-            compact(&context, &fault).await;
+            let revision = context.with_history(fault.cluster, |history| history.revision());
+            compact(&context, fault.cluster, revision).await;
         }
         MirrorFaultKind::KillMember => {
             let effect = members.begin(None, Effect::PoweredOff(member));
@@ -74,13 +74,22 @@ pub(super) async fn run(
     }
 }
 
-/// Compacts a cluster up to the latest revision that the simulator has recorded.
-async fn compact(context: &MirrorContext, fault: &MirrorFault) {
-    let revision = context.with_history(fault.cluster, |history| {
-        history.compacted = history.revision();
-        history.compacted
+/// Compacts the source at each `interval`, up to the revision that it had one interval earlier, until the clients stop.
+pub(super) async fn compact_routinely(context: Arc<MirrorContext>, interval: Duration) {
+    let end = now() + Duration::from_millis(context.spec.duration_ms);
+    while now() + interval < end {
+        let revision = context.with_history(MirrorSide::Source, |history| history.revision());
+        sleep(interval).await;
+        compact(&context, MirrorSide::Source, revision).await;
+    }
+}
+
+/// Compacts a cluster up to a revision that the simulator has recorded.
+async fn compact(context: &MirrorContext, side: MirrorSide, revision: i64) {
+    context.with_history(side, |history| {
+        history.compacted = history.compacted.max(revision)
     });
-    let side = fault.cluster.name();
+    let (cluster, side) = (context.cluster(side), side.name());
     context
         .recorder
         .fault(FaultEvent::MirrorCompaction { side, revision });
@@ -88,7 +97,8 @@ async fn compact(context: &MirrorContext, fault: &MirrorFault) {
         revision,
         physical: false,
     };
-    let mut client = KvClient::new(context.cluster(fault.cluster).channels[0].clone());
+    let session = cluster.session(&cluster.channels[0]);
+    let send = async |request| session.kv().compact(session.authorise(request)).await;
     // The compaction fails if the member is down, which is just another schedule.
-    let _ = with_deadline(CALL_TIMEOUT, request, |request| client.compact(request)).await;
+    let _ = with_deadline(CALL_TIMEOUT, request, send).await;
 }

@@ -3,6 +3,7 @@
 //!
 //! The history gets the calls, the changes of both clusters and the mirror's reports as workload records.
 
+mod auth;
 mod client;
 mod context;
 mod faults;
@@ -35,6 +36,8 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(100);
 
 /// Spreads the holders of leases over connections, as separate clients would be.
 const HOLDERS_PER_CONNECTION: usize = 50;
+
+const IDLE_KEYS_PER_CALL: usize = 16;
 
 const SIDES: [MirrorSide; 2] = [MirrorSide::Source, MirrorSide::Destination];
 
@@ -118,6 +121,7 @@ async fn start_cluster(run: &WorkloadEnvironment, subnet: u8) -> MirroredCluster
     let channels = (1..=members.size()).map(|member| members.connect(member, None));
     MirroredCluster {
         channels: channels.collect(),
+        token: Mutex::default(),
         members,
     }
 }
@@ -143,6 +147,16 @@ async fn prepare(context: Arc<MirrorContext>, seed: u64) {
         // The call is not repeated, because an earlier attempt could then take effect after the mirror has started.
         let write = ClientRequest::Write(vec![put("both"), put(side.name())]);
         client.call(write).await;
+        let idle = |number| {
+            (
+                format!("{PREFIX}idle/{number}"),
+                Some((format!("{number:1000}"), 0)),
+            )
+        };
+        let keys = Vec::from_iter((0..context.spec.idle_keys.unwrap_or(0)).map(idle));
+        for keys in keys.chunks(IDLE_KEYS_PER_CALL) {
+            client.call(ClientRequest::Write(keys.to_vec())).await;
+        }
     }
 }
 
@@ -162,6 +176,14 @@ async fn run_clients_and_faults(
             member,
             mirror,
         )));
+    }
+    if let Some(interval) = context.spec.compact_every_ms.map(Duration::from_millis) {
+        tasks.push(clients.spawn(faults::compact_routinely(Arc::clone(context), interval)));
+    }
+    if let Some(delay) = context.spec.auth_ms.map(Duration::from_millis) {
+        for side in SIDES {
+            clients.spawn(auth::enable(Arc::clone(context), side, delay));
+        }
     }
     for (number, spec) in (1..).zip(&context.spec.clients) {
         tasks.push(clients.spawn(Client::new(context, number, seed).run(spec.clone(), now())));

@@ -1,9 +1,10 @@
 //! The machine that runs the mirror, and the recording of the mirror's output.
 
+use super::auth::ROOT;
 use super::context::{MirrorContext, QuietMoment, now};
 use bytes::Bytes;
 use gatehouse::mirror::{
-    Mirror, MirrorConnectionSettings, MirrorPhase, MirrorReport, MirrorSettings,
+    Mirror, MirrorConnectionSettings, MirrorCredentials, MirrorPhase, MirrorReport, MirrorSettings,
 };
 use gatehouse_clients::plan::MirrorSide;
 use gatehouse_judge::record::FaultEvent;
@@ -43,7 +44,10 @@ fn settings(context: &MirrorContext) -> MirrorSettings {
         });
         MirrorConnectionSettings {
             members: members.collect(),
-            login: None,
+            login: context.spec.auth_ms.map(|_| MirrorCredentials {
+                name: ROOT.to_owned(),
+                password: Some(ROOT.to_owned()),
+            }),
             tls: None,
         }
     };
@@ -88,6 +92,7 @@ fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
             format!("conflict at {key}")
         }
         MirrorReport::Retry(error) => format!("{error}; trying again"),
+        MirrorReport::TooSlow(reason) => format!("cannot catch up: {reason}"),
         MirrorReport::Write { position, keys } => return note_write(context, position, keys),
         _ => return,
     };

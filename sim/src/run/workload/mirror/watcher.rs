@@ -9,8 +9,8 @@ use gatehouse_judge::record::workload::describe;
 use pb::watch_client::WatchClient;
 use std::sync::Arc;
 use tokio::time::sleep;
+use tonic::Status;
 use tonic::codegen::tokio_stream::{self, StreamExt as _};
-use tonic::{Request, Status};
 
 /// Watches all keys for ever. Compactions never pass the recorded revision, so no event is missed.
 pub(super) async fn record(context: Arc<MirrorContext>, side: MirrorSide) {
@@ -31,7 +31,8 @@ async fn watch(context: &MirrorContext, side: MirrorSide, channel: Channel) -> R
     let create = pb::WatchRequest {
         request_union: Some(pb::watch_request::RequestUnion::CreateRequest(create)),
     };
-    let request = Request::new(tokio_stream::once(create).chain(tokio_stream::pending()));
+    let session = context.cluster(side).session(&channel);
+    let request = session.request(tokio_stream::once(create).chain(tokio_stream::pending()));
     let mut responses = WatchClient::new(channel).watch(request).await?.into_inner();
     while let Some(response) = responses
         .message()
