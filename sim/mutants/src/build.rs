@@ -226,19 +226,34 @@ fn mutants_in_error<'a>(error: &Value, mutants: &[&'a Mutant]) -> Vec<&'a Mutant
         };
         return mutants.iter().copied().filter(consumes).collect();
     }
+    spans.retain(|span| {
+        !span["label"]
+            .as_str()
+            .is_some_and(|it| it.ends_with("` declared here"))
+    });
     // The primary span is where the error shows, and the others are its cause.
     if spans.iter().any(|span| span["is_primary"] == false) {
         spans.retain(|span| span["is_primary"] == false);
     }
-    let is_named = |mutant: &&Mutant| {
-        spans.iter().any(|span| {
-            let line = span["line_start"]
-                .as_u64()
-                .and_then(|line| usize::try_from(line).ok());
-            span["file_name"] == mutant.file.as_str() && line == Some(mutant.site.line)
-        })
+    let lines_in_file_of = |mutant: &Mutant| {
+        let spans = spans
+            .iter()
+            .filter(|span| span["file_name"] == mutant.file.as_str());
+        BTreeSet::from_iter(
+            spans.filter_map(|span| usize::try_from(span["line_start"].as_u64()?).ok()),
+        )
     };
-    mutants.iter().copied().filter(is_named).collect()
+    let is_named = |mutant: &&Mutant| lines_in_file_of(mutant).contains(&mutant.site.line);
+    // If a skipped statement assigns to a variable, the borrows of its earlier value last until its next use.
+    let is_skipped_between = |mutant: &&Mutant| {
+        let (lines, line) = (lines_in_file_of(mutant), Some(&mutant.site.line));
+        mutant.name.contains(": skip ") && (lines.first()..lines.last()).contains(&line)
+    };
+    let named = Vec::from_iter(mutants.iter().copied().filter(is_named));
+    match named.is_empty() {
+        true => mutants.iter().copied().filter(is_skipped_between).collect(),
+        false => named,
+    }
 }
 
 #[cfg(test)]
@@ -302,6 +317,19 @@ mod tests {
         assert_eq!(
             Vec::from_iter(&built.invalid),
             ["src/sum.rs: sum: skip all.count();"]
+        );
+    }
+
+    #[test]
+    fn mutant_that_keeps_an_old_borrow_is_left_out_alone() {
+        let (root, mutants) = repository(
+            "pub fn sum() -> u8 {\nlet mut list = if true { vec![1] } else { vec![] };\nlet mut first = list.first();\n\
+             let _ = std::mem::take(&mut list);\nfirst = list.first();\nfirst.map_or(0, |it| *it) }",
+        );
+        let built = build(root.path(), &SIMULATOR, &mutants).unwrap();
+        assert_eq!(
+            Vec::from_iter(&built.invalid),
+            ["src/sum.rs: sum: skip first = list.first();"]
         );
     }
 
