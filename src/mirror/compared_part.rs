@@ -13,6 +13,9 @@ pub(super) struct ComparedPart {
     pub(super) revision: i64,
     /// The keys with a difference whose copy has not been acknowledged.
     pub(super) unapplied: BTreeSet<Bytes>,
+    /// Mod revision of the position key after the mirror's last acknowledged write. If it has changed since, so may have
+    /// the destination's keys in this part.
+    pub(super) position_revision: i64,
     /// Number of compactions that have interrupted the comparison since the part last grew.
     pub(super) interruptions: u32,
 }

@@ -24,7 +24,7 @@ pub(super) struct MirrorDestination<'a> {
     /// Number of keys that one transaction can have beside the position.
     pub(super) keys_per_txn: usize,
     /// Mod revision of the position key, or 0 if that key does not exist.
-    position_revision: i64,
+    pub(super) position_revision: i64,
     /// The record that was last read or written, with the changes that the next transaction will store.
     pub(super) record: PositionRecord,
     /// Latest revision of the destination that the mirror has seen.

@@ -7,9 +7,6 @@ use tokio::time::Instant;
 /// Longest TTL that the mirror calculates with, in seconds. It keeps the addition to an `Instant` from overflowing.
 const TTL_MAX: u64 = 1 << 34;
 
-/// Smallest part of the TTL that a follower reports which the mirror does not rely on.
-const FOLLOWER_MARGIN_MIN: Duration = Duration::from_secs(30);
-
 /// Converts a TTL in a response to a duration.
 pub(super) fn seconds(ttl: i64) -> Duration {
     Duration::from_secs(u64::try_from(ttl).unwrap_or(0).min(TTL_MAX))
@@ -45,13 +42,6 @@ impl LeaseObservation {
     /// Returns the earliest time at which the lease expires, in the opinion of the member that answered.
     pub(super) fn deadline(self) -> Instant {
         self.sent + self.remaining
-    }
-
-    /// Returns a time before which the lease does not expire, if the member may be a follower. A follower of Gatehouse
-    /// reports too much time if it was cut off or paused during the last renewal.
-    pub(super) fn deadline_at_leader(self) -> Option<Instant> {
-        let margin = FOLLOWER_MARGIN_MIN.max(self.remaining / 2);
-        Some(self.sent + self.remaining.checked_sub(margin)?)
     }
 
     /// Compares this observation with an earlier one from the same member, `reference`. If a client has renewed the

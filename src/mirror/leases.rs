@@ -347,15 +347,15 @@ impl MirroredLeases {
             self.note_own_renewal(*id);
         }
         let in_source = async {
-            let (term_as_leader, mut seen) = (from.term_as_leader().await, BTreeMap::new());
+            let (exact_term, mut seen) = (from.term_with_exact_ttls().await, BTreeMap::new());
             for ids in due.chunks(CONCURRENT_CALLS) {
                 if seen.is_empty() || now.elapsed() < OBSERVATION_TIME_MAX {
                     seen.extend(observe(from, ids).await?);
                 }
             }
-            Ok((term_as_leader, seen))
+            Ok((exact_term, seen))
         };
-        let (ttls, (term_as_leader, mut seen)) = try_join(to.renew(due.clone()), in_source).await?;
+        let (ttls, (exact_term, mut seen)) = try_join(to.renew(due.clone()), in_source).await?;
         for (id, ttl) in ttls {
             if ttl <= 0 && !self.is_lost(id) {
                 // Only an observation from after the loss can show that the lease's owner has not moved.
@@ -375,13 +375,9 @@ impl MirroredLeases {
                 continue;
             };
             let renewed = seen.renewed_since(&mut lease.reference);
-            // Only the leader expires leases.
-            let reported = match term_as_leader == Some(seen.term) {
-                true => Some(seen.deadline()),
-                false => seen.deadline_at_leader(),
-            };
+            let exact = (exact_term == Some(seen.term)).then(|| seen.deadline());
             let witnessed = renewed.map(|before| before + seconds(seen.granted));
-            lease.valid_until = lease.valid_until.max(reported).max(witnessed);
+            lease.valid_until = lease.valid_until.max(exact).max(witnessed);
             lease.is_placeholder = false;
             if renewed.is_some() {
                 self.restorable.extend(lease.missing.iter().cloned());

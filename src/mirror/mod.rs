@@ -117,7 +117,10 @@ impl Mirror {
             copied = match followed {
                 // The missed changes are compacted, so compare all keys to find the differences.
                 Err(MirrorError::Compacted) => session.compare_after_compaction().await,
-                ended => return ended,
+                ended => {
+                    session.state.compared.position_revision = session.target.position_revision;
+                    return ended;
+                }
             };
         }
     }

@@ -75,7 +75,7 @@ impl Pace {
         if lag == 0 && began.elapsed() < MEASUREMENT_AGE_MAX {
             self.late_since = None;
         } else {
-            self.late_since.get_or_insert((began, lag));
+            self.late_since.get_or_insert((Instant::now(), lag));
         }
     }
 

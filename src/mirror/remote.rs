@@ -38,6 +38,9 @@ const SOURCE_KEEPALIVE: Keepalive = Keepalive {
     timeout: Duration::from_secs(10),
 };
 
+/// The release of etcd that every release of Gatehouse names in its status.
+const GATEHOUSE_VERSION: &str = "3.6.0";
+
 /// Number of times that the mirror logs in again for one call. Auth may be changing at that moment.
 const LOGINS_PER_CALL_MAX: u32 = 2;
 
@@ -195,10 +198,15 @@ impl ClusterClient {
         Ok(self.range(request).await?.header.unwrap_or_default())
     }
 
-    /// Returns the raft term if the member is the leader. Returns `None` if it is not, or if the user may not ask.
-    pub(super) async fn term_as_leader(&self) -> Option<u64> {
+    /// Returns the raft term if the member reports the leader's remaining TTLs. Returns `None` if it may not, or if the user
+    /// may not ask.
+    ///
+    /// A follower of etcd passes the call on to the leader. A follower of Gatehouse answers itself, and can report too much
+    /// time after a restart or a partition.
+    pub(super) async fn term_with_exact_ttls(&self) -> Option<u64> {
         let status = self.status().await?;
-        (status.header?.member_id == status.leader).then_some(status.raft_term)
+        let is_leader = status.header?.member_id == status.leader;
+        (is_leader || status.version != GATEHOUSE_VERSION).then_some(status.raft_term)
     }
 
     /// Whether the member is known to send a progress notification only after all earlier events.
@@ -431,6 +439,14 @@ fn client_tls(trust: ClientTlsFiles) -> Result<ClientTls, TlsError> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn mirror_recognises_this_release_of_gatehouse() {
+        assert_eq!(
+            crate::state::Version::CURRENT.etcd(),
+            super::GATEHOUSE_VERSION
+        );
+    }
+
     #[test]
     fn progress_notifications_are_trusted_only_from_fixed_releases() {
         let fixed = ["3.4.31", "3.5.13", "3.6.0", "4.0.0"];

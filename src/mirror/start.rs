@@ -1,8 +1,10 @@
 //! Start of an attempt: decides whether the stored position belongs to this source, or a first comparison may begin.
 
+use super::compared_part::ComparedPart;
 use super::deletions::RecentDeletions;
 use super::destination::MirrorDestination;
 use super::error::{MirrorError, unless_compacted};
+use super::leases::MirroredLeases;
 use super::pages::RangePager;
 use super::position::{MirrorPosition, PositionRecord, revision_fingerprint};
 use super::remote::ClusterClient;
@@ -31,8 +33,11 @@ impl<'a, 'r> MirrorSession<'a, 'r> {
             return Err(MirrorError::Permanent(to.with_endpoint(text)));
         }
         if obstacle.is_some() || target.stored_position().is_none() {
-            (state.leases, state.compared) = Default::default();
+            state.leases = MirroredLeases::default();
             target.start_anew(&source, from).await?;
+        }
+        if state.compared.position_revision != target.position_revision {
+            state.compared = ComparedPart::default();
         }
         state.may_overwrite = false;
         let earlier_grants = (target.record.restoring.clone(), target.newest);

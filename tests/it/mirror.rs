@@ -7,7 +7,9 @@ use crate::backup::restore_command;
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
-use crate::harness::{GatehouseCluster, etcd, eventually, gatehouse, memory_bytes, run_to_exit};
+use crate::harness::{
+    GatehouseCluster, etcd, eventually, gatehouse, memory_bytes, run_to_exit, scratch_dir,
+};
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -622,19 +624,23 @@ fn mirror_copies_the_revocation_of_a_lease_but_not_its_expiry() {
 
 /// Both clusters start with the lease, as after a restore, and nobody renews it.
 #[test]
-fn mirror_of_a_follower_copies_the_revocation_of_a_lease() {
-    let (old, new) = (
-        GatehouseCluster::start(3, &[]),
-        GatehouseCluster::start(1, &[]),
-    );
-    let addresses = old.addresses();
+fn mirror_of_an_etcd_follower_copies_the_revocation_of_a_lease() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let old = EtcdCluster::start_in(scratch_dir(), 3, &[]);
+    let (new, addresses) = (GatehouseCluster::start(1, &[]), old.addresses());
     let is_follower = |address: &&str| {
         let status =
             block_on(GrpcTestClient::anonymous(address).status(pb::StatusRequest {})).unwrap();
         status.header.unwrap().member_id != status.leader
     };
     let (from, to) = (
-        addresses.split(',').find(is_follower).unwrap(),
+        addresses
+            .iter()
+            .map(String::as_str)
+            .find(is_follower)
+            .unwrap(),
         new.addresses(),
     );
     let [source, target] = [from, &to].map(GrpcTestClient::anonymous);

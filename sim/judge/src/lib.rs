@@ -100,9 +100,7 @@ pub use judgement::{
     Diagnosis, Judgement, assess, assess_briefly, diagnose, diagnose_briefly, verdict_of,
 };
 #[doc(hidden)]
-#[doc(hidden)]
-pub use model::has_duplicate_key;
-pub use model::{KeyRange, Refusal};
+pub use model::{KeyRange, Refusal, has_duplicate_key};
 pub use record::files::history_file;
 #[doc(hidden)]
 pub use record::{calls, files::input_file, operations, words};
