@@ -127,7 +127,8 @@ const ETCD_LIMITS: [(EtcdLimit, f64, u64, u64); 8] = [
     (EtcdLimit::WatchBuffer, 0.5, 1, 7),
     (EtcdLimit::WatchBatch, 0.25, 1, 7),
     (EtcdLimit::ProgressNotifyMs, 0.5, 100, 1_023),
-    (EtcdLimit::LeaseCheckpointMs, 0.5, 256, 4_095),
+    // Remaining times are whole seconds, so a shorter interval would make no checkpoint.
+    (EtcdLimit::LeaseCheckpointMs, 0.5, 1_024, 4_095),
     (EtcdLimit::RequestBytes, 0.05, 1_024, 65_535),
 ];
 

@@ -70,7 +70,7 @@ const KINDS: [(CallKind, u64, bool, &[Topic]); 35] = [
     (Kind::Put, 8, CHANGES, &[Keys, Watches, Leases, Store]),
     (Kind::Delete, 4, CHANGES, &[Keys, Watches, Leases, Store]),
     (Kind::Txn, 4, CHANGES, &[Keys, Watches]),
-    (Kind::WideTxn, 1, CHANGES, &[Keys, Watches, Leases, Store]),
+    (Kind::WideTxn, 2, CHANGES, &[Keys, Watches, Leases, Store]),
     (Kind::Get, 6, READS, &[Keys, Store]),
     (Kind::SingleAccess, 4, READS, &[Keys, Users]),
     (Kind::Watch, 10, READS, &[Watches, Keys, Store]),

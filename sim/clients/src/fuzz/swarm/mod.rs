@@ -39,9 +39,13 @@ pub(super) fn plan(target: Target, profile: FuzzProfile, mut plan: Plan, rng: &m
     model.last_added = plan.cluster.members;
     model.voters.extend(1..=plan.cluster.members);
     plan.setup.iter().for_each(|step| model.apply(&step.op, 0));
+    let mut requests = RequestGenerator::new(mix.lease_share, rng);
+    // etcd returns more than twelve keys with equal sort values in no particular order. The model knows only one order.
+    requests.sorts =
+        target == Target::Gatehouse || mix.kinds.iter().all(|(_, kind)| *kind != CallKind::WideTxn);
     let mut generator = Generator {
         target,
-        requests: RequestGenerator::new(mix.lease_share, rng),
+        requests,
         rng: Rng::named(rng.clone(), "episodes"),
         mix,
         model,
@@ -218,7 +222,8 @@ impl Generator {
         self.disarm_alarms();
         if self.rng.chance(0.3) {
             // The members' timers need time, and so do the deadlines of leases and tokens.
-            self.script.pause(self.rng.between(0, self.mix.longest_ms));
+            self.script.pause(self.rng.between(0, self.mix.idle_ms));
+            self.write_key();
         }
         if !self.mix.faults.is_empty() && self.rng.chance(0.5) {
             self.restart_members();

@@ -14,7 +14,7 @@ use crate::fuzz::focused_builder::ANONYMOUS;
 use crate::fuzz::ops::plain_get;
 use crate::fuzz::steps::exactly;
 use crate::plan::{MemberSelector, PlanStep, RandomRange, Stall, TIMEOUT_MS};
-use gatehouse_judge::operations::is_auth_change;
+use gatehouse_judge::operations::{is_auth_change, may_write};
 use gatehouse_judge::record::Op;
 
 /// Longest stall that a plan may have, in milliseconds.
@@ -36,6 +36,10 @@ impl Generator {
             let member = self.member();
             self.make_call(kind, member);
         }
+        if rival == Rival::Lag && self.model.leader.is_none() {
+            let change = self.leader_change();
+            self.race_with_call(&mut [], change);
+        }
         let (serving, other) = (self.serving(), self.member());
         let leader = self.model.leader.filter(|it| serving.contains(it));
         // The leader answers some calls for all members, and is seldom expected to lag.
@@ -45,7 +49,7 @@ impl Generator {
             .unwrap_or(other);
         let (mut change, mut topics) = (None, vec![topic]);
         if rival == Rival::Call || rival == Rival::Lag {
-            let kind = self.kind(|kind| kind.is_change() && kind.topics()[0] == topic);
+            let kind = self.rival_kind(rival, topic);
             let is_known = rival == Rival::Lag || self.rng.chance(0.6);
             (change, topics) = (
                 self.rival_call(kind, member, is_known),
@@ -83,6 +87,17 @@ impl Generator {
         }
     }
 
+    fn rival_kind(&mut self, rival: Rival, topic: Topic) -> CallKind {
+        // Reads of keys wait for a member to catch up. Each call on other objects has to see to that itself.
+        let mut others = Vec::from_iter(self.mix.kinds.iter().map(|(_, kind)| *kind));
+        others.retain(|kind| kind.is_change() && kind.topics()[0] != Topic::Keys);
+        let is_other = rival == Rival::Lag && self.rng.chance(0.8);
+        match self.rng.pick(&others).filter(|_| is_other) {
+            Some(kind) => *kind,
+            None => self.kind(|kind| kind.is_change() && kind.topics()[0] == topic),
+        }
+    }
+
     /// Draws a change, usually for another member than `member`. If it `is_known`, the racers build on its effect.
     fn rival_call(&mut self, kind: CallKind, member: u64, is_known: bool) -> Option<Call> {
         let members = [self.member(), self.member(), self.member()];
@@ -100,7 +115,13 @@ impl Generator {
     pub(super) fn racers(&mut self, topics: &[Topic], member: u64) -> Vec<Call> {
         let mut racers = Vec::new();
         for _ in 0..self.rng.between(2, 5) {
-            let kind = self.kind(|kind| kind.concerns(topics) && kind != CallKind::Nonsense);
+            // Puts and gets concern many topics, and would crowd out the calls that are about one of them.
+            let is_about = self.rng.chance(0.4) && topics.len() < Topic::ALL.len();
+            let kind = self.kind(|kind| match is_about {
+                _ if kind == CallKind::Nonsense => false,
+                true => kind.topics()[0] == topics[0],
+                false => kind.concerns(topics),
+            });
             let member = if self.rng.chance(0.8) {
                 member
             } else {
@@ -109,9 +130,10 @@ impl Generator {
             let Some(racer) = self.draw_call(kind, member, Sender::Racer) else {
                 continue;
             };
-            // Each copy of a read is suspended at other points.
-            let is_read = !kind.is_change() && !kind.listens();
-            let most = if is_read && self.mix.preempts { 7 } else { 1 };
+            // Each copy of a read is suspended or stalled at other points.
+            let is_read = !kind.listens()
+                && (!kind.is_change() || kind == CallKind::Txn && !may_write(&racer.step.op));
+            let most = if is_read { self.mix.copies } else { 1 };
             for mut racer in
                 vec![racer; usize::try_from(self.rng.logarithmic(1, most)).unwrap_or(1)]
             {
@@ -299,7 +321,9 @@ impl Generator {
         let (stall_ms, call_ms) = (self.stall_ms(), self.script.call_ms);
         if let Some(ms) = stall_ms {
             let (label, member) = (label_of(&racers[0]), racers[0].member);
-            self.stall(ms, &label, [member; 2]).until = Some(label.clone());
+            let stall = self.stall(ms, &label, [member; 2]);
+            // A call that passes all sites is not cancelled.
+            (stall.until, stall.share) = (Some(label), (3.0 * stall.share).min(0.6));
         }
         let least_ms = if stall_ms.is_some() {
             call_ms

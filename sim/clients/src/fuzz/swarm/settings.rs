@@ -38,6 +38,8 @@ pub(super) struct Mix {
     pub(super) duration_ms: u64,
     /// Longest fault, stall, watch or wait for an expiry.
     pub(super) longest_ms: u64,
+    /// Longest pause before the end.
+    pub(super) idle_ms: u64,
     /// Longest pause between two episodes, plus one.
     pub(super) pause_ms: u64,
     /// Shortest and longest time by which watches outlast the other calls.
@@ -54,8 +56,8 @@ pub(super) struct Mix {
     pub(super) denied_share: f64,
     /// Share of the calls that are sent several times.
     pub(super) batch_share: f64,
-    /// Whether a member can suspend a call between two reads of shared state.
-    pub(super) preempts: bool,
+    /// Highest number of copies of a read in a race.
+    pub(super) copies: u64,
     /// Whether a token is used before every member can have heard of its login.
     pub(super) is_eager: bool,
     /// Whether the plan may force a new cluster. It then loses no other data.
@@ -100,11 +102,13 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
     let has_stalls = target.has(Feature::Stalls) && !is_calm && rng.chance(0.85);
     let mut keys = Vec::from(KEYS);
     keys.retain(|key| *key == KEYS[0] || rng.chance(0.6));
-    let calls_factor = match (is_simulated, members) {
-        // On a real cluster, calls take little time beside a plan's set-up and clean-up.
-        (false, _) => 6,
-        (true, 1) => 3,
-        (true, _) => 2,
+    let calls_factor = match (target, members) {
+        // On a real cluster, calls take little time beside a plan's set-up and clean-up. On etcd, they take little beside
+        // the start of the members and their idle time.
+        (Target::Cluster(_), _) => 6,
+        (Target::Etcd, _) => 5,
+        (Target::Gatehouse, 1) => 3,
+        (Target::Gatehouse, _) => 2,
     };
     let preemption = ServerDelayPoint::SharedReadToNext.name();
     Mix {
@@ -130,6 +134,11 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
         calls: rng.logarithmic(32, 127) * calls_factor / 3,
         duration_ms: 2 * longest_ms + if is_simulated { 4_000 } else { 8_000 },
         longest_ms,
+        idle_ms: if is_simulated && members == 1 {
+            DURATION_MS_MAX / 2
+        } else {
+            longest_ms
+        },
         pause_ms: rng.logarithmic(1, longest_ms / 8),
         linger_ms: match target {
             // Only such a long watch shows that a response of etcd is overdue.
@@ -144,8 +153,11 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
         lease_share: f64::from(topics.contains(&Topic::Leases)) * rng.one_of(&[0.3, 0.7]),
         denied_share: rng.one_of(&[0.05, 0.3, 0.6]),
         batch_share: rng.one_of(&[0.0, 0.0, 0.05, 0.3]),
-        preempts: target.has(Feature::Extensions)
-            && plan.windows.iter().any(|it| it.name == preemption),
+        copies: match target {
+            Target::Gatehouse if plan.windows.iter().any(|it| it.name == preemption) => 7,
+            _ if has_stalls => 3,
+            _ => 1,
+        },
         is_eager: rng.chance(if target == Target::Etcd { 0.15 } else { 0.6 }),
         forces,
         toggles_auth,
@@ -199,7 +211,8 @@ fn kinds(topics: &[Topic], has_users: bool, rng: &mut Rng) -> Vec<(u64, CallKind
         let own = kind.topics()[0];
         let is_possible = topics.contains(&own) && (has_users || own != Topic::Users);
         let factor = if own == Topic::Keys { keys_weight } else { 3 };
-        (is_possible && (kind == CallKind::Put || rng.chance(0.75)))
+        let share = if kind == CallKind::WideTxn { 0.4 } else { 0.75 };
+        (is_possible && (kind == CallKind::Put || rng.chance(share)))
             .then(|| (weight * factor * rng.logarithmic(1, 3), kind))
     });
     kinds.collect()
@@ -243,14 +256,14 @@ fn rivals(
     WeightedChoices::all_of(&[
         (6 + some(4), Rival::Call),
         (
-            (5 + some(5)) * u64::from(has_stalls && has_elections),
+            (10 + some(8)) * u64::from(has_stalls && has_elections),
             Rival::Lag,
         ),
         (access, Rival::Revocation),
         ((3 + some(3)) * u64::from(has_faults), Rival::Fault),
         (some(3) * u64::from(has_elections), Rival::LeaderChange),
         (some(2), Rival::Expiry),
-        (some(2), Rival::Cancellation),
+        (some(2) + 3 * u64::from(has_stalls), Rival::Cancellation),
     ])
 }
 
