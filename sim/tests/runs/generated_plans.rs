@@ -9,6 +9,10 @@ use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// The beginnings of the names of the calls that need a permission.
+const KINDS_WITH_PERMISSIONS: &str = "put get delete txn watch lease-revoke lease-keep-alive lease-time-to-live leases lock unlock \
+    campaign proclaim resign leader observe compact defragment hash snapshot alarm- move-leader member- user- role- grant-";
+
 struct Call<'h> {
     client: &'h str,
     member: u64,
@@ -172,11 +176,14 @@ fn few_calls_are_wasted_and_many_race_with_a_removal_of_access() {
         wasted += calls.wasted();
         racing.extend(calls.racing());
     }
-    let (kinds, racing) = (BTreeSet::from_iter(&racing), racing.len());
+    let (racing, kinds) = (racing.len(), BTreeSet::from_iter(racing));
     eprintln!("{all} calls, {wasted} wasted, {racing} racing: {kinds:?}");
     assert!(wasted * 10 <= all);
     // The bound for a few plans leaves room for the sampling error.
     assert!(racing * 1_000 >= all * thorough(15, 30));
+    for kind in thorough("put get", KINDS_WITH_PERMISSIONS).split_whitespace() {
+        assert!(kinds.iter().any(|it| it.starts_with(kind)), "{kind}");
+    }
 }
 
 /// Returns how many generated plans with preemption pass before one shows `bug`. No other window delays their calls.

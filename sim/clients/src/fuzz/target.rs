@@ -96,6 +96,14 @@ impl Target {
         }
     }
 
+    /// Returns the highest number of different calls in a race. Without stalls, most of them miss their moment.
+    pub(super) fn racers_max(self) -> u64 {
+        match self {
+            Target::Gatehouse => 8,
+            _ => 5,
+        }
+    }
+
     /// Returns the weight of revocations among the races of a plan with users. The other races have about 20 together.
     pub(super) fn revocation_weight(self) -> u64 {
         match self {

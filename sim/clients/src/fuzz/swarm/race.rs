@@ -114,7 +114,7 @@ impl Generator {
     /// Draws calls on the episode's objects, most of them for `member`.
     pub(super) fn racers(&mut self, topics: &[Topic], member: u64) -> Vec<Call> {
         let mut racers = Vec::new();
-        for _ in 0..self.rng.between(2, 5) {
+        for _ in 0..self.rng.between(2, self.target.racers_max()) {
             // Puts and gets concern many topics, and would crowd out the calls that are about one of them.
             let is_about = self.rng.chance(0.4) && topics.len() < Topic::ALL.len();
             let kind = self.kind(|kind| match is_about {
