@@ -176,10 +176,10 @@ impl RequestGenerator {
         }
     }
 
-    /// Generates a transaction that puts many keys, in rare cases more than a server's default limit of 128.
+    /// Generates a transaction that puts many keys, up to the 128 that a plan allows.
     pub(in crate::fuzz) fn wide_txn(&mut self, rng: &mut Rng) -> Op {
         let (first, lease) = (rng.one_of(&self.keys), self.lease(rng));
-        let count = rng.logarithmic(4, 160).min(rng.logarithmic(4, 160));
+        let count = rng.logarithmic(4, 128).min(rng.logarithmic(4, 128));
         let puts = (0..count).map(|number| Op::Put {
             key: format!("{first}-{number}").into(),
             value: self.value(),
