@@ -318,7 +318,7 @@ fn generate_disk_fault(
         GeneratedFaultKind::DiskRot => FaultKind::DiskRot {
             member,
             bytes: rng.between(1, 20),
-            running: rng.chance(0.4),
+            running: rng.chance(0.5),
         },
         _ => FaultKind::PowerCut {
             member,
