@@ -63,7 +63,7 @@ fn etcds_rules_detect_that_a_server_accepts_expired_jwts() {
             .contains(&"token/invalid-accepted/kv/jwt/expired")
     };
     // The first seed currently exposes the bug.
-    let seed = (109..=250).find(is_detected).unwrap();
+    let seed = (34..=250).find(is_detected).unwrap();
     let report = check(seed, None);
     assert_eq!(report.verdict.kind, VerdictKind::Ok, "{report:#?}");
 }
@@ -96,16 +96,16 @@ fn generated_plans_expose_each_planted_bug_with_the_expected_violations() {
         "membership/permission",
     ];
     let rows: [(&str, u64, &[&str]); 10] = [
-        ("nested-txn-unchecked/a", 5, &["txn/nested"]),
-        ("nested-txn-unchecked/b", 12, &["txn/nested"]),
-        ("maintenance-unguarded/a", 4, &["maintenance/permission"]),
-        ("maintenance-unguarded/b", 21, &administration),
-        ("maintenance-unguarded/c", 2, &["permission/wrongly-denied"]),
-        ("lease-keys-leak", 4, &["lease-time-to-live/keys"]),
-        ("watch-range-rewritten", 7, &["watch/open-ended"]),
-        ("watch-event-duplicated", 39, &["watch/wrong-events"]),
-        ("lock-for-whoever-wakes", 27, &["lock/wrong-holder"]),
-        ("token-activation-lag", 2, &["token/valid-rejected"]),
+        ("nested-txn-unchecked/a", 2, &["txn/nested"]),
+        ("nested-txn-unchecked/b", 2, &["txn/nested"]),
+        ("maintenance-unguarded/a", 6, &["maintenance/permission"]),
+        ("maintenance-unguarded/b", 75, &administration),
+        ("maintenance-unguarded/c", 1, &["permission/wrongly-denied"]),
+        ("lease-keys-leak", 73, &["lease-time-to-live/keys"]),
+        ("watch-range-rewritten", 6, &["watch/open-ended"]),
+        ("watch-event-duplicated", 55, &["watch/wrong-events"]),
+        ("lock-for-whoever-wakes", 795, &["lock/wrong-holder"]),
+        ("token-activation-lag", 19, &["token/valid-rejected"]),
     ];
     for (bug, first_seed, expected) in rows {
         // The plan of `first_seed` exposes the bug. Further plans keep the test valid when the server's timing changes.

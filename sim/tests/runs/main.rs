@@ -452,7 +452,7 @@ fn mirror_says_when_it_cannot_catch_up() {
     let busy = |latency_ms| {
         warnings(&format!(
             "network.latency_ms = [{latency_ms}, {latency_ms}]
-            mirror = {{ max_txn_ops = 2, duration_ms = 70000, clients = [{0}, {0}, {0}, {0}] }}",
+            mirror = {{ max_txn_ops = 2, duration_ms = 100000, clients = [{0}, {0}, {0}, {0}] }}",
             "{ pause_ms = [500, 1000] }"
         ))
     };

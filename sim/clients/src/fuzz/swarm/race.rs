@@ -346,7 +346,10 @@ impl Generator {
         });
         for (name, lease) in waiters {
             let holder = self.model.holders.get(name.as_str()).copied();
-            for lease in holder.filter(|it| *it != lease).into_iter().chain([lease]) {
+            let mut leases = Vec::from_iter(holder.filter(|it| *it != lease));
+            // Half of the waiters leave the queue before their turn.
+            leases.insert(if lease % 2 == 0 { 0 } else { leases.len() }, lease);
+            for lease in leases {
                 self.script.pause(self.script.call_ms);
                 let name = name.clone();
                 self.send_as_root(Op::Unlock { name, lease });

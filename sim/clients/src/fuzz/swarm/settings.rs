@@ -102,15 +102,6 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
     let has_stalls = target.has(Feature::Stalls) && !is_calm && rng.chance(0.85);
     let mut keys = Vec::from(KEYS);
     keys.retain(|key| *key == KEYS[0] || rng.chance(0.6));
-    let calls_factor = match (target, members) {
-        // On a real cluster, calls take little time beside a plan's set-up and clean-up. On etcd, they take little beside
-        // the start of the members and their idle time.
-        (Target::Cluster(_), _) => 6,
-        (Target::Etcd, _) => 5,
-        (Target::Gatehouse, 1) => 3,
-        (Target::Gatehouse, _) => 2,
-    };
-    let preemption = ServerDelayPoint::SharedReadToNext.name();
     Mix {
         kinds: kinds(&topics, has_users, rng),
         episodes: episodes(
@@ -131,7 +122,7 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
         ),
         faults,
         keys,
-        calls: rng.logarithmic(32, 127) * calls_factor / 3,
+        calls: rng.logarithmic(32, 127) * calls_factor(target, members) / 3,
         duration_ms: 2 * longest_ms + if is_simulated { 4_000 } else { 8_000 },
         longest_ms,
         idle_ms: if is_simulated && members == 1 {
@@ -140,12 +131,7 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
             longest_ms
         },
         pause_ms: rng.logarithmic(1, longest_ms / 8),
-        linger_ms: match target {
-            // Only such a long watch shows that a response of etcd is overdue.
-            Target::Etcd if is_calm => (2_500, 4_095),
-            Target::Gatehouse if is_calm => (1, 4_095),
-            _ => (1, longest_ms.max(256)),
-        },
+        linger_ms: linger_ms(target, is_calm, longest_ms),
         value_bytes: rng.logarithmic(1, 1 << 16).min(rng.logarithmic(1, 1 << 16)),
         quota_bytes: has_quota.then(|| quota(target, plan, rng)),
         stall_share: f64::from(has_stalls) * rng.one_of(&[0.5, 1.0]),
@@ -153,15 +139,40 @@ pub(super) fn draw(target: Target, profile: FuzzProfile, plan: &mut Plan, rng: &
         lease_share: f64::from(topics.contains(&Topic::Leases)) * rng.one_of(&[0.3, 0.7]),
         denied_share: rng.one_of(&[0.05, 0.3, 0.6]),
         batch_share: rng.one_of(&[0.0, 0.0, 0.05, 0.3]),
-        copies: match target {
-            Target::Gatehouse if plan.windows.iter().any(|it| it.name == preemption) => 7,
-            _ if has_stalls => 3,
-            _ => 1,
-        },
+        copies: copies(target, plan, has_stalls),
         is_eager: rng.chance(if target == Target::Etcd { 0.15 } else { 0.6 }),
         forces,
         toggles_auth,
         topics,
+    }
+}
+
+/// Returns the relative number of calls. They take little time beside the set-up and clean-up of a real cluster, and
+/// beside the start and the idle time of etcd.
+fn calls_factor(target: Target, members: u64) -> u64 {
+    match (target, members) {
+        (Target::Cluster(_), _) => 6,
+        (Target::Etcd, _) => 5,
+        (Target::Gatehouse, 1) => 3,
+        (Target::Gatehouse, _) => 2,
+    }
+}
+
+fn linger_ms(target: Target, is_calm: bool, longest_ms: u64) -> (u64, u64) {
+    match target {
+        // Only such a long watch shows that a response of etcd is overdue.
+        Target::Etcd if is_calm => (2_500, 4_095),
+        Target::Gatehouse if is_calm => (1, 4_095),
+        _ => (1, longest_ms.max(256)),
+    }
+}
+
+fn copies(target: Target, plan: &Plan, has_stalls: bool) -> u64 {
+    let preemption = ServerDelayPoint::SharedReadToNext.name();
+    match target {
+        Target::Gatehouse if plan.windows.iter().any(|it| it.name == preemption) => 7,
+        _ if has_stalls => 3,
+        _ => 1,
     }
 }
 
