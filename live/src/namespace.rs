@@ -3,6 +3,7 @@
 
 use gatehouse::platform::random_u64;
 use gatehouse_clients::fuzz::LIVE_LEASE_IDS;
+use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::{Compare, Grant, Op, Reply, ReturnedKeyValue};
 use gatehouse_judge::text::Text;
 
@@ -22,6 +23,8 @@ pub(crate) struct PlanNamespace {
     /// Whether a key range without an upper bound is sent to the cluster without one. If false, the range is cut off
     /// after the last key that has the test plan's prefix.
     has_open_ranges: bool,
+    /// Whether the role `root` belongs to the plan. A cluster may have it beforehand, because `etcdctl auth enable` adds it.
+    has_root_role: bool,
 }
 
 /// Prefix that starts every key, user name and role name that `gatehouse-live` creates, apart from `root`.
@@ -35,6 +38,7 @@ impl PlanNamespace {
             name_prefix: RUN_PREFIX.to_owned(),
             lease_base: random_lease_base(),
             has_open_ranges: false,
+            has_root_role: false,
         }
     }
 
@@ -45,6 +49,7 @@ impl PlanNamespace {
             name_prefix: format!("{name}:"),
             lease_base: random_lease_base(),
             has_open_ranges: false,
+            has_root_role: false,
         }
     }
 
@@ -52,6 +57,17 @@ impl PlanNamespace {
     pub(crate) fn with_open_ranges(self) -> PlanNamespace {
         PlanNamespace {
             has_open_ranges: true,
+            ..self
+        }
+    }
+
+    /// Includes the role `root` if `plan` adds it.
+    pub(crate) fn with_roles_of(self, plan: &Plan) -> PlanNamespace {
+        let clients = plan.clients.iter().flat_map(|client| &client.steps);
+        let mut steps = plan.setup.iter().chain(clients);
+        PlanNamespace {
+            has_root_role: steps
+                .any(|step| matches!(&step.op, Op::RoleAdd { role } if role == ROOT)),
             ..self
         }
     }
@@ -206,6 +222,7 @@ impl PlanNamespace {
         reply.names = match op {
             Op::UserList {} | Op::RoleList {} | Op::UserGet { .. } => {
                 let ours = reply.names.iter().filter_map(|name| match name.as_str() {
+                    ROOT if matches!(op, Op::RoleList {}) && !self.has_root_role => None,
                     ROOT => Some(name.clone()),
                     name => name.strip_prefix(&self.name_prefix).map(Into::into),
                 });
@@ -267,8 +284,15 @@ mod tests {
                 .to_vec(),
             ..Reply::default()
         };
-        let listed = names.strip_prefixes(&Op::RoleList {}, listed);
-        assert_eq!(listed.names, ["root", "writer"].map(Text::from));
+        let list = |names: &PlanNamespace, op| names.strip_prefixes(&op, listed.clone()).names;
+        assert_eq!(list(&names, Op::RoleList {}), [Text::from("writer")]);
+        let both = ["root", "writer"].map(Text::from);
+        assert_eq!(list(&names, Op::UserList {}), both);
+        let names = PlanNamespace {
+            has_root_role: true,
+            ..names
+        };
+        assert_eq!(list(&names, Op::RoleList {}), both);
     }
 
     #[test]

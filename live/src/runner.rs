@@ -76,6 +76,7 @@ impl PlanRunner {
     ) -> Result<PlanResult, LiveError> {
         let start = Instant::now();
         let is_disposable = self.cluster_use == SharedOrDisposableCluster::Disposable;
+        let names = names.with_roles_of(&plan);
         let names = if is_disposable {
             names.with_open_ranges()
         } else {
