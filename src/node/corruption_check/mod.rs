@@ -17,6 +17,7 @@ use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{ClientTls, WatchChannelSender, addresses_in};
 use crate::state::{Alarm, MemberRecord, MemberRole};
 use crate::tuning;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use std::collections::{BTreeMap, BTreeSet};
 use stored_values::StoredValueScan;
 use tokio::time::{Instant, sleep};
@@ -77,7 +78,7 @@ impl CorruptionChecker {
     /// - If true, it raises the alarm for every member that responded.
     async fn run_periodic_check(&self, was_inconclusive: bool) -> bool {
         let view = self.node.view();
-        let Some(reports) = self.collect_digests(&view).await else {
+        let Some(reports) = self.collect_digests(&view, |_| false).await else {
             return false;
         };
         if reports.is_inconclusive() && !was_inconclusive {
@@ -111,15 +112,19 @@ impl CorruptionChecker {
     /// - If a quorum reports the same state as this member, returns true.
     /// - If too many voters report a different state for such a quorum to exist, stops the member and returns false.
     async fn run_startup_check(&self) -> bool {
+        let own = self.node.member_id();
+        let has_quorum = |reports: &CorruptionCheckResponses| {
+            reports.status_of(own) == CorruptionCheckResult::Consistent
+        };
         loop {
             let deadline = Instant::now() + self.node.config().request_timeout();
             // Catch up first, because peers that are far ahead may no longer have the digest at this member's index.
             match self.node.barrier(deadline).await {
                 Ok(view) => {
-                    let Some(reports) = self.collect_digests(&view).await else {
+                    let Some(reports) = self.collect_digests(&view, has_quorum).await else {
                         continue;
                     };
-                    match reports.status_of(self.node.member_id()) {
+                    match reports.status_of(own) {
                         CorruptionCheckResult::Consistent => return true,
                         CorruptionCheckResult::Unknown => {
                             tracing::warn!(
@@ -148,9 +153,14 @@ impl CorruptionChecker {
     /// Asks the other members for the hash of their state at the applied index of `view`. Members that were added to
     /// the cluster but have never started are skipped.
     ///
-    /// Each member has three election timeouts to accept the connection and to apply its log up to that index. Returns
-    /// `None` if the local member no longer has its own hash for that index.
-    async fn collect_digests(&self, view: &ReadView) -> Option<CorruptionCheckResponses> {
+    /// Each member has three election timeouts to accept the connection and to apply its log up to that index. The wait
+    /// ends early once `is_enough` accepts the responses. Returns `None` if the local member no longer has its own hash
+    /// for that index.
+    async fn collect_digests(
+        &self,
+        view: &ReadView,
+        is_enough: impl Fn(&CorruptionCheckResponses) -> bool,
+    ) -> Option<CorruptionCheckResponses> {
         let (own, index) = (self.node.member_id(), view.applied_index());
         let started = |(_, member): &(u64, &MemberRecord)| !member.name.is_empty();
         let others = view.state.members().filter(started);
@@ -159,33 +169,28 @@ impl CorruptionChecker {
         let voters = others.iter().chain(&own_record);
         let voters = voters.filter(|(_, member)| member.role == MemberRole::Voter);
         let voters = voters.map(|(id, _)| *id).collect();
-        let requests: Vec<_> = others
+        let mut requests: FuturesUnordered<_> = others
             .into_iter()
             .map(|(id, member)| (id, addresses_in(&member.peer_urls)))
             .filter(|(_, addresses)| !addresses.is_empty())
-            .map(|(id, addresses)| {
-                (
-                    id,
-                    tokio::spawn(self.clone().request_digest(addresses, index)),
-                )
-            })
+            .map(|(id, addresses)| async move { (id, self.request_digest(addresses, index).await) })
             .collect();
-        let mut digests = BTreeMap::from([(own, self.node.digest_at(index)?)]);
-        for (id, answer) in requests {
-            if let Ok(Some(digest)) = answer.await {
-                digests.insert(id, digest);
-            }
-        }
-        Some(CorruptionCheckResponses {
+        let mut reports = CorruptionCheckResponses {
             index,
-            digests,
+            digests: BTreeMap::from([(own, self.node.digest_at(index)?)]),
             voters,
-        })
+        };
+        while !is_enough(&reports)
+            && let Some((id, digest)) = requests.next().await
+        {
+            reports.digests.extend(digest.map(|digest| (id, digest)));
+        }
+        Some(reports)
     }
 
     /// Asks the peer at `addresses` for the hash that its state had at log index `index`. Returns `None` if the request
     /// fails, or if the peer no longer has that hash.
-    async fn request_digest(self, addresses: Vec<String>, index: u64) -> Option<u64> {
+    async fn request_digest(&self, addresses: Vec<String>, index: u64) -> Option<u64> {
         let config = self.node.config();
         let mut request = tonic::Request::new(DigestRequest {
             cluster_id: config.cluster_id,

@@ -174,6 +174,7 @@ impl StoreCopy {
         if is_planted {
             keys.retain(|(table, _)| TABLES[*table].table_name() != KV.table_name());
         }
+        let has_rounds = matches!(self.stage, StoreCopyStage::CatchingUp { rounds: 1.., .. });
         let old = self.storage.store_file();
         let rows = guard(|| {
             let mut step = begin_step(&old, &self.new)?;
@@ -197,6 +198,12 @@ impl StoreCopy {
             // An unnecessary commit would make redb grow the file again.
             if has_changes {
                 step.to.into_inner().commit()?;
+            } else {
+                drop(step);
+            }
+            // If a file's last commit is damaged, redb opens the commit before it. That one must be a complete copy too.
+            if has_changes || has_rounds {
+                self.new.database.begin_write()?.commit()?;
             }
             Ok(rows)
         })?;

@@ -53,7 +53,7 @@ impl PowerCutTestFile {
     }
 
     /// Simulates a power cut. Returns a copy of this file that contains only the data that has been synced.
-    fn crashed(&self) -> PowerCutTestFile {
+    pub(super) fn crashed(&self) -> PowerCutTestFile {
         let synced = self.synced.lock().unwrap().clone();
         let view = SharedMemoryBackend::default();
         view.set_len(synced.len() as u64).unwrap();

@@ -3,6 +3,7 @@
 
 mod backup;
 mod blobs;
+mod defragment;
 mod journal;
 mod mismatched_files;
 #[cfg(simulated)]
