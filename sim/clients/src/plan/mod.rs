@@ -28,8 +28,8 @@ mod variation;
 mod write;
 
 pub use audit::AuditLevel;
-pub(crate) use check::TIME_MS_MAX;
 pub use check::{MEMBERS_MAX, PlanError};
+pub(crate) use check::{TIME_MS_MAX, TXN_OPS_MAX};
 pub use cost::{NetworkAndDiskLoadEstimate, may_delete_many_keys};
 pub use etcd::{EtcdLimit, InjectedStall, Stall};
 pub use expected_bug::ExpectedBug;

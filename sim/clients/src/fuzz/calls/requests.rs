@@ -1,6 +1,7 @@
 //! Generates key-value requests with all their options.
 
 use crate::fuzz::initial_state::{KEYS, LEASES, RANGES};
+use crate::plan::TXN_OPS_MAX;
 use crate::rng::Rng;
 use gatehouse_judge::record::{
     Compare, CompareOperatorKind, CompareTargetValue, GetOptions, Op, PutOptions, SortBy,
@@ -176,10 +177,11 @@ impl RequestGenerator {
         }
     }
 
-    /// Generates a transaction that puts many keys, up to the 128 that a plan allows.
+    /// Generates a transaction that puts many keys, up to as many as a plan allows.
     pub(in crate::fuzz) fn wide_txn(&mut self, rng: &mut Rng) -> Op {
         let (first, lease) = (rng.one_of(&self.keys), self.lease(rng));
-        let count = rng.logarithmic(4, 128).min(rng.logarithmic(4, 128));
+        let most = TXN_OPS_MAX as u64;
+        let count = rng.logarithmic(4, most).min(rng.logarithmic(4, most));
         let puts = (0..count).map(|number| Op::Put {
             key: format!("{first}-{number}").into(),
             value: self.value(),

@@ -76,7 +76,11 @@ impl Generator {
     pub(super) fn login_op(&mut self) -> Option<Op> {
         let other = self.rng.one_of(&ORDINARY_USERS).to_owned();
         let name = self.focus.user.clone().unwrap_or(other);
-        let password = self.model.users.get(&name)?.password.as_str().into();
+        self.login_of(&name)
+    }
+
+    pub(super) fn login_of(&self, name: &str) -> Option<Op> {
+        let password = self.model.users.get(name)?.password.as_str().into();
         let user = name.into();
         Some(Op::Login { user, password })
     }

@@ -48,7 +48,8 @@ impl Generator {
             .filter(|_| self.rng.chance(leader_share))
             .unwrap_or(other);
         let (mut change, mut topics) = (None, vec![topic]);
-        if rival == Rival::Call || rival == Rival::Lag {
+        let logs_in = rival == Rival::Lag && self.model.is_auth_enabled && self.rng.chance(0.15);
+        if rival == Rival::Call || rival == Rival::Lag && !logs_in {
             let kind = self.rival_kind(rival, topic);
             let is_known = rival == Rival::Lag || self.rng.chance(0.6);
             (change, topics) = (
@@ -65,7 +66,11 @@ impl Generator {
         let earlier = self.model.clone();
         match rival {
             Rival::Call => self.race_with_call(&mut racers, change),
-            Rival::Lag => self.race_with_lag(&mut racers, change),
+            Rival::Lag => {
+                let change = change.or_else(|| self.login_for(&mut racers));
+                let stall_ms = Some(self.lag_ms());
+                self.race_in_order(&mut racers, change, Order::AfterRival, stall_ms);
+            }
             Rival::Revocation => {
                 let change = self.revocation_for(&racers[0]);
                 self.race_with_call(&mut racers, change);
@@ -100,15 +105,35 @@ impl Generator {
 
     /// Draws a change, usually for another member than `member`. If it `is_known`, the racers build on its effect.
     fn rival_call(&mut self, kind: CallKind, member: u64, is_known: bool) -> Option<Call> {
-        let members = [self.member(), self.member(), self.member()];
-        let other = members.into_iter().find(|it| *it != member);
-        let mut call = self.draw_call(kind, other.unwrap_or(member), Sender::Main)?;
+        let other = self.other_member(member);
+        let mut call = self.draw_call(kind, other, Sender::Main)?;
         // The racers could otherwise log in as a user who does not exist yet.
         if !is_auth_change(&call.step.op) && is_known {
             self.note(&call);
             call.is_noted = true;
         }
         Some(call)
+    }
+
+    /// Returns a member that serves, usually another than `member`.
+    fn other_member(&mut self, member: u64) -> u64 {
+        let members = [self.member(), self.member(), self.member()];
+        let other = members.into_iter().find(|it| *it != member);
+        other.unwrap_or(member)
+    }
+
+    /// Returns a login of the first racer's user, and lets that user's racers send the new token.
+    fn login_for(&mut self, racers: &mut [Call]) -> Option<Call> {
+        let (user, other) = (racers[0].user.clone(), self.other_member(racers[0].member));
+        let login = PlanStep::plain(self.login_of(&user)?);
+        let mut login = self.call(login, &user, other, Sender::Main)?;
+        let label = self.script.label(&mut login.step);
+        for racer in racers.iter_mut().filter(|it| it.user == user) {
+            if let Some(token) = &mut racer.step.when.use_token_of {
+                token.clone_from(&label);
+            }
+        }
+        Some(login)
     }
 
     /// Draws calls on the episode's objects, most of them for `member`.
@@ -167,12 +192,17 @@ impl Generator {
         let orders = [Order::RacersFirst, Order::RivalFirst, Order::AfterRival];
         let order = WeightedChoices::all_of(&Vec::from_iter(weights.into_iter().zip(orders)))
             .choose(&mut self.rng);
+        let stall_ms = match order {
+            Order::AfterRival => stall_ms.map(|_| self.lag_ms()),
+            _ => stall_ms,
+        };
         self.race_in_order(racers, rival, order, stall_ms);
     }
 
-    fn race_with_lag(&mut self, racers: &mut [Call], rival: Option<Call>) {
-        let longest_stall_ms = 8 * self.script.call_ms;
-        self.race_in_order(racers, rival, Order::AfterRival, Some(longest_stall_ms));
+    /// Returns the length of the many short stalls that let a change finish elsewhere, and leave one member behind.
+    fn lag_ms(&mut self) -> u64 {
+        let call_ms = self.script.call_ms;
+        self.rng.logarithmic(2 * call_ms, 8 * call_ms)
     }
 
     fn race_in_order(
@@ -227,12 +257,8 @@ impl Generator {
             (Some(ms), Order::RivalFirst) => {
                 self.stall(ms, &own, [rival_at, racer_at]).until_start = Some(first)
             }
-            (Some(_), Order::AfterRival) => {
-                // Many short stalls let the rival finish elsewhere, and leave this member behind.
-                let (ms, share) = (
-                    self.rng.logarithmic(2 * call_ms, 8 * call_ms),
-                    self.rng.one_of(&[0.15, 0.3, 0.5]),
-                );
+            (Some(ms), Order::AfterRival) => {
+                let share = self.rng.one_of(&[0.15, 0.3, 0.5]);
                 let stall = self.stall(ms, &own, [racer_at; 2]);
                 (stall.until_start, stall.share) = (Some(first), share);
             }

@@ -1,6 +1,7 @@
 //! Draws the settings and the set-up of a plan, and the kinds of calls, races and faults that it has.
 
 use super::kinds::{CallKind, Episode, Rival, Topic};
+use super::model::ROOT;
 use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::config;
 use crate::fuzz::faults::schedule::{self, GeneratedFaultKind};
@@ -318,6 +319,11 @@ fn set_up(
     let mut state = InitialKeysAndPermissions::generate(rng);
     state.auth_on = !(toggles_auth && is_simulated && rng.chance(0.5));
     plan.setup = state.setup();
+    // The role `root` can be granted without existing, but `etcdctl auth enable` creates it.
+    if is_simulated && Rng::named(rng.clone(), "root role").chance(0.3) {
+        let role = ROOT.into();
+        plan.setup.insert(0, PlanStep::plain(Op::RoleAdd { role }));
+    }
     plan.setup
         .retain(|step| has_users || !is_auth_change(&step.op));
     plan.liveness.take_if(|_| !has_users);

@@ -33,6 +33,7 @@ use gatehouse::window::ServerDelayPoint;
 use gatehouse_judge::marks::CoveragePoint;
 use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
+pub(crate) use transaction::TXN_OPS_MAX;
 pub(crate) use value::TIME_MS_MAX;
 use value::{CheckResult, invalid, latency, name, rate, span, time};
 

@@ -12,7 +12,7 @@ use gatehouse_judge::record::{NormalisedWatch, Op};
 
 /// Maximum number of comparisons in a transaction. The same limit applies to the number of operations in each branch.
 /// The value equals the server's default limit.
-const TXN_OPS_MAX: usize = 128;
+pub(crate) const TXN_OPS_MAX: usize = 128;
 /// Maximum nesting depth of transactions, counting the outermost. It is far more than real clients use, and far less
 /// than the nesting limit of a protobuf message.
 const TXN_DEPTH_MAX: usize = 8;
