@@ -1,5 +1,5 @@
 //! `--force-new-cluster`: makes a member that has lost its quorum the only member of a new cluster. This happens at
-//! startup, before raft runs. `docs/design.md` explains each step.
+//! startup, before raft runs.
 
 use super::conf_change::command_in;
 use super::failure::MemberError;

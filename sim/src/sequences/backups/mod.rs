@@ -127,8 +127,8 @@ async fn start_from_backups(cluster: &mut SequenceCluster, rng: &mut Rng) -> Che
         cluster.step(format_args!("wait for corruption check {check}"));
         sleep_until(start + CHECK_INTERVAL * check + CHECK_INTERVAL / 2).await;
         // `docs/design.md`: "If the digests differ and none has a majority of the voters, the leader raises the CORRUPT
-        // alarm for all members that answered. If a voter did not answer, the leader first waits for the next
-        // comparison."
+        // alarm for all members that answered." If a voter did not answer, it does so "only if the next check also
+        // finds different digests and no majority".
         let suspects = (1..)
             .zip(variants)
             .filter(|(_, number)| votes(number) == 1 && (running == 3 || check > 1));
