@@ -24,6 +24,7 @@ fn damaged_last_commit_of_a_defragmentation_does_not_bring_back_an_unfinished_co
         while !copy.is_caught_up() {
             copy.step().unwrap();
         }
+        storage.sync_blobs().unwrap();
         let _defragmented = copy.finish().unwrap();
 
         let open_with_damage = |at| {
