@@ -15,8 +15,12 @@ use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::planted::{Bug, planted};
 use crate::platform::{ClientTls, addresses_in};
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 /// Maximum number of leases for which a member asks at the same time. Each needs a connection to every peer.
 const QUERIES_MAX: usize = 16;
@@ -26,6 +30,8 @@ pub(super) struct DeadlineCorrector {
     peer_tls: Option<ClientTls>,
     metrics: Arc<MemberMetrics>,
     queries: Semaphore,
+    /// Number of queries that have ended with an accurate deadline.
+    successes: AtomicU64,
 }
 
 impl DeadlineCorrector {
@@ -35,12 +41,13 @@ impl DeadlineCorrector {
             peer_tls: common.peer_tls.clone(),
             metrics: Arc::clone(&common.metrics),
             queries: Semaphore::new(QUERIES_MAX),
+            successes: AtomicU64::new(0),
         }
     }
 
-    /// Corrects the deadline of lease `id` if it may be too late. Waits for at most half an election timeout. If no peer
-    /// has an accurate deadline and some peer does not answer, the next call asks again. A peer without a connection is
-    /// not asked, because every call would wait for it as long as it is down.
+    /// Corrects the deadline of lease `id` if it may be too late. Gives up after half an election timeout in which no
+    /// query has succeeded. If no peer has an accurate deadline and some peer does not answer, the next call asks again.
+    /// A peer without a connection is not asked, because every call would wait for it as long as it is down.
     pub(super) async fn correct(&self, id: i64, config: &Config, view: &ReadView, leader: u64) {
         if self.late_deadline(id).is_none() || planted(Bug::LateLeaseDeadlineReported) {
             return;
@@ -80,9 +87,24 @@ impl DeadlineCorrector {
             }
         };
         // The answers that have arrived by the timeout are used.
-        let _ = tokio::time::timeout(config.election / 2, correction).await;
+        self.wait_while_queries_succeed(correction, config.election / 2)
+            .await;
         if let Some(index) = confirmed {
             self.deadlines.confirm(id, index);
+            self.successes.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Runs `query` until it ends, or until no other query has succeeded for `limit`. A query in a burst thus waits for
+    /// its turn, but not for peers that do not answer.
+    async fn wait_while_queries_succeed(&self, query: impl Future<Output = ()>, limit: Duration) {
+        let mut query = pin!(query);
+        let successes = || self.successes.load(Ordering::Relaxed);
+        loop {
+            let before = successes();
+            if timeout(limit, &mut query).await.is_ok() || successes() == before {
+                return;
+            }
         }
     }
 

@@ -219,6 +219,16 @@ impl NodeTestCluster {
         };
     }
 
+    /// Runs `task` on the machine of member `id`. Only from there can a call of its [`Node`] reach the peers.
+    pub(super) async fn run_on<T: Send + 'static>(
+        &self,
+        id: u64,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        let machine = Handle::current().get_node(self.member(id).machine.id());
+        machine.unwrap().spawn(task).await.unwrap()
+    }
+
     /// Starts automatic compaction with `retention` on the running member `id`.
     pub(super) fn start_auto_compaction(&self, id: u64, retention: AutoCompactionRetention) {
         let compaction = self.member(id).run_state.lock().unwrap().compaction.clone();

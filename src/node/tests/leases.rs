@@ -126,8 +126,28 @@ fn remaining_time_after_a_rolling_restart_does_not_wait_for_a_member_that_is_dow
         sleep(5 * SECOND).await;
         for id in [1, 2] {
             let (node, start) = (cluster.node(id).await, Instant::now());
-            assert!(node.corrected_lease_times(LEASE).await.is_some());
+            let call = async move { node.corrected_lease_times(LEASE).await };
+            assert!(cluster.run_on(id, call).await.is_some());
             assert!(start.elapsed() < 2 * HEARTBEAT, "{:?}", start.elapsed());
         }
+    });
+}
+
+#[test]
+fn restarted_member_corrects_the_remaining_times_of_a_burst_of_leases() {
+    simulate(7, 0.0, || async {
+        let cluster = NodeTestCluster::start(3, 7);
+        let leader = cluster.leader().await;
+        let (node, follower, leases) = (cluster.node(leader).await, leader % 3 + 1, 1..=600);
+        join_all(leases.clone().map(|id| grant(&node, id, 60))).await;
+        sleep(40 * SECOND).await;
+        cluster.crash(follower);
+        cluster.restart(follower);
+        let node = cluster.node(follower).await;
+        node.barrier(Instant::now() + TIMEOUT).await.unwrap();
+        let burst = async move { join_all(leases.map(|id| node.corrected_lease_times(id))).await };
+        let times = cluster.run_on(follower, burst).await;
+        let longest = times.into_iter().map(|it| it.unwrap().1).max().unwrap();
+        assert!(longest < 21 * SECOND, "{longest:?}");
     });
 }
