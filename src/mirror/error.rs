@@ -2,6 +2,9 @@
 
 use tonic::Code;
 
+/// The message for a token that has become stale, because users or roles have changed.
+const STALE_TOKEN: &str = "revision of auth store is old";
+
 /// An error that interrupts the mirror, classified by whether a retry can help.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum MirrorError {
@@ -36,8 +39,7 @@ impl MirrorError {
             text
         };
         let permanent = match code {
-            // A token becomes stale when users or roles change. The next login provides a new one.
-            Code::InvalidArgument => !text.contains("revision of auth store is old"),
+            Code::InvalidArgument => !text.contains(STALE_TOKEN),
             Code::PermissionDenied | Code::Unimplemented => true,
             // The messages of etcd and of Gatehouse for a request that exceeds the limit of gRPC.
             Code::ResourceExhausted => text.contains("received message larger than max"),
@@ -49,6 +51,16 @@ impl MirrorError {
             false => MirrorError::Transient(with_endpoint(text)),
         }
     }
+}
+
+/// Whether a new login may cure the error `text` of a call that had a token, or had none.
+pub(super) fn is_cured_by_login(text: &str, had_token: bool) -> bool {
+    let causes = match had_token {
+        true => ["invalid auth token", STALE_TOKEN],
+        // Authentication has been enabled since the login.
+        false => ["user name is empty", "permission denied"],
+    };
+    causes.iter().any(|cause| text.contains(cause))
 }
 
 /// Turns the error of a read at a compacted revision into `None`.

@@ -1,6 +1,6 @@
 //! The mirror's gRPC client for the source or the destination cluster.
 
-use super::error::{MirrorError, strip_control_chars};
+use super::error::{MirrorError, is_cured_by_login, strip_control_chars};
 use super::lease_observation::LeaseObservation;
 use super::settings::{ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials};
 use crate::pb::{etcdserverpb as pb, mvccpb};
@@ -125,14 +125,8 @@ impl ClusterClient {
         }
     }
 
-    /// Whether a new login may cure the error `text` of a call that had a token, or had none.
     fn needs_login(&self, text: &str, had_token: bool) -> bool {
-        let causes = match had_token {
-            true => ["invalid auth token", "revision of auth store is old"],
-            // Authentication has been enabled since the login.
-            false => ["user name is empty", "permission denied"],
-        };
-        self.credentials.is_some() && causes.iter().any(|cause| text.contains(cause))
+        self.credentials.is_some() && is_cured_by_login(text, had_token)
     }
 
     fn channel(&self) -> Channel {
@@ -397,14 +391,10 @@ impl OpenWatch<'_> {
             .as_ref()
             .is_none_or(|response| response.canceled && response.compact_revision == 0)
         {
-            let is_denied = reason.contains("permission denied");
-            let text = self.remote.with_endpoint(reason);
-            return Err(
-                match is_denied && !self.remote.needs_login(reason, self.has_token) {
-                    true => MirrorError::Permanent(text),
-                    false => MirrorError::Transient(text),
-                },
-            );
+            return Err(classify(match reason.contains("permission denied") {
+                true => Status::permission_denied(reason),
+                false => Status::unavailable(reason),
+            }));
         }
         Ok(response.unwrap_or_default())
     }
