@@ -18,9 +18,8 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// Maximum number of leases for which a member asks at the same time. Each needs a connection to every peer.
 const QUERIES_MAX: usize = 16;
@@ -30,7 +29,7 @@ pub(super) struct DeadlineCorrector {
     peer_tls: Option<ClientTls>,
     metrics: Arc<MemberMetrics>,
     queries: Semaphore,
-    /// Number of queries that have ended with an accurate deadline.
+    /// Number of queries that have got an accurate deadline without running into their timeout.
     successes: AtomicU64,
 }
 
@@ -46,8 +45,9 @@ impl DeadlineCorrector {
     }
 
     /// Corrects the deadline of lease `id` if it may be too late. Gives up after half an election timeout in which no
-    /// query has succeeded. If no peer has an accurate deadline and some peer does not answer, the next call asks again.
-    /// A peer without a connection is not asked, because every call would wait for it as long as it is down.
+    /// query has succeeded, and at the request timeout. If no peer has an accurate deadline and some peer does not answer,
+    /// the next call asks again. A peer without a connection is not asked, because every call would wait for it as long as
+    /// it is down.
     pub(super) async fn correct(&self, id: i64, config: &Config, view: &ReadView, leader: u64) {
         if self.late_deadline(id).is_none() || planted(Bug::LateLeaseDeadlineReported) {
             return;
@@ -87,23 +87,27 @@ impl DeadlineCorrector {
             }
         };
         // The answers that have arrived by the timeout are used.
-        self.wait_while_queries_succeed(correction, config.election / 2)
-            .await;
+        let has_ended = self.wait_while_queries_succeed(correction, config).await;
         if let Some(index) = confirmed {
             self.deadlines.confirm(id, index);
-            self.successes.fetch_add(1, Ordering::Relaxed);
+            (self.successes).fetch_add(u64::from(has_ended), Ordering::Relaxed);
         }
     }
 
-    /// Runs `query` until it ends, or until no other query has succeeded for `limit`. A query in a burst thus waits for
-    /// its turn, but not for peers that do not answer.
-    async fn wait_while_queries_succeed(&self, query: impl Future<Output = ()>, limit: Duration) {
-        let mut query = pin!(query);
+    /// Runs `query` for as long as other queries succeed, and returns whether it has ended. A query in a burst thus waits
+    /// for its turn, but not for peers that do not answer.
+    async fn wait_while_queries_succeed(
+        &self,
+        query: impl Future<Output = ()>,
+        config: &Config,
+    ) -> bool {
+        let (mut query, deadline) = (pin!(query), Instant::now() + config.request_timeout());
         let successes = || self.successes.load(Ordering::Relaxed);
         loop {
             let before = successes();
-            if timeout(limit, &mut query).await.is_ok() || successes() == before {
-                return;
+            let has_ended = timeout(config.election / 2, &mut query).await.is_ok();
+            if has_ended || successes() == before || Instant::now() >= deadline {
+                return has_ended;
             }
         }
     }

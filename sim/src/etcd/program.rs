@@ -124,9 +124,19 @@ impl Etcd {
             return Ok(None);
         };
         // Stored histories and cached results name it only by this text.
-        if !matches!(release_of(&source), Ok(Some(_))) {
+        let Ok(Some(earlier)) = release_of(&source) else {
             return Err(EtcdBuildError::Input(format!(
                 "--upgrade-from {source}: expected a complete version of etcd 3.5 or later, such as 3.6.8"
+            )));
+        };
+        let minor = |release: &str| release.split('.').nth(1)?.parse::<u64>().ok();
+        if let Some(tested) = release_of(&settings.source)?
+            && let Some((from, to)) = minor(earlier).zip(minor(tested))
+            && !matches!(to.checked_sub(from), Some(0 | 1))
+        {
+            return Err(EtcdBuildError::Input(format!(
+                "--upgrade-from {source}: etcd cannot be upgraded from 3.{from} to 3.{to}, only within a minor version or \
+                 to the next one"
             )));
         }
         settings.source = source;

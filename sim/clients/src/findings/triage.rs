@@ -75,8 +75,16 @@ impl Triage {
     pub fn in_run(signature: &str, version: &str, conditions: &RunConditions) -> Triage {
         let each = version.split(", ");
         let each = each.map(|version| Triage::on_release(signature, version, conditions));
-        each.min_by_key(|triage| triage.status)
-            .expect("a split yields at least one part")
+        let best = each.min_by_key(|triage| triage.status);
+        let mut best = best.expect("a split yields at least one part");
+        if version.contains(", ") && best.status == TriageStatus::NotKnown {
+            "not known: try each release alone".clone_into(&mut best.label);
+            best.advice = format!(
+                "not a known finding on etcd {version}; run the plan on each release alone, and if only their mix has the \
+                 finding, report it in private: {SECURITY_POLICY}"
+            );
+        }
+        best
     }
 
     fn on_release(signature: &str, version: &str, conditions: &RunConditions) -> Triage {
@@ -264,6 +272,7 @@ mod tests {
             (STUCK, "3.7.4", NotKnown, "check that the plan"),
             ("kv/permission", "3.9.0", NotKnown, "3.9.0; report it"),
             (nested, "3.6.17, 3.5.9", Known, "fixed in 3.5.28"),
+            ("kv/permission", "3.7.5, 3.6.5", NotKnown, "release alone"),
             ("txn/nested/after-snapshot", "3.6.8", Known, "CVE"),
             (denied, "3.5.5", NotKnown, "not a known finding"),
             (

@@ -183,7 +183,10 @@ pub fn unsupported_on_etcd(plan: &Plan) -> Vec<&'static str> {
         (!plan.tuning.is_empty(), "tuning values"),
         (cluster.tls, "TLS"),
         (cluster.max_staleness_ms.is_some(), "a limit on staleness"),
-        (cluster.quota_bytes.is_some(), "a quota"),
+        (
+            cluster.quota_bytes.is_some(),
+            "`cluster.quota_bytes` (etcd has `etcd.quota_kib`)",
+        ),
         (cluster.audit.is_some(), "the audit log"),
         (!cluster.versions.is_empty(), "versions of Gatehouse"),
         (cluster.retention.is_some(), "automatic compaction"),
@@ -224,10 +227,12 @@ pub(super) fn unsupported_fault(fault: &Fault) -> Option<&'static str> {
         | FaultKind::DiskFull { .. }
         | FaultKind::DiskStall { .. }
         | FaultKind::DiskSlow { .. } => Some("disk faults"),
-        FaultKind::DiskLoss { .. } if has_end => Some("a restart without data"),
+        FaultKind::DiskLoss { .. } if has_end => {
+            Some("a restart without data (`for_ms` of `disk-loss`)")
+        }
         FaultKind::Messages { .. } => Some("faults of single raft messages"),
         FaultKind::ForceNewCluster { .. } if has_end => {
-            Some("former members that return after a forced new cluster")
+            Some("former members that return (`for_ms` of `force-new-cluster`)")
         }
         FaultKind::Restart {
             version: Some(_), ..

@@ -586,7 +586,9 @@ impl Op {
 }
 
 /// Returns the key that represents a client's place in the queue of a lock or an election. `name` is the name of the
-/// lock or election, and `lease` is the client's lease id. The key has the form `<name>/<lease id in hex>`.
+/// lock or election, and `lease` is the client's lease id. The key has the form `<name>/<lease id in hex>`, with a
+/// minus sign before a negative id.
 pub fn place_key(name: &str, lease: i64) -> String {
-    format!("{name}/{lease:x}")
+    let sign = if lease < 0 { "-" } else { "" };
+    format!("{name}/{sign}{:x}", lease.unsigned_abs())
 }

@@ -141,6 +141,9 @@ impl Generator {
 
     /// Sends `call` from the main client.
     pub(super) fn send(&mut self, call: Call) {
+        if call.step.times() > 1 {
+            self.end_pause();
+        }
         self.note(&call);
         let moves_leader = matches!(call.step.op, Op::MoveLeader { .. });
         self.script.push(call.step);
@@ -149,9 +152,17 @@ impl Generator {
         }
     }
 
+    /// Lets a read take the main client's pause, which a repeated step would make before every repetition.
+    pub(super) fn end_pause(&mut self) {
+        if self.script.has_long_pause() {
+            self.read_all_keys();
+        }
+    }
+
     /// Updates the model for `call`.
     pub(super) fn note(&mut self, call: &Call) {
-        if !call.is_noted && self.model.allows(&call.user, &call.step.op) {
+        let is_served = self.model.learner != Some(call.member);
+        if is_served && !call.is_noted && self.model.allows(&call.user, &call.step.op) {
             let copies = call.step.when.in_flight.unwrap_or(1) * call.step.times();
             (0..copies).for_each(|_| self.model.apply(&call.step.op, self.script.now_ms));
         }
@@ -369,7 +380,9 @@ impl Generator {
         let acquires = matches!(kind, CallKind::Lock | CallKind::Campaign);
         // The main client must not wait, but a racer may.
         let waits = acquires && sender == Sender::Racer && self.rng.chance(0.6);
-        let needs_holder = waits || matches!(kind, CallKind::Unlock | CallKind::Leader);
+        let needs_holder = waits
+            || matches!(kind, CallKind::Unlock | CallKind::Leader)
+            || kind == CallKind::Observe && sender == Sender::Main;
         let mut lease = match self.model.holders.get(name.as_str()) {
             Some(holder) => *holder,
             None => self.lease(),

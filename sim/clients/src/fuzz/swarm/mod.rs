@@ -161,6 +161,7 @@ impl Generator {
         if !kind.listens() {
             call.step.when.repeat = Some(self.rng.logarithmic(2, 12));
             call.step.when.in_flight = None;
+            self.end_pause();
         }
         let high = self.rng.logarithmic(1, self.mix.longest_ms / 4);
         let anchor = self.anchor();

@@ -110,9 +110,15 @@ impl Generator {
                 return self.add_member(member);
             }
         }
-        if let Some(new) = self.model.learner.or_else(|| self.next_spare()) {
+        let new = self.model.learner.or_else(|| self.next_spare());
+        if let Some(new) = new.filter(|new| !self.has_joined(*new)) {
             self.add_member(new);
         }
+    }
+
+    fn has_joined(&self, machine: u64) -> bool {
+        let mut kinds = self.script.plan.faults.iter().map(|fault| &fault.kind);
+        kinds.any(|it| matches!(it, FaultKind::Join { member } if *member == machine))
     }
 
     fn has_lost_data(&self) -> bool {

@@ -109,6 +109,11 @@ impl Script {
         self.awaited.push(label);
     }
 
+    /// Whether the pause before the main client's next step is longer than a call.
+    pub(super) fn has_long_pause(&self) -> bool {
+        self.pause_ms > self.call_ms
+    }
+
     /// Whether the main client's next step neither pauses nor waits.
     pub(super) fn is_settled(&self) -> bool {
         self.pause_ms == 0 && self.awaited.is_empty()
