@@ -265,6 +265,23 @@ impl History {
         }
     }
 
+    /// Returns the part before the event at `position`. It includes the annotations of that time, which a history has only
+    /// at its end.
+    pub(crate) fn before(&self, position: usize) -> History {
+        let (earlier, later) = self.events.split_at(position);
+        let at_us = earlier.last().map_or(0, |event| event.at_us);
+        let annotations = later.iter().flat_map(|event| match &event.what {
+            HistoryEventKind::Annotations { annotations } => &annotations[..],
+            _ => &[],
+        });
+        let annotations = Box::from_iter(annotations.filter(|it| it.from_us <= at_us).cloned());
+        let what = HistoryEventKind::Annotations { annotations };
+        History {
+            header: self.header.clone(),
+            events: [earlier, &[Event { at_us, what }]].concat(),
+        }
+    }
+
     /// Ends the history with the result of the checks that need more than its events.
     pub fn finish(&mut self, finding: RunFinding) {
         let failure = Some(Box::new(finding)).filter(|finding| !finding.is_ok());

@@ -43,10 +43,7 @@ impl<'h> ForcedCluster<'h> {
     }
 
     pub(crate) fn former_history(&self) -> History {
-        History {
-            header: self.history.header.clone(),
-            events: self.history.events[..self.stopped].to_vec(),
-        }
+        self.history.before(self.stopped)
     }
 
     pub(crate) fn new_history(&self) -> History {

@@ -60,10 +60,8 @@ impl<'h> ForceNewClusterRecovery<'h> {
     /// contains no client call.
     pub(crate) fn former_history(&self) -> Option<History> {
         let is_call = |event: &Event| matches!(event.what, HistoryEventKind::Invoke { .. });
-        self.before().iter().any(is_call).then(|| History {
-            header: self.history.header.clone(),
-            events: self.before().to_vec(),
-        })
+        let has_calls = self.before().iter().any(is_call);
+        has_calls.then(|| self.history.before(self.stopped_at))
     }
 
     /// Returns a history of the cluster that `--force-new-cluster` created. The history also covers the earlier log
