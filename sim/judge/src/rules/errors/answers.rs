@@ -14,6 +14,9 @@ use std::collections::BTreeMap;
 /// A member gives up a call after this time plus two election timeouts.
 const REQUEST_TIMEOUT_MS: u64 = 5_000;
 
+/// The response of the v2 API's calls for users and roles to a timeout. As in etcd, it does not name the cause.
+const V2_AUTH_TIMEOUT: &str = "500 Internal Server Error: Internal Server Error";
+
 /// Returns the first violation. A history without time limits has none.
 pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Option<RunFinding> {
     let mut checker = AnswerChecker {
@@ -111,7 +114,8 @@ impl<'h> AnswerChecker<'h> {
             };
         };
         let is_timeout = matches!(code, "DeadlineExceeded" | "Cancelled")
-            || message.contains("request timed out");
+            || message.contains("request timed out")
+            || message.starts_with(V2_AUTH_TIMEOUT);
         let timeout_ms = match code {
             "Unavailable" => {
                 REQUEST_TIMEOUT_MS.saturating_add(self.limits.election_ms.saturating_mul(2))
