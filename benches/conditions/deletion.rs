@@ -1,4 +1,5 @@
-//! Measures how long other calls wait while one call deletes 500,000 keys, and whether the leader changes.
+//! Measures how long other calls wait while one call deletes 500,000 keys, and whether the leader changes. The
+//! measurement includes the next sync of the database file, which writes the deletion's tombstones.
 
 use crate::bulk_load::{KEY_PREFIX, fill, start};
 use crate::client::GrpcTestClient;
@@ -11,6 +12,10 @@ use std::process::Command;
 use std::time::Duration;
 
 const KEYS: usize = 500_000;
+
+/// Number of puts after the deletion. They fill Gatehouse's journal, so that it syncs its database file.
+const LATER_PUTS: usize = 50_000;
+
 const TTL_S: i64 = 3_600;
 
 /// Pause between two reads or renewals, which leaves the CPU to the servers.
@@ -37,7 +42,7 @@ pub(crate) async fn measure(
     fill(&client, KEYS, KEYS, lease).await;
     let (renewed, term_before) = (grant(&client).await, term(&client).await);
     let channel = cluster.channel(leader);
-    let operation = spawn_timed(async move {
+    let deleting = spawn_timed(async move {
         if deletion == Deletion::LeaseRevoke {
             let request = pb::LeaseRevokeRequest { id: lease };
             let response = LeaseClient::new(channel).lease_revoke(request).await;
@@ -52,6 +57,12 @@ pub(crate) async fn measure(
             Ok(response) => assert_eq!(usize::try_from(response.into_inner().deleted), Ok(KEYS)),
             Err(status) => report_failure(status),
         }
+    });
+    let writer = cluster.client(leader);
+    let operation = tokio::spawn(async move {
+        let seconds = deleting.await.unwrap();
+        fill(&writer, LATER_PUTS, LATER_PUTS, 0).await;
+        seconds
     });
     let failures = Cell::new(0);
     let count = |failed: bool| failures.set(failures.get() + u32::from(failed));

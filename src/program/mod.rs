@@ -10,6 +10,7 @@ mod data_dir;
 mod error;
 mod etcd_conversion;
 mod etcd_files;
+mod free_memory;
 mod log;
 mod mirror;
 mod output;
@@ -251,6 +252,7 @@ fn serve(
         };
         let (mut ready, is_ready) = oneshot::channel();
         tokio::spawn(systemd::notify_lifecycle(is_ready, stopped.clone()));
+        tokio::spawn(free_memory::release_periodically());
         let (config, mut extras) = (settings.config, settings.extras);
         if let Some(hash) = new_password {
             extras.root_password = Some(hash.clone());
