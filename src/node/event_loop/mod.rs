@@ -33,6 +33,7 @@ use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{WatchChannelSender, charge_rows, drop_in_background, wait_for_reads};
+use crate::state::StoreWrite;
 use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -414,6 +415,10 @@ impl EventLoop {
             .sweeper
             .count_written(&self.applier.state, rows);
         charge_rows(self.raft.raft.id, rows + results.rows_read).await;
+        // Only tombstones take long to publish. A rejected deletion must not postpone the expiry of leases.
+        if heartbeats.is_some() && !has_deleted_many_keys(&results) {
+            self.end_long_step(heartbeats.take());
+        }
         self.apply_conf_changes(&results.conf_changes)?;
         if !results.conf_changes.is_empty() && !self.applier.state.is_removed(self.raft.raft.id) {
             self.sync_commit_index().await?;
@@ -563,4 +568,11 @@ impl EventLoop {
         let failure = self.applier.storage.take_failure();
         failure.map_or(Ok(()), |failure| Err(failure.into()))
     }
+}
+
+fn has_deleted_many_keys(results: &AppliedBatchResults) -> bool {
+    let writes = results.effects.iter().flat_map(|entry| &entry.writes);
+    let mut tombstones =
+        writes.filter(|write| matches!(write, StoreWrite::Kv(_, record) if record.tombstone));
+    tombstones.nth(tuning::large_deletion_keys() - 1).is_some()
 }
