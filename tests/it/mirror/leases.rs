@@ -1,10 +1,12 @@
 //! Tests of mirrored keys that have a lease.
 
-use super::{MirrorProcess, run_commands};
+use super::{MirrorProcess, ROOT, as_root, run_commands};
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
+use crate::etcdctl::set_up_auth;
 use crate::harness::{GatehouseCluster, eventually, scratch_dir};
 use gatehouse::pb::etcdserverpb as pb;
+use std::time::Duration;
 
 /// `gatehouse mirror` copies a leased key to the target cluster together with its lease. The test also revokes that
 /// lease in the target only, which deletes the copy. The mirror must then copy the key again.
