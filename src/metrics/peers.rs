@@ -4,7 +4,7 @@ use super::histogram::ROUND_TRIP_BUCKETS;
 use super::latency::LatencyStats;
 use super::{Counter, Histogram};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 #[derive(Debug)]
@@ -25,7 +25,8 @@ pub(crate) struct PeerMetrics {
     /// Number of raft append messages that were received from the peer. Append messages that contain no entries are
     /// counted too.
     pub(crate) appends_received: Counter,
-    is_connected: AtomicBool,
+    /// Number of open streams for sending. After a change of the peer's URLs, the old stream can outlast the new one's start.
+    open_streams: AtomicUsize,
 }
 
 impl PeerMetrics {
@@ -38,18 +39,21 @@ impl PeerMetrics {
             latency: LatencyStats::default(),
             appends_sent: Counter::default(),
             appends_received: Counter::default(),
-            is_connected: AtomicBool::new(false),
+            open_streams: AtomicUsize::new(0),
         }
     }
 
-    /// Records whether this member currently has an open stream for sending raft messages to the peer.
-    pub(crate) fn set_connected(&self, is_connected: bool) {
-        self.is_connected.store(is_connected, Ordering::Relaxed);
+    pub(crate) fn stream_opened(&self) {
+        self.open_streams.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn stream_closed(&self) {
+        self.open_streams.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Whether this member currently has an open stream for sending raft messages to the peer.
     pub(crate) fn is_connected(&self) -> bool {
-        self.is_connected.load(Ordering::Relaxed)
+        self.open_streams.load(Ordering::Relaxed) > 0
     }
 }
 

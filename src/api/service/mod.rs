@@ -270,7 +270,7 @@ impl Api {
         let Some(error) = missing_identity(&view, caller, op) else {
             return Ok(());
         };
-        call.audit().decided_in(&view.state);
+        self.report_served(call, &view);
         Err(error.into())
     }
 

@@ -78,12 +78,12 @@ impl PeerStreamSender {
                     );
                     if is_main {
                         connection_log.connected(&self.peer_name);
-                        self.metrics.set_connected(true);
+                        self.metrics.stream_opened();
                     }
                     let ended = self.send_queued_messages(frames, responses).await;
                     self.peer_version.store(NO_VERSION, Ordering::Relaxed);
                     if is_main {
-                        self.metrics.set_connected(false);
+                        self.metrics.stream_closed();
                     }
                     match ended {
                         Some(Some(reason)) if reason.message() == SENDER_REMOVED_MESSAGE => {
