@@ -11,11 +11,11 @@ mod revisions;
 
 use crate::calls::{CallParams, CallTransport, CompletedCall, RecordingClient};
 use crate::environment::{ClientEnvironment, FinishedStep};
-use crate::plan::{DEFAULT_SESSION, MemberSelector, PlanStep, TIMEOUT_MS};
+use crate::plan::{DEFAULT_SESSION, MemberRole, MemberSelector, PlanStep, TIMEOUT_MS};
 use crate::rng::{Rng, RngPurpose};
 use crate::token::ClientToken;
 use gatehouse_judge::record::{Op, Outcome};
-use gatehouse_judge::words;
+use gatehouse_judge::{Refusal, words};
 use retry::{RetryDecision, retry_decision};
 use revisions::{SeenRevisions, with_revision};
 use std::collections::BTreeMap;
@@ -336,6 +336,10 @@ pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), Setup
                         .returned(step.when.label.as_ref(), completed.token.clone());
                     break;
                 }
+                // The leader has changed since the client chose it.
+                Outcome::Refused { message, .. }
+                    if step.when.member == Some(MemberSelector::Named(MemberRole::Leader))
+                        && Refusal::from_message(message) == Some(Refusal::NotLeader) => {}
                 // An earlier attempt with an unknown outcome took effect, so the retry is rejected as a duplicate.
                 Outcome::Refused { code, .. } if code != "Unavailable" && maybe_done => {
                     environment
