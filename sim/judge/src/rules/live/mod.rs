@@ -2,16 +2,6 @@
 //! the committed log. Violations are grouped by their cause, and each cause is reported once. `docs/testing-etcd.md`
 //! describes the checks, and the rule sets that say what etcd and Gatehouse may do.
 //!
-//! Besides the limits on that page, these rare cases are not checked:
-//!
-//! - the alarms of a member that was added during the run, and whether etcd was right not to find it;
-//! - whether a call that failed with `DeadlineExceeded` within its first second had reached its client's deadline;
-//! - whether lease and cluster calls that write no log entry extend a simple token's lifetime (releases differ);
-//! - the expiry of a simple token at a member that has just restarted, which issues it again when it replays the login;
-//! - that every progress request of a watch is answered (one answer is enough to pass);
-//! - the size of a watch's fragments, and whether it gets previous values that it did not ask for;
-//! - whether the second of two identical watches on a stream gets the right values and its last events.
-//!
 //! ```
 //! use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour, check};
 //! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, HistoryEventKind};
