@@ -149,6 +149,16 @@ pub enum StoreWrite {
     V2(v2::V2Row),
 }
 
+impl StoreWrite {
+    /// Whether this deletes a key of the v3 or the v2 API.
+    pub fn deletes_key(&self) -> bool {
+        match self {
+            StoreWrite::Kv(_, record) => record.tombstone,
+            other => matches!(other, StoreWrite::V2(v2::V2Row::Node(_, None))),
+        }
+    }
+}
+
 /// A change that watchers may need to see.
 #[derive(Clone, Debug, PartialEq)]
 pub enum KeyOrAuthChangeEvent {

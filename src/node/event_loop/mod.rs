@@ -33,7 +33,6 @@ use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{WatchChannelSender, charge_rows, drop_in_background, wait_for_reads};
-use crate::state::StoreWrite;
 use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -415,7 +414,7 @@ impl EventLoop {
             .sweeper
             .count_written(&self.applier.state, rows);
         charge_rows(self.raft.raft.id, rows + results.rows_read).await;
-        // Only tombstones take long to publish. A rejected deletion must not postpone the expiry of leases.
+        // Only deleted keys take long to publish. A rejected deletion must not postpone the expiry of leases.
         if heartbeats.is_some() && !has_deleted_many_keys(&results) {
             self.end_long_step(heartbeats.take());
         }
@@ -572,7 +571,6 @@ impl EventLoop {
 
 fn has_deleted_many_keys(results: &AppliedBatchResults) -> bool {
     let writes = results.effects.iter().flat_map(|entry| &entry.writes);
-    let mut tombstones =
-        writes.filter(|write| matches!(write, StoreWrite::Kv(_, record) if record.tombstone));
-    tombstones.nth(tuning::large_deletion_keys() - 1).is_some()
+    let mut deletions = writes.filter(|write| write.deletes_key());
+    deletions.nth(tuning::large_deletion_keys() - 1).is_some()
 }

@@ -1,6 +1,6 @@
 //! Measures how long each member takes for a large deletion, because that time delays the expiry of leases.
 
-use gatehouse::state::{AppliedEntry, StoreWrite};
+use gatehouse::state::AppliedEntry;
 use gatehouse::tuning;
 use gatehouse_judge::record::{FaultEvent, HistoryEventKind};
 use std::collections::BTreeMap;
@@ -20,9 +20,7 @@ struct UnpublishedDeletion {
 
 impl DeletionTimer {
     pub(super) fn applied(&mut self, member: u64, entry: &AppliedEntry, now: Duration) {
-        let is_tombstone =
-            |write: &&StoreWrite| matches!(write, StoreWrite::Kv(_, record) if record.tombstone);
-        let keys = entry.writes.iter().filter(is_tombstone).count();
+        let keys = entry.writes.iter().filter(|it| it.deletes_key()).count();
         if keys > 0 {
             let started = now;
             let deletion = UnpublishedDeletion { started, keys: 0 };
