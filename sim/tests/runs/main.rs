@@ -13,7 +13,9 @@ mod shrinking;
 #[path = "../size/mod.rs"]
 mod size;
 
-use gatehouse_judge::record::{HistoryEventKind, RaftMessageDeliveryOutcome, RaftMessageGroup};
+use gatehouse_judge::record::{
+    Event, HistoryEventKind, RaftMessageDeliveryOutcome, RaftMessageGroup,
+};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, scenarios};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
@@ -474,4 +476,24 @@ fn malformed_history_of_the_mirror_is_undecided() {
     let verdict = gatehouse_judge::verdict_of(&history);
     assert_eq!(verdict.kind, VerdictKind::Undecided, "{verdict}");
     assert!(verdict.sentence.contains("time goes back"), "{verdict}");
+}
+
+#[test]
+fn early_internal_error_of_the_v2_api_is_no_timeout() {
+    let plan = scenarios::named("v2-auth-change-times-out").unwrap().plan;
+    let runs = plan.seeds.iter();
+    let mut histories = runs.map(|seed| run(&plan, *seed, &RunOptions::default()).history);
+    let has_error = |event: &Event| format!("{event:?}").contains("Internal Server Error");
+    let mut history = histories
+        .find(|it| it.events.iter().any(has_error))
+        .unwrap();
+    assert_eq!(gatehouse_judge::verdict_of(&history).kind, VerdictKind::Ok);
+
+    let error = history.events.iter().position(has_error).unwrap();
+    let early_us = history.events[error].at_us - 2_000_000;
+    for event in &mut history.events[..=error] {
+        event.at_us = event.at_us.min(early_us);
+    }
+    let verdict = gatehouse_judge::verdict_of(&history);
+    assert_eq!(verdict.property.as_deref(), Some("P22"), "{verdict}");
 }

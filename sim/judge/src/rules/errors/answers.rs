@@ -1,5 +1,6 @@
 //! Checks that a call that no fault can affect is answered in time, and does not fail without a cause (P22).
 
+use crate::facts::clocks::drift_bounds;
 use crate::facts::deadlines::Deadlines;
 use crate::finding::RunFinding;
 use crate::model::Refusal;
@@ -14,19 +15,22 @@ use std::collections::BTreeMap;
 /// A member gives up a call after this time plus two election timeouts.
 const REQUEST_TIMEOUT_MS: u64 = 5_000;
 
-/// The response of the v2 API's calls for users and roles to a timeout. As in etcd, it does not name the cause.
-const V2_AUTH_TIMEOUT: &str = "500 Internal Server Error: Internal Server Error";
+/// The response of the v2 API's calls for users and roles to a failure. As in etcd, it does not name the cause, so only
+/// its time shows a timeout.
+const V2_AUTH_FAILURE: &str = "500 Internal Server Error: Internal Server Error";
 
 /// Returns the first violation. A history without time limits has none.
 pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Option<RunFinding> {
+    let tokens = history.header.tokens;
     let mut checker = AnswerChecker {
         limits: history.header.limits?,
         hashing: calls::in_order(history).filter(has_password).collect(),
         deadlines: Deadlines::of(history),
         has_old_versions: !history.header.versions.is_empty(),
-has_alarms: history.events.iter().any(|it| matches!(&it.what, HistoryEventKind::Applied(entry) if entry.kind.contains("alarm"))),
+        has_alarms: history.events.iter().any(|it| is_alarm(&it.what)),
+        request_timeout_min_us: drift_bounds(u128::from(REQUEST_TIMEOUT_MS) * 1_000, tokens).0,
         last_sent_us: BTreeMap::new(),
-        token_ttl_us: history.header.tokens.ttl_ms.saturating_mul(1_000),
+        token_ttl_us: tokens.ttl_ms.saturating_mul(1_000),
         token_uses_us: BTreeMap::new(),
     };
     for call in calls::in_order(history).filter(|call| !call.is_lock_step()) {
@@ -66,6 +70,7 @@ struct AnswerChecker<'h> {
     hashing: Vec<Call<'h>>,
     has_old_versions: bool,
     has_alarms: bool,
+    request_timeout_min_us: u64,
     /// The time of each client's previous call to each member.
     last_sent_us: BTreeMap<(&'h str, u64), u64>,
     token_ttl_us: u64,
@@ -115,7 +120,8 @@ impl<'h> AnswerChecker<'h> {
         };
         let is_timeout = matches!(code, "DeadlineExceeded" | "Cancelled")
             || message.contains("request timed out")
-            || message.starts_with(V2_AUTH_TIMEOUT);
+            || message.starts_with(V2_AUTH_FAILURE)
+                && end_us.saturating_sub(call.sent_us) >= self.request_timeout_min_us;
         let timeout_ms = match code {
             "Unavailable" => {
                 REQUEST_TIMEOUT_MS.saturating_add(self.limits.election_ms.saturating_mul(2))
@@ -178,6 +184,10 @@ impl<'h> AnswerChecker<'h> {
         };
         (!is_answer).then_some((code, message))
     }
+}
+
+fn is_alarm(event: &HistoryEventKind) -> bool {
+    matches!(event, HistoryEventKind::Applied(entry) if entry.kind.contains("alarm"))
 }
 
 fn has_password(call: &Call<'_>) -> bool {
