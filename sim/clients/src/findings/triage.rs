@@ -78,17 +78,16 @@ impl Triage {
         let best = each.min_by_key(|triage| triage.status);
         let mut best = best.expect("a split yields at least one part");
         if version.contains(", ") && best.status == TriageStatus::NotKnown {
-            "not known: try each release alone".clone_into(&mut best.label);
-            best.advice = format!(
-                "not a known finding on etcd {version}; run the plan on each release alone, and if only their mix has the \
-                 finding, report it in private: {SECURITY_POLICY}"
-            );
+            let NextStep { label, advice } = NextStep::on_mixed_releases().or_check_plan(signature);
+            best.label = format!("not known: {label}");
+            best.advice = format!("not a known finding on etcd {version}; {advice}");
         }
         best
     }
 
     fn on_release(signature: &str, version: &str, conditions: &RunConditions) -> Triage {
-        let (release, next_step) = (parse_release(version), NextStep::of(signature, version));
+        let release = parse_release(version);
+        let next_step = NextStep::on(version).or_check_plan(signature);
         let names = [Some(signature), signature.strip_suffix(AFTER_SNAPSHOT)];
         let advisories = names.into_iter().flatten().flat_map(|name| {
             PUBLISHED.advisory.iter().filter(move |advisory| {
@@ -131,16 +130,26 @@ struct NextStep {
 }
 
 impl NextStep {
-    fn of(signature: &str, version: &str) -> NextStep {
+    /// Puts a check of the plan first if a mistake in the plan can cause `signature`.
+    fn or_check_plan(self, signature: &str) -> NextStep {
         let mistake = match signature.split('/').next() {
             Some(PLAN) => "expects the right outcome",
             _ if signature == STUCK => "leaves a quorum, and no alarm",
-            _ => return NextStep::on(version),
+            _ => return self,
         };
-        let advice = NextStep::on(version).advice;
+        let advice = self.advice;
         NextStep {
             label: "check the plan".to_owned(),
             advice: format!("check that the plan {mistake}; if it does, {advice}"),
+        }
+    }
+
+    fn on_mixed_releases() -> NextStep {
+        NextStep {
+            label: "try each release alone".to_owned(),
+            advice: format!(
+                "run the plan on each release alone, and if only their mix has the finding, report it in private: {SECURITY_POLICY}"
+            ),
         }
     }
 
@@ -273,6 +282,7 @@ mod tests {
             ("kv/permission", "3.9.0", NotKnown, "3.9.0; report it"),
             (nested, "3.6.17, 3.5.9", Known, "fixed in 3.5.28"),
             ("kv/permission", "3.7.5, 3.6.5", NotKnown, "release alone"),
+            (STUCK, "3.7.5, 3.7.4", NotKnown, "check that the plan"),
             ("txn/nested/after-snapshot", "3.6.8", Known, "CVE"),
             (denied, "3.5.5", NotKnown, "not a known finding"),
             (
