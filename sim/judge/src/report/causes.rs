@@ -422,7 +422,7 @@ pub(crate) const WRONG_HEADER: ViolationCause = ViolationCause {
 pub(crate) const WRONG_CLUSTER_RESPONSE: ViolationCause = ViolationCause {
     signature: "members/wrong-response",
     property: Property::P4,
-    impact: ViolationImpact::StaleRead,
+    impact: ViolationImpact::WrongStatus,
     headline: "a response about the members, their alarms or their status was wrong",
 };
 

@@ -154,7 +154,10 @@ impl CheckFindings {
             by_signature.retain(|signature, finding| {
                 let calls = &finding.verdict.calls;
                 covers(root.signature, signature)
-                    || finding.impact != ViolationImpact::StaleRead
+                    || !matches!(
+                        finding.impact,
+                        ViolationImpact::StaleRead | ViolationImpact::WrongStatus
+                    )
                     || !calls.is_empty() && calls.iter().all(|call| earlier.contains(call))
             });
         }

@@ -99,6 +99,8 @@ pub enum ViolationImpact {
     WrongRefusal,
     /// A call had another outcome than its step in the plan expects.
     UnmetExpectation,
+    /// A response described the members, their alarms or their status wrongly.
+    WrongStatus,
 }
 
 impl fmt::Display for ViolationImpact {
@@ -110,6 +112,7 @@ impl fmt::Display for ViolationImpact {
             ViolationImpact::StaleRead => "stale read",
             ViolationImpact::WrongRefusal => "wrong refusal",
             ViolationImpact::UnmetExpectation => "unmet expectation",
+            ViolationImpact::WrongStatus => "wrong status",
         })
     }
 }
