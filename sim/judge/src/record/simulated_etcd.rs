@@ -19,7 +19,11 @@ pub struct SimulatedEtcd {
 
 impl std::fmt::Display for SimulatedEtcd {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}, built with {}", self.version, self.go)
+        write!(f, "{}, built with {}", self.version, self.go)?;
+        match self.upgraded_from() {
+            Some(earlier) => write!(f, ", upgraded from {earlier}"),
+            None => Ok(()),
+        }
     }
 }
 
@@ -36,11 +40,12 @@ impl SimulatedEtcd {
 
     /// Returns the version, followed by `, ` and the release from which the members were upgraded, if there is one.
     pub fn versions(&self) -> String {
-        let earlier = self
-            .arguments
-            .iter()
-            .filter_map(|it| it.strip_prefix("--upgrade-from="));
-        Vec::from_iter([&*self.version].into_iter().chain(earlier)).join(", ")
+        Vec::from_iter([&*self.version].into_iter().chain(self.upgraded_from())).join(", ")
+    }
+
+    fn upgraded_from(&self) -> Option<&str> {
+        let mut arguments = self.arguments.iter();
+        arguments.find_map(|it| it.strip_prefix("--upgrade-from="))
     }
 
     /// Whether the user has passed the flag `name` to the members.
