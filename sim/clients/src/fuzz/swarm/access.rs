@@ -213,7 +213,7 @@ impl Generator {
         let Some(mut call) = self.draw_call(kind, member, Sender::Main) else {
             return;
         };
-        let session = Some("forged".to_owned());
+        let session = Some("bad-token".to_owned());
         let step = |op| {
             let mut step = PlanStep::plain(op);
             step.when.member = Some(MemberSelector::One(self.signer(member)));

@@ -67,7 +67,9 @@ impl Generator {
         match rival {
             Rival::Call => self.race_with_call(&mut racers, change),
             Rival::Lag => {
-                let change = change.or_else(|| self.login_for(&mut racers));
+                if logs_in {
+                    change = self.login_for(&mut racers);
+                }
                 let stall_ms = Some(self.lag_ms());
                 self.race_in_order(&mut racers, change, Order::AfterRival, stall_ms);
             }
