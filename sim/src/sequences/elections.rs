@@ -10,6 +10,7 @@ use futures_util::FutureExt as _;
 use gatehouse::pb::v3electionpb::{self as election, election_client::ElectionClient};
 use gatehouse::pb::{authpb::permission::Type::Readwrite, etcdserverpb as pb};
 use gatehouse_clients::rng::Rng;
+use gatehouse_judge::record::place_key;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -275,8 +276,7 @@ impl ElectionSequence {
             .filter(|first| first.leader.is_none())
         {
             first.leader = first.result().await?.leader;
-            let sign = if first.lease < 0 { "-" } else { "" };
-            let key = format!("{NAME}/{sign}{:x}", first.lease.abs());
+            let key = place_key(NAME, first.lease);
             expect(
                 "the leader's key",
                 first.leader.clone().map(|it| it.key),

@@ -12,7 +12,7 @@ pub use triage::Triage;
 use crate::plural::counted;
 use gatehouse_judge::live::{self, Finding, ViolationImpact};
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::{AnnotationKind, History, HistoryEventKind};
+use gatehouse_judge::record::{AnnotationKind, History};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use serde::Serialize;
 use std::cell::LazyCell;
@@ -118,10 +118,7 @@ impl PlanFailure {
     ) -> (Vec<PlanFailure>, Option<Verdict>) {
         let ending = history.end().and_then(Result::err);
         let ending = ending.map_or_else(Verdict::ok, Verdict::from);
-        let mut annotations = history.events.iter().flat_map(|event| match &event.what {
-            HistoryEventKind::Annotations { annotations } => &annotations[..],
-            _ => &[],
-        });
+        let mut annotations = history.annotations();
         let crash = annotations.find(|it| it.kind == AnnotationKind::Crash);
         let crash = crash.map(|crash| Verdict {
             explanation: crash.description.lines().map(str::to_owned).collect(),

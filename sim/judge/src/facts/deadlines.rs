@@ -218,10 +218,7 @@ impl Deadlines {
 
 /// Returns the periods of the delays that can affect `action`.
 fn delays(history: &History, found: &Disturbances, limits: TimeLimits, action: Action) -> Periods {
-    let annotations = history.events.iter().flat_map(|event| match &event.what {
-        HistoryEventKind::Annotations { annotations } => &annotations[..],
-        _ => &[],
-    });
+    let annotations = history.annotations();
     let injected = annotations.filter(|it| match (it.kind, action) {
         (_, Action::Delivery(member)) if member != it.member => false,
         (AnnotationKind::ScheduledDelay | AnnotationKind::RandomMemberDelay, _) => true,

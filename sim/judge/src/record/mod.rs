@@ -265,16 +265,21 @@ impl History {
         }
     }
 
+    #[doc(hidden)]
+    pub fn annotations(&self) -> impl Iterator<Item = &Annotation> {
+        self.events.iter().flat_map(|event| match &event.what {
+            HistoryEventKind::Annotations { annotations } => &annotations[..],
+            _ => &[],
+        })
+    }
+
     /// Returns the part before the event at `position`. It includes the annotations of that time, which a history has only
     /// at its end.
     pub(crate) fn before(&self, position: usize) -> History {
-        let (earlier, later) = self.events.split_at(position);
+        let earlier = &self.events[..position];
         let at_us = earlier.last().map_or(0, |event| event.at_us);
-        let annotations = later.iter().flat_map(|event| match &event.what {
-            HistoryEventKind::Annotations { annotations } => &annotations[..],
-            _ => &[],
-        });
-        let annotations = Box::from_iter(annotations.filter(|it| it.from_us <= at_us).cloned());
+        let annotations = self.annotations().filter(|it| it.from_us <= at_us);
+        let annotations = annotations.cloned().collect();
         let what = HistoryEventKind::Annotations { annotations };
         History {
             header: self.header.clone(),

@@ -268,11 +268,7 @@ pub(super) fn annotations(
     history: &History,
     kind: AnnotationKind,
 ) -> impl Iterator<Item = &Annotation> {
-    let batches = history.events.iter().filter_map(|event| match &event.what {
-        HistoryEventKind::Annotations { annotations } => Some(annotations),
-        _ => None,
-    });
-    batches
-        .flatten()
+    history
+        .annotations()
         .filter(move |annotation| annotation.kind == kind)
 }

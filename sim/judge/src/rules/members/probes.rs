@@ -84,10 +84,7 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Check
 
 /// Returns the end of a sentence that says how the auth data of `member` differs, if the simulator has noted that.
 fn first_difference(history: &History, member: u64) -> Option<String> {
-    let mut all = history.events.iter().flat_map(|event| match &event.what {
-        HistoryEventKind::Annotations { annotations } => &annotations[..],
-        _ => &[],
-    });
+    let mut all = history.annotations();
     let noted = all.find(|it| it.kind == AnnotationKind::Disagreement && it.member == member)?;
     Some(format!(": {}", noted.description))
 }
