@@ -21,14 +21,15 @@ const V2_AUTH_FAILURE: &str = "500 Internal Server Error: Internal Server Error"
 
 /// Returns the first violation. A history without time limits has none.
 pub(crate) fn check(history: &History, coverage: &mut RuleCoverage) -> Option<RunFinding> {
-    let tokens = history.header.tokens;
+    let (tokens, limits) = (history.header.tokens, history.header.limits?);
+    let request_timeout_us = u128::from(request_timeout_ms(limits)) * 1_000;
     let mut checker = AnswerChecker {
-        limits: history.header.limits?,
+        limits,
         hashing: calls::in_order(history).filter(has_password).collect(),
         deadlines: Deadlines::of(history),
         has_old_versions: !history.header.versions.is_empty(),
         has_alarms: history.events.iter().any(|it| is_alarm(&it.what)),
-        request_timeout_min_us: drift_bounds(u128::from(REQUEST_TIMEOUT_MS) * 1_000, tokens).0,
+        request_timeout_min_us: drift_bounds(request_timeout_us, tokens).0,
         last_sent_us: BTreeMap::new(),
         token_ttl_us: tokens.ttl_ms.saturating_mul(1_000),
         token_uses_us: BTreeMap::new(),
@@ -123,9 +124,7 @@ impl<'h> AnswerChecker<'h> {
             || message.starts_with(V2_AUTH_FAILURE)
                 && end_us.saturating_sub(call.sent_us) >= self.request_timeout_min_us;
         let timeout_ms = match code {
-            "Unavailable" => {
-                REQUEST_TIMEOUT_MS.saturating_add(self.limits.election_ms.saturating_mul(2))
-            }
+            "Unavailable" => request_timeout_ms(self.limits),
             _ => self.limits.timeout_ms,
         };
         let is_wrong = if is_timeout && end_us.saturating_sub(call.sent_us) / 1_000 >= timeout_ms {
@@ -184,6 +183,10 @@ impl<'h> AnswerChecker<'h> {
         };
         (!is_answer).then_some((code, message))
     }
+}
+
+fn request_timeout_ms(limits: TimeLimits) -> u64 {
+    REQUEST_TIMEOUT_MS.saturating_add(limits.election_ms.saturating_mul(2))
 }
 
 fn is_alarm(event: &HistoryEventKind) -> bool {
