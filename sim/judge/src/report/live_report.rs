@@ -6,6 +6,7 @@ use crate::finding::RunFinding;
 use crate::record::History;
 use crate::verdict::Verdict;
 use serde::Serialize;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -83,7 +84,7 @@ impl Finding {
 }
 
 /// The kind of harm that a violation did, such as disclosing data. More severe impacts sort first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum ViolationImpact {
@@ -101,6 +102,23 @@ pub enum ViolationImpact {
     UnmetExpectation,
     /// A response described the members, their alarms or their status wrongly.
     WrongStatus,
+}
+
+impl Ord for ViolationImpact {
+    fn cmp(&self, other: &Self) -> Ordering {
+        // New variants are declared last, which keeps the discriminants of the others.
+        let rank = |impact: Self| match impact {
+            Self::WrongStatus => (Self::StaleRead as u8, 1),
+            _ => (impact as u8, 0),
+        };
+        rank(*self).cmp(&rank(*other))
+    }
+}
+
+impl PartialOrd for ViolationImpact {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl fmt::Display for ViolationImpact {
