@@ -46,6 +46,8 @@ pub(super) struct AppliedBatchResults {
     pub(super) term_began: bool,
     /// Whether the applied entries may have deleted so many keys that freeing their effects takes long.
     pub(super) is_large_deletion: bool,
+    /// Upper bound on the keys that the entries have deleted or read, up to a limit for each. Denied entries count as 0.
+    pub(super) keys_visited: usize,
     /// Number of keys that the applied transactions have returned. It is counted only in a simulation.
     pub(super) rows_read: usize,
     /// Whether a raft snapshot was installed.
@@ -168,21 +170,16 @@ impl LogEntryApplier {
         let mut hard_state = log.hard_state().clone();
         // On restart, raft rejects an applied index above the commit index.
         hard_state.commit = hard_state.commit.max(last.index);
-        let (mut deleted, mut before_large_deletion) = (0, Some(before_large_deletion));
+        let (mut announce, large) = (Some(before_large_deletion), tuning::large_deletion_keys());
         for entry in committed {
             let command = self.decode(entry)?;
-            if let Some(Command { op, .. }) = &command {
-                deleted += self
-                    .state
-                    .keys_visited_by(op, tuning::large_deletion_keys());
-            }
-            if let Some(notify) =
-                before_large_deletion.take_if(|_| deleted >= tuning::large_deletion_keys())
-            {
+            let op = command.as_ref().map(|command| &command.op);
+            let keys = op.map_or(0, |op| self.state.keys_visited_by(op, large));
+            if let Some(notify) = announce.take_if(|_| results.keys_visited + keys >= large) {
                 results.is_large_deletion = true;
                 notify();
             }
-            self.apply_one(
+            let is_denied = self.apply_one(
                 entry,
                 command,
                 &hard_state,
@@ -190,6 +187,7 @@ impl LogEntryApplier {
                 proposals,
                 observer,
             )?;
+            results.keys_visited += if is_denied { 0 } else { keys };
         }
         let mut meta = self.state.meta();
         if planted(Bug::AuthIndexNotAtomic) && committed.iter().all(planted_is_auth_change) {
@@ -461,6 +459,7 @@ impl LogEntryApplier {
         self.commit(|| self.storage.store_writes(writes, &meta, hard_state))
     }
 
+    /// Returns whether the entry was denied.
     fn apply_one(
         &mut self,
         entry: &Entry,
@@ -469,7 +468,7 @@ impl LogEntryApplier {
         results: &mut AppliedBatchResults,
         proposals: &mut ProposalTracker,
         observer: &dyn Observer,
-    ) -> Result<(), MemberError> {
+    ) -> Result<bool, MemberError> {
         let (index, term) = (entry.index, entry.term);
         if term > self.state.meta().applied_term {
             proposals.term_began(term);
@@ -483,7 +482,7 @@ impl LogEntryApplier {
         let mut applied = self
             .state
             .apply_for(response, index, term, command, &values)?;
-        let meta = self.state.meta();
+        let (meta, is_denied) = (self.state.meta(), applied.is_denied());
         self.digests.applied(&meta);
         results.planted_all_rejected &= applied.result.is_err();
         if let Some(command) = &observed {
@@ -545,7 +544,7 @@ impl LogEntryApplier {
             };
             results.answers.push((answer, outcome));
         }
-        Ok(())
+        Ok(is_denied)
     }
 }
 

@@ -23,6 +23,17 @@ pub struct AppliedEntry {
     pub events: Vec<KeyOrAuthChangeEvent>,
 }
 
+impl AppliedEntry {
+    /// Whether the caller was refused, which happens before the request reads or changes any key.
+    pub(crate) fn is_denied(&self) -> bool {
+        use ApplyError::{AuthOldRevision, InvalidAuthToken, PermissionDenied, UserEmpty};
+        matches!(
+            self.result,
+            Err(UserEmpty | InvalidAuthToken | AuthOldRevision | PermissionDenied)
+        )
+    }
+}
+
 /// The response to a request that was applied successfully.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ApplyResponse {
@@ -98,7 +109,8 @@ pub enum TxnOpResponse {
 }
 
 impl TxnResponse {
-    pub(crate) fn keys_read(&self) -> usize {
+    /// Returns the number of keys that the transaction's reads have returned.
+    pub fn keys_read(&self) -> usize {
         let keys = self.responses.iter().map(|response| match response {
             TxnOpResponse::Range(found) => found.kvs.len(),
             TxnOpResponse::Txn(nested) => nested.keys_read(),

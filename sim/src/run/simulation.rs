@@ -153,6 +153,7 @@ fn new_recorder(plan: &Plan, options: &RunOptions) -> HistoryRecorder {
     if !options.brief && options.etcd.is_none() {
         recorder.keep_messages();
     }
+    recorder.set_heartbeat(Duration::from_millis(plan.cluster.heartbeat_ms));
     recorder.prepare_notes(&plan.variation, options.inspect_at);
     if plan.has_checks_of_its_cluster() {
         recorder.keep_states();

@@ -409,12 +409,14 @@ impl EventLoop {
                 || planted(Bug::DeletionStopsHeartbeats),
             "heartbeats must continue during a large deletion"
         );
+        // A denied deletion must not postpone the expiry of leases.
+        heartbeats.take_if(|_| results.keys_visited < tuning::large_deletion_keys());
         let rows = results.effects.iter().map(|entry| entry.writes.len()).sum();
         self.deferred
             .sweeper
             .count_written(&self.applier.state, rows);
         charge_rows(self.raft.raft.id, rows + results.rows_read).await;
-        // Only deleted keys take long to publish. A rejected deletion must not postpone the expiry of leases.
+        // Only deleted keys take long to publish.
         if heartbeats.is_some() && !has_deleted_many_keys(&results) {
             self.end_long_step(heartbeats.take());
         }

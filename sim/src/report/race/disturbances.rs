@@ -275,7 +275,8 @@ fn classify_fault(what: &str) -> (&'static str, Importance) {
         // The recorder notes what a member itself has done in the same kind of event.
         FaultEvent::DidNotStart { .. }
         | FaultEvent::TailRemoved { .. }
-        | FaultEvent::Deleted { .. } => ("event", Importance::Disturbance),
+        | FaultEvent::Deleted { .. }
+        | FaultEvent::LargeTransaction { .. } => ("event", Importance::Disturbance),
         fault if fault.exited_member().is_some() => ("event", Importance::Disturbance),
         _ => ("fault", Importance::Disturbance),
     }

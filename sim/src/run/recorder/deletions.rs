@@ -1,46 +1,66 @@
-//! Measures how long each member takes for a large deletion, because that time delays the expiry of leases.
+//! Measures how long each member takes for a large deletion, or for the large reads of a transaction that writes, because
+//! that time delays the expiry of leases.
 
-use gatehouse::state::AppliedEntry;
+use gatehouse::state::{AppliedEntry, ApplyResponse};
 use gatehouse::tuning;
 use gatehouse_judge::record::{FaultEvent, HistoryEventKind};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Deletions that take less time than this are not recorded. They fit into the checker's margin.
-const RECORDED_TIME_MIN: Duration = Duration::from_millis(100);
+/// A step that takes less time than this fits into the checker's margin, unless it delays an expiry.
+const MARGIN: Duration = Duration::from_millis(100);
 
-/// The deletions that members have applied but not published yet, by member.
 #[derive(Default)]
-pub(super) struct DeletionTimer(BTreeMap<u64, UnpublishedDeletion>);
+pub(super) struct DeletionTimer {
+    /// A step delays an expiry if it takes this long.
+    pub(super) heartbeat: Duration,
+    /// The steps that members have applied but not published yet, by member.
+    unpublished: BTreeMap<u64, UnpublishedStep>,
+}
 
-struct UnpublishedDeletion {
+#[derive(Default)]
+struct UnpublishedStep {
     started: Duration,
-    keys: usize,
+    keys_deleted: usize,
+    keys_read: usize,
 }
 
 impl DeletionTimer {
     pub(super) fn applied(&mut self, member: u64, entry: &AppliedEntry, now: Duration) {
-        let keys = entry.writes.iter().filter(|it| it.deletes_key()).count();
-        if keys > 0 {
-            let started = now;
-            let deletion = UnpublishedDeletion { started, keys: 0 };
-            self.0.entry(member).or_insert(deletion).keys += keys;
+        let keys_deleted = entry.writes.iter().filter(|it| it.deletes_key()).count();
+        let keys_read = match &entry.result {
+            Ok(ApplyResponse::Txn(response)) => response.keys_read(),
+            _ => 0,
+        };
+        if keys_deleted + keys_read > 0 {
+            let step = self.unpublished.entry(member).or_insert(UnpublishedStep {
+                started: now,
+                ..UnpublishedStep::default()
+            });
+            step.keys_deleted += keys_deleted;
+            step.keys_read += keys_read;
         }
     }
 
     pub(super) fn restarted(&mut self, member: u64) {
-        self.0.remove(&member);
+        self.unpublished.remove(&member);
     }
 
-    /// Returns the event that reports the deletion which `member` has just published, if it was large and slow.
+    /// Returns the event that reports the step which `member` has just published, if it was large and slow.
     pub(super) fn published(&mut self, member: u64, now: Duration) -> Option<HistoryEventKind> {
-        let UnpublishedDeletion { started, keys } = self.0.remove(&member)?;
-        let time = now.saturating_sub(started);
+        let step = self.unpublished.remove(&member)?;
+        let (time, keys) = (
+            now.saturating_sub(step.started),
+            step.keys_deleted + step.keys_read,
+        );
         let is_large = keys >= tuning::get("large_deletion_keys");
-        (is_large && time >= RECORDED_TIME_MIN).then(|| {
+        (is_large && time >= MARGIN.min(self.heartbeat)).then(|| {
             let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
             let keys = keys as u64;
-            FaultEvent::Deleted { member, keys, ms }.into()
+            match step.keys_read {
+                0 => FaultEvent::Deleted { member, keys, ms }.into(),
+                _ => FaultEvent::LargeTransaction { member, keys, ms }.into(),
+            }
         })
     }
 }

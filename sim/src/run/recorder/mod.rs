@@ -129,6 +129,10 @@ impl HistoryRecorder {
         self.record().trace.keep_lines();
     }
 
+    pub(crate) fn set_heartbeat(&self, interval: Duration) {
+        self.record().deletions.heartbeat = interval;
+    }
+
     /// Enables the recording of raft messages between members.
     pub(crate) fn keep_messages(&self) {
         self.record().messages = Some(RaftMessageLog::default());

@@ -312,7 +312,7 @@ impl<'h> ClusterStabilityTracker<'h> {
             E::Hold { member, ms, .. } | E::Stall(StallFault { member, ms, .. }) => {
                 self.hold(member, ms)
             }
-            E::Deleted { ms, .. } => {
+            E::Deleted { ms, .. } | E::LargeTransaction { ms, .. } => {
                 let start_us = self.now_us.saturating_sub(ms.saturating_mul(1_000));
                 self.found.deletions.push((start_us, self.now_us));
             }

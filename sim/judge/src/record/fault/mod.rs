@@ -118,6 +118,8 @@ fault_events! {
     TailRemoved { member: u64, first: u64, last: u64 } = "n{member} removed the log's entries {first} to {last}";
     /// The member has finished a large deletion.
     Deleted { member: u64, keys: u64, ms: u64 } = "n{member} deleted {keys} keys in {ms} ms";
+    /// The member has finished a transaction that writes and has large reads.
+    LargeTransaction { member: u64, keys: u64, ms: u64 } = "n{member} read or deleted {keys} keys in {ms} ms";
 
     // The mirror and greedy clients. `what` is like `pause of the mirror`.
     MirrorReport { text: &'t str } = "mirror: {text}";
