@@ -3,8 +3,8 @@
 //! overrides `syscall` and forwards that call to the `getrandom` function, which madsim does replace. All other calls
 //! go to libc.
 //!
-//! Tested on x86-64 Linux. The override relies on that platform's calling convention, under which a variadic function
-//! receives integer arguments in the same places as a function with fixed parameters.
+//! The override relies on the calling conventions of Linux on x86-64 and arm64, under which a variadic function receives
+//! integer arguments in the same places as a function with fixed parameters.
 
 #![expect(
     unsafe_code,
