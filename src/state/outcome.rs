@@ -164,10 +164,8 @@ pub enum StoreWrite {
 impl StoreWrite {
     /// Whether this deletes a key of the v3 or the v2 API.
     pub fn deletes_key(&self) -> bool {
-        match self {
-            StoreWrite::Kv(_, record) => record.tombstone,
-            other => matches!(other, StoreWrite::V2(v2::V2Row::Node(_, None))),
-        }
+        matches!(self, StoreWrite::Kv(_, record) if record.tombstone)
+            || matches!(self, StoreWrite::V2(v2::V2Row::Node(_, None)))
     }
 }
 
