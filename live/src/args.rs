@@ -184,13 +184,12 @@ impl Args {
     /// Returns the cluster that the flags describe.
     ///
     /// # Errors
-    /// Returns [`LiveError::Usage`] if `--user`, `--endpoints`, `--faults` or the TLS flags are invalid, and
+    /// Returns [`LiveError::Usage`] if `--user`, `--endpoints`, `--faults`, `--on` or the TLS flags are invalid, and
     /// [`LiveError::Server`] if `--server` is a directory.
     pub(crate) fn cluster(&self) -> Result<ClusterUnderTestSpec, LiveError> {
         let Some(program) = &self.server else {
             let commands = self.on.iter().map(|text| parse_fault_command(text));
-            let commands = FaultCommands::new(commands.collect::<Result<_, _>>()?);
-            commands.warn_about_missing_counterparts();
+            let commands = FaultCommands::new(commands.collect::<Result<_, _>>()?)?;
             let members = Arc::new(self.admin_client()?);
             return Ok(ClusterUnderTestSpec::Endpoints(members, commands));
         };

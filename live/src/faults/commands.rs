@@ -45,25 +45,22 @@ pub(crate) struct FaultCommands {
 }
 
 impl FaultCommands {
-    pub(crate) fn new(commands: BTreeMap<String, String>) -> FaultCommands {
-        let active = Arc::default();
-        FaultCommands { commands, active }
-    }
-
-    /// Warns about each command whose counterpart is missing. That is no error, because a supervisor or the command
-    /// itself may end the fault, and a scenario may use `restart` alone.
-    pub(crate) fn warn_about_missing_counterparts(&self) {
+    /// # Errors
+    /// Returns [`LiveError::Usage`] if a command lacks its counterpart. The history would record the end of a fault
+    /// that is still active, which causes false findings.
+    pub(crate) fn new(commands: BTreeMap<String, String>) -> Result<FaultCommands, LiveError> {
         for (begin, end) in FAULT_KINDS {
-            match [begin, end].map(|action| self.commands.contains_key(action)) {
-                [true, false] => eprintln!(
-                    "--on {begin} without --on {end}: this program will not end the fault"
+            let reason = match [begin, end].map(|action| commands.contains_key(action)) {
+                [true, false] => format!(
+                    "--on {begin} needs --on {end}; if the fault ends by itself, give --on {end}=true"
                 ),
-                [false, true] => {
-                    eprintln!("--on {end} without --on {begin}: no plan will {begin} a member")
-                }
-                _ => {}
-            }
+                [false, true] => format!("--on {end} needs --on {begin}"),
+                [true, true] | [false, false] => continue,
+            };
+            return Err(LiveError::Usage(reason));
         }
+        let active = Arc::default();
+        Ok(FaultCommands { commands, active })
     }
 
     /// Generates random faults for the plan with this seed. A kind of fault is used only if the user has given a shell
@@ -153,7 +150,7 @@ impl FaultCommands {
     }
 
     /// Runs the shell command for the action `what` (such as `kill` or `restart`) on `member`, and records the action
-    /// in the history. Does nothing if the action has no command.
+    /// in the history.
     async fn run(
         &self,
         site: &dyn ClientEnvironment,
@@ -161,9 +158,8 @@ impl FaultCommands {
         what: &str,
         member: u64,
     ) -> Result<(), LiveError> {
-        let Some(command) = self.commands.get(what) else {
-            return Ok(());
-        };
+        let command =
+            (self.commands.get(what)).expect("a supported fault has both of its commands");
         let links = &format!("n{member}");
         let fault = match what {
             "kill" => FaultEvent::Kill { member },
