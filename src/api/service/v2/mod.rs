@@ -341,7 +341,7 @@ impl Api {
             _ => 0,
         };
         let owner = Owner::new(user, context.connection);
-        let _share = self
+        let permits = self
             .limits
             .admit_write(owner, bytes, context.deadline)
             .await?;
@@ -361,7 +361,10 @@ impl Api {
             op: Op::V2(Box::new(command)),
         };
         context.audit.proposing();
-        let outcome = self.node.propose(command, context.deadline).await?;
+        let outcome = self
+            .node
+            .propose_holding(Some(permits), command, context.deadline)
+            .await?;
         outcome.note_in(&context.audit);
         let done = match outcome.result? {
             ApplyResponse::V2(result) => result?,
