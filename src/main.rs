@@ -20,22 +20,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[cfg(not(simulated))]
 fn main() -> std::process::ExitCode {
-    #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
-    use_built_in_resolvers();
+    gatehouse::platform::use_built_in_resolvers();
     program::run()
-}
-
-/// Makes glibc ignore `/etc/nsswitch.conf` for host names. The other modules that this file may name, such as `myhostname`,
-/// are shared libraries, which crash a statically linked program.
-#[cfg(all(not(simulated), target_env = "gnu", target_feature = "crt-static"))]
-#[expect(unsafe_code, reason = "glibc has only a C function for this")]
-fn use_built_in_resolvers() {
-    use std::ffi::{c_char, c_int};
-    unsafe extern "C" {
-        fn __nss_configure_lookup(database: *const c_char, services: *const c_char) -> c_int;
-    }
-    // SAFETY: both strings end with a null byte, and no other thread runs yet.
-    unsafe { __nss_configure_lookup(c"hosts".as_ptr(), c"files dns".as_ptr()) };
 }
 
 /// Prints how to run the real server, then exits. A simulation build has no real clock, disk or network, so it cannot

@@ -38,6 +38,7 @@ use std::process::ExitCode;
 const EXIT_USAGE: u8 = 2;
 
 fn main() -> ExitCode {
+    gatehouse::platform::use_built_in_resolvers();
     #[cfg(feature = "manual")]
     if let Some(written) =
         gatehouse::manual::generate_if_requested(<Args as clap::CommandFactory>::command())

@@ -25,6 +25,7 @@ mod random;
 #[cfg(simulated)]
 mod random_streams;
 mod read_ahead;
+mod resolvers;
 #[cfg(simulated)]
 mod seeded_rng;
 mod shared_limit;
@@ -91,6 +92,8 @@ pub use process::ProcessUsage;
 pub use random::{random_bytes, random_u64, timing_bytes};
 #[doc(hidden)]
 pub use read_ahead::read_ahead;
+#[doc(hidden)]
+pub use resolvers::use_built_in_resolvers;
 #[doc(hidden)]
 pub use time::rfc3339;
 #[doc(hidden)]
