@@ -3,9 +3,11 @@
 //! A finding is only a warning, because the other side may trust a different CA than this member does.
 
 use crate::args::{CertificateSource, ServerSettings};
+use gatehouse::config::{OptionalMemberConfig, UnixSocket};
 use gatehouse::platform::{
     CertificatePolicy, TlsFiles, TlsSide, address_in, unix_socket_host, unix_socket_path,
 };
+use std::net::SocketAddr;
 
 /// Logs a warning for each problem with the member's own or trusted certificates.
 pub(super) fn warn_about_certificates(settings: &ServerSettings) {
@@ -35,10 +37,7 @@ pub(super) fn warn_about_certificates(settings: &ServerSettings) {
 fn warn_about_trusted_certificates(settings: &ServerSettings) {
     let roles = [&[TlsSide::Client][..], &[TlsSide::Client, TlsSide::Server]];
     let ports = settings.tls.iter().zip(&settings.certificate_policies);
-    let plain = [
-        &settings.extras.listen_client_plain,
-        &settings.extras.listen_peer_plain,
-    ];
+    let plain = plain_listeners(&settings.extras);
     for (((source, policy), roles), plain) in ports.zip(roles).zip(plain) {
         let Some(
             CertificateSource::Files(TlsFiles {
@@ -60,6 +59,27 @@ fn warn_about_trusted_certificates(settings: &ServerSettings) {
             tracing::warn!(ca_file = %path.display(), %error, "a trusted certificate cannot sign other certificates");
         }
     }
+}
+
+/// Returns the addresses without TLS at which the member serves clients, and those at which it serves peers.
+fn plain_listeners(extras: &OptionalMemberConfig) -> [Vec<String>; 2] {
+    let unix = |sockets: &[UnixSocket]| {
+        let plain = sockets.iter().filter(|socket| !socket.secure);
+        Vec::from_iter(plain.map(|socket| socket.path.display().to_string()))
+    };
+    let tcp = |addresses: &[SocketAddr]| Vec::from_iter(addresses.iter().map(ToString::to_string));
+    let http = extras.http.listen_client.iter().filter(|it| !it.secure);
+    let clients = [
+        tcp(&extras.listen_client_plain),
+        Vec::from_iter(http.map(|it| it.address.to_string())),
+        unix(&extras.listen_unix.clients),
+        unix(&extras.listen_unix.http),
+    ];
+    let peers = [
+        tcp(&extras.listen_peer_plain),
+        unix(&extras.listen_unix.peers),
+    ];
+    [clients.concat(), peers.concat()]
 }
 
 /// Logs a warning for each reason why peers or clients would reject one of the member's certificates.

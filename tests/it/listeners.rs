@@ -130,6 +130,29 @@ fn unix_listener_replaces_an_existing_file_only_if_it_is_a_stale_socket() {
 }
 
 #[test]
+fn every_kind_of_plain_listener_beside_a_ca_file_gets_a_warning() {
+    let mut cluster = GatehouseCluster::prepare(1, &[]);
+    let directory = cluster.directory().display().to_string();
+    let member = &mut cluster.members[0];
+    let (secure, http) = (member.address(), format!("127.0.0.1:{}", free_port()));
+    member.flags.extend(certificate_flags());
+    let urls = [
+        format!("--listen-client-urls=https://{secure},unix://{directory}/grpc"),
+        format!("--listen-client-http-urls=http://{http},unix://{directory}/http"),
+    ];
+    start(member, &urls);
+    let log = member.log();
+    let is_named = |address: &str| {
+        (log.lines()).any(|line| line.contains("a listener without TLS") && line.contains(address))
+    };
+    assert_eq!(
+        [&secure, &http, "/grpc", "/http"].map(is_named),
+        [false, true, true, true],
+        "{log}"
+    );
+}
+
+#[test]
 fn one_port_serves_http_and_https() {
     let mut cluster = GatehouseCluster::prepare(1, &[]);
     let member = &mut cluster.members[0];
