@@ -11,8 +11,12 @@ use crate::node::{confirm_first_start, fetch_ids, first_start_peer_router};
 use crate::platform::{Listener, ServeOptions, serve_for_now, watched};
 use axum::Router;
 use std::pin::pin;
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+/// Longest time for which a joining member leaves its clients waiting, including liveness probes.
+const QUIET_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Waits until the peers confirm that this member has never run before. Meanwhile, the member's listeners answer peers
 /// and health checks. Returns the listeners for reuse, or `None` if `stop` was signalled.
@@ -61,7 +65,7 @@ pub(super) async fn join(
     (peers, mut listeners): (ListenerList, Listeners),
     stop: &mut watch::Receiver<bool>,
 ) -> Result<Option<(ListenerList, Listeners)>, ServerError> {
-    let quiet_time = config.election;
+    let quiet_time = config.election.min(QUIET_TIME_MAX);
     let mut joined = pin!(async {
         tokio::select! {
             biased;

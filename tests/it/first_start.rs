@@ -7,6 +7,7 @@ use crate::http::client::http_request;
 use std::fs;
 use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
+use std::time::{Duration, Instant};
 
 const WAITING_MESSAGE: &str = "this member has no data, and waits for 1 of";
 
@@ -147,11 +148,14 @@ fn member_that_waits_to_join_is_alive_but_not_ready() {
     first.start();
     first.wait_until_ready(1);
     second.set_initial_cluster("existing", &format!("{list},m1={url}"));
+    second.flags.push("--election-timeout=20000".to_owned());
     second.start();
     let address = second.address();
     eventually("the listener", || TcpStream::connect(&address).ok());
     let get = |path: &str| http_request(&address, &format!("GET {path}"), &[], "");
+    let asked = Instant::now();
     assert_eq!(get("/livez").status, 200);
+    assert!(asked.elapsed() < Duration::from_secs(10));
     let ready = get("/readyz");
     assert_eq!(
         (ready.status, ready.body.contains("to let it join")),
