@@ -522,9 +522,9 @@ impl State {
         self.auth.role_list(caller)
     }
 
-    /// Returns the size of `role` after a grant of `range`, if that grant would enlarge it.
-    pub(crate) fn role_bytes_with(&self, role: &RoleName, range: &KeyAndRangeEnd) -> Option<usize> {
-        self.auth.role_bytes_with(role, range)
+    /// If `op` is a grant that would enlarge a role or a user, returns the size of that role or user afterwards.
+    pub(crate) fn bytes_after_grant(&self, op: &Op) -> Option<usize> {
+        self.auth.bytes_after_grant(op)
     }
 
     /// Whether auth is enabled.

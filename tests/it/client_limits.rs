@@ -4,7 +4,7 @@
 use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::cluster::assert_members_agree;
 use crate::etcdctl::EtcdctlRunner;
-use crate::harness::{GatehouseCluster, eventually};
+use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
 use crate::http::client::http_request;
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -304,37 +304,84 @@ fn reads_of_a_transaction_stay_in_memory_only_at_the_member_that_answers() {
     });
 }
 
+const CANCEL_AFTER: Duration = Duration::from_millis(600);
+
+/// Returns the position of the leader among the two members.
+async fn leader_of_two(cluster: &GatehouseCluster) -> usize {
+    let first = GrpcTestClient::anonymous(&cluster.members[0].address());
+    let status = first.status(pb::StatusRequest {}).await.unwrap();
+    usize::from(status.leader != status.header.unwrap().member_id)
+}
+
+fn signal(member: &GatehouseMember, signal: &str) {
+    let pid = member.pid().to_string();
+    let status = Command::new("kill").args([signal, &pid]).status();
+    assert!(status.unwrap().success());
+}
+
 #[test]
 fn cancelled_writes_count_towards_the_limit_until_they_are_applied() {
     let cluster = GatehouseCluster::start(2, &["--election-timeout=3000"]);
-    let clients = [0, 1].map(|at| GrpcTestClient::anonymous(&cluster.members[at].address()));
     let value = "v".repeat(1_000_000);
     block_on(async {
-        let status = clients[0].status(pb::StatusRequest {}).await.unwrap();
-        let leader = usize::from(status.leader != status.header.unwrap().member_id);
-        let signal_follower = |signal: &str| {
-            let pid = cluster.members[1 - leader].pid().to_string();
-            assert!(
-                Command::new("kill")
-                    .args([signal, &pid])
-                    .status()
-                    .unwrap()
-                    .success()
-            );
-        };
-        signal_follower("-STOP");
+        let clients = [0, 1].map(|at| GrpcTestClient::anonymous(&cluster.members[at].address()));
+        let leader = leader_of_two(&cluster).await;
+        signal(&cluster.members[1 - leader], "-STOP");
         let client = &clients[leader];
-        let impatient = client.clone().with_timeout(Duration::from_millis(600));
+        let impatient = client.clone().with_timeout(CANCEL_AFTER);
         for _ in 0..3 {
             let puts = join_all((0..8).map(|_| impatient.set("key", &value))).await;
             assert!(puts.iter().all(Result::is_err));
         }
-        signal_follower("-CONT");
+        signal(&cluster.members[1 - leader], "-CONT");
         let last = client.set("key", &value).await.unwrap();
         // The limit of 8 MiB has room for eight of the cancelled puts.
         let applied = last.header.unwrap().revision - 2;
         assert!(applied <= 8, "{applied}");
     });
+}
+
+#[test]
+fn cancelled_v2_writes_count_towards_the_limit_until_they_are_applied() {
+    // With `receiver`, the leader checks a password without a quorum.
+    let flags = "--election-timeout=3000 --enable-v2 --v2-auth=receiver --bcrypt-cost=4";
+    let cluster = GatehouseCluster::start(2, &Vec::from_iter(flags.split(' ')));
+    let leader = block_on(leader_of_two(&cluster));
+    let address = cluster.members[leader].address();
+    let root = r#"{"user":"root","password":"pw"}"#;
+    for (request, body) in [
+        ("PUT /v2/auth/users/root", root),
+        ("PUT /v2/auth/enable", ""),
+    ] {
+        assert!(http_request(&address, request, &[], body).status < 300);
+    }
+    let headers = [
+        "Authorization: Basic cm9vdDpwdw==",
+        "Content-Type: application/x-www-form-urlencoded",
+    ];
+    let body = format!("value={}", "v".repeat(1_000_000));
+    let request = format!(
+        "PUT /v2/keys/key HTTP/1.1\r\nHost: m\r\n{}\r\nContent-Length: {}\r\n\r\n{body}",
+        headers.join("\r\n"),
+        body.len()
+    );
+    let next_index = || {
+        let response = http_request(&address, "PUT /v2/keys/key", &headers, &body);
+        response.json()["node"]["modifiedIndex"].as_u64().unwrap()
+    };
+    let before = next_index();
+    signal(&cluster.members[1 - leader], "-STOP");
+    for _ in 0..3 {
+        let _cancelled_on_drop = [(); 8].map(|()| {
+            let mut stream = TcpStream::connect(&address).unwrap();
+            stream.write_all(request.as_bytes()).unwrap();
+            stream
+        });
+        std::thread::sleep(CANCEL_AFTER);
+    }
+    signal(&cluster.members[1 - leader], "-CONT");
+    let applied = next_index() - before - 1;
+    assert!(applied <= 8, "{applied}");
 }
 
 #[test]
@@ -371,4 +418,28 @@ fn grant_is_refused_if_its_role_would_not_fit_into_a_snapshot() {
     };
     block_on(async { client().role_revoke_permission(revoke).await.unwrap() });
     assert_eq!(grant(b'c'), None);
+}
+
+#[test]
+fn grant_is_refused_if_its_user_would_not_fit_into_a_snapshot() {
+    let cluster = GatehouseCluster::start(1, &["--max-request-bytes=13000000"]);
+    let address = cluster.addresses();
+    EtcdctlRunner::anonymous(&address)
+        .run("user add large --no-password")
+        .assert_contains("created");
+    let grant = |letter: &str| {
+        let (user, role) = ("large".to_owned(), letter.repeat(12_000_000));
+        block_on(async {
+            let (client, name) = (GrpcTestClient::anonymous(&address), role.clone());
+            // The role exists already if it is granted again.
+            let _ = client.role_add(pb::AuthRoleAddRequest { name }).await;
+            let request = pb::AuthUserGrantRoleRequest { user, role };
+            grpc_error(client.user_grant_role(request).await)
+        })
+    };
+    let too_large = Some((3, "etcdserver: request is too large".to_owned()));
+    assert_eq!(
+        ["a", "b", "c", "a"].map(grant),
+        [None, None, too_large, None]
+    );
 }

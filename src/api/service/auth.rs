@@ -20,9 +20,10 @@ use crate::wire::{permission_from_pb, permission_to_pb};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-/// Maximum size of a role's permissions. A role may be stored in one row, which a snapshot sends in one message, and peers
-/// accept messages of up to 68 MiB. The rest is for concurrent grants, which the check does not see.
-const ROLE_BYTES_MAX: usize = 32 << 20;
+/// Maximum size of a role's permissions, and of the names of a user's roles. Each may be stored in one row, which a snapshot
+/// sends in one message, and peers accept messages of up to 68 MiB. The rest is for concurrent grants, which the check does
+/// not see.
+const GRANTED_BYTES_MAX: usize = 32 << 20;
 
 impl Api {
     pub(in crate::api) async fn auth_enable(
@@ -323,19 +324,15 @@ impl Api {
         Ok(resolved)
     }
 
-    /// Rejects `op` if it is a grant that would take its role beyond [`ROLE_BYTES_MAX`]. The check comes before the
-    /// proposal, because members of earlier releases would apply such a grant.
-    pub(super) async fn check_role_size(
+    /// Rejects `op` if it is a grant that would take its role or user beyond [`GRANTED_BYTES_MAX`]. The check comes before
+    /// the proposal, because members of earlier releases would apply such a grant.
+    pub(super) async fn check_grant_size(
         &self,
         call: &CallContext,
         caller: &Caller,
         op: &Op,
     ) -> Result<(), ApiError> {
-        let Op::RoleGrantPermission(role, Some(permission)) = op else {
-            return Ok(());
-        };
-        let is_too_large =
-            |state: &State| state.role_bytes_with(role, &permission.range) > Some(ROLE_BYTES_MAX);
+        let is_too_large = |state: &State| state.bytes_after_grant(op) > Some(GRANTED_BYTES_MAX);
         if !is_too_large(&self.node.view().state) {
             return Ok(());
         }

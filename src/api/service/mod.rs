@@ -226,9 +226,9 @@ impl Api {
                     .await?,
             ),
         };
-        if matches!(op, Op::RoleGrantPermission(..)) {
+        if matches!(op, Op::RoleGrantPermission(..) | Op::UserGrantRole(..)) {
             // This follows the wait for the permits, so that it sees the caller's earlier grants.
-            Box::pin(self.check_role_size(call, &caller, &op)).await?;
+            Box::pin(self.check_grant_size(call, &caller, &op)).await?;
         }
         window::pass(
             ServerDelayPoint::TokenResolvedToProposed,

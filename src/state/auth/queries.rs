@@ -1,6 +1,6 @@
 //! Read-only queries about users and roles, each with its permission check.
 
-use super::super::command::{Caller, KeyAndRangeEnd, Permission, PermissionKind};
+use super::super::command::{Caller, KeyAndRangeEnd, Op, Permission, PermissionKind};
 use super::super::name::{ROOT, RoleName, UserName};
 use super::super::outcome::ApplyError;
 use super::AuthStore;
@@ -56,13 +56,17 @@ impl AuthStore {
         Ok(record.permissions())
     }
 
-    /// Returns the size of `role` after a grant of `range`, if that grant would enlarge it.
-    pub(in crate::state) fn role_bytes_with(
-        &self,
-        role: &RoleName,
-        range: &KeyAndRangeEnd,
-    ) -> Option<usize> {
-        self.roles.get(role)?.bytes_with(range)
+    /// If `op` is a grant that would enlarge a role or a user, returns the size of that role or user afterwards.
+    pub(in crate::state) fn bytes_after_grant(&self, op: &Op) -> Option<usize> {
+        if let Op::RoleGrantPermission(role, Some(permission)) = op {
+            return self.roles.get(role)?.bytes_with(&permission.range);
+        }
+        let Op::UserGrantRole(user, role) = op else {
+            return None;
+        };
+        let held = &self.users.get(user)?.roles;
+        let names = held.iter().chain([role]);
+        (!held.contains(role)).then(|| names.map(|name| name.as_str().len()).sum())
     }
 
     /// Returns the names of all roles.
