@@ -131,6 +131,17 @@ fn verdict_is_stuck_if_a_client_waits_longer_than_the_scenario_allows() {
 }
 
 #[test]
+fn verdict_is_ok_if_a_plan_leaves_an_alarm_raised() {
+    let plan = r#"
+version = 1
+name = "alarm"
+client = [{ name = "operator", steps = [{ do = "alarm-raise", of = 1, expect = "ok" }] }]
+"#;
+    let run = run_plan(plan, false);
+    assert_eq!(verdict(&run), (VerdictKind::Ok, None), "{}", run.verdict);
+}
+
+#[test]
 fn verdict_is_undecided_if_the_cluster_rejects_a_setup_step() {
     let text = BASE.replacen(
         "name = \"small\"",
