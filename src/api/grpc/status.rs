@@ -31,7 +31,8 @@ pub(super) fn status(error: &ApiError, request_id: &str) -> Status {
 }
 
 /// Returns a learner's rejection as etcd 3.4 and 3.5 send it. A Go client tries another endpoint only if the gRPC code
-/// is that of its own release.
+/// is that of its own release. The other errors on which clients 3.4 to 3.7 retry need no such case: they match the text of
+/// a token's error, and otherwise only the code `Unavailable`.
 pub(super) fn learner_before_3_6() -> Status {
     Status::new(Code::Unavailable, status(&ApiError::Learner, "").message())
 }
