@@ -1,9 +1,12 @@
 //! Tests of rolling upgrades and mixed-version clusters. `--emulated-version` makes a member behave like an earlier
 //! release.
 
-use crate::etcdctl::EtcdctlRunner;
+use crate::client::{GrpcTestClient, block_on};
+use crate::cluster::assert_members_agree;
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, eventually};
 use crate::http::client::http_request;
+use std::process::Command;
 
 const OLD_VERSION_FLAG: &str = "--emulated-version=0.1";
 
@@ -45,6 +48,52 @@ fn new_feature_becomes_available_after_last_member_is_upgraded() {
         assert!([200, 201].contains(&status), "{status}");
     }
     all.run("get k --print-value-only").assert_stdout("2\n");
+}
+
+/// The nightly job `upgrades` names an earlier executable in `GATEHOUSE_EARLIER`. Otherwise this is a rolling restart.
+#[test]
+fn members_agree_and_keep_their_data_during_a_rolling_upgrade() {
+    let mut cluster = GatehouseCluster::prepare(3, &["--bcrypt-cost=4"]);
+    for member in &mut cluster.members {
+        let current = member.command();
+        let earlier = std::env::var_os("GATEHOUSE_EARLIER");
+        let mut command = Command::new(earlier.as_deref().unwrap_or(current.get_program()));
+        command.args(current.get_args());
+        member.start_with(command);
+    }
+    for member in &mut cluster.members {
+        member.wait_until_ready(1);
+    }
+    let addresses = Vec::from_iter(cluster.members.iter().map(|member| member.address()));
+    let (root, alice) = set_up_auth(&addresses[0]);
+    let token = block_on(async {
+        let client = GrpcTestClient::anonymous(&addresses[0]);
+        client.login("root", "rootpw").await.unwrap()
+    });
+    for upgraded in 0..3 {
+        let member = &mut cluster.members[upgraded];
+        assert!(member.terminate().success());
+        member.start();
+        member.wait_until_ready(2);
+        for (at, address) in addresses.iter().enumerate() {
+            let txn = format!("\nget foo fop\nput foo{upgraded}{at} v\nget foo fop\n\n\n");
+            (root.with_endpoints(address))
+                .run_with_input("txn", &txn)
+                .assert_contains("SUCCESS");
+            (alice.with_endpoints(address))
+                .run("put foo v")
+                .assert_error(1, "permission denied");
+        }
+        block_on(async {
+            let client = |address: &String| GrpcTestClient::anonymous(address);
+            let clients = addresses.iter().map(client);
+            let clients = Vec::from_iter(clients.map(|it| it.with_token("token", &token)));
+            assert_members_agree(&clients).await;
+        });
+    }
+    alice
+        .run("get foo fop --print-value-only")
+        .assert_stdout(&"v\n".repeat(9));
 }
 
 #[test]
