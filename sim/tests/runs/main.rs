@@ -491,7 +491,7 @@ fn malformed_history_of_the_mirror_is_undecided() {
 
 #[test]
 fn early_internal_error_of_the_v2_api_is_no_timeout() {
-    let plan = scenarios::named("v2-auth-change-times-out").unwrap().plan;
+    let plan = scenarios::built_in("v2-auth-change-times-out").unwrap();
     let runs = plan.seeds.iter();
     let mut histories = runs.map(|seed| run(&plan, *seed, &RunOptions::default()).history);
     let has_error = |event: &Event| format!("{event:?}").contains("Internal Server Error");
