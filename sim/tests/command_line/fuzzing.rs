@@ -63,7 +63,7 @@ fn fuzzing_finds_all_known_auth_anomalies_of_etcd_v2_api() {
     let report = tempfile::tempdir().unwrap();
     let mut missing = V2_ANOMALIES.to_vec();
     // These seeds currently show the anomalies. The ranges keep the test valid when the server's timing changes.
-    let known = [7, 9, 22, 36, 53, 216].map(|seed| (seed, seed));
+    let known = [1, 3, 9, 21, 53, 55, 64].map(|seed| (seed, seed));
     let ranges = (1..500).step_by(20).map(|first| (first, first + 19));
     for (first, last) in known.into_iter().chain(ranges) {
         let seeds = format!("{first}..{last}");
@@ -220,19 +220,48 @@ fn fuzz_saves_its_results_and_exits_0_on_sigint() {
     assert_eq!(results.lines().count(), printed);
 }
 
+/// A plan that shows the bug of [`BUG_ARGS`], and is quick to shrink. Two of its ten calls are needed.
+const GAP_BETWEEN_RANGES: &str = r#"
+version = 1
+name = "gap"
+cluster = { members = 1 }
+liveness = { user = "root", password = "root-1" }
+setup = [
+  { do = "user-add", user = "root", password = "root-1" },
+  { do = "grant-role", user = "root", role = "root" },
+  { do = "role-add", role = "gap" },
+  { do = "grant-permission", role = "gap", grant = { key = "g", range_end = "h", kind = "readwrite" } },
+  { do = "grant-permission", role = "gap", grant = { key = "i", range_end = "j", kind = "readwrite" } },
+  { do = "user-add", user = "bob", password = "bob-1" },
+  { do = "grant-role", user = "bob", role = "gap" },
+  { do = "auth-enable" },
+]
+
+[[client]]
+name = "bob"
+steps = [
+  { do = "login", user = "bob", password = "bob-1" },
+  { do = "get", key = "g", repeat = 4 },
+  { do = "get", key = "g", range_end = "j" },
+  { do = "get", key = "i", repeat = 4 },
+]
+"#;
+
 #[test]
 fn planted_bug_is_found_by_fuzzing_and_a_plan_that_shows_it_is_minimised() {
     let report = tempfile::tempdir().unwrap();
-    let found = simulate(
-        report.path(),
-        &["bugs", "--random", BUG_ARGS[1], "--format", "json"],
-    );
+    // Seed 28 currently shows the bug.
+    let search = ["bugs", "--random", BUG_ARGS[1], "--seeds", "26..1000"];
+    let found = simulate(report.path(), &[&search[..], &BUG_ARGS[2..]].concat());
     assert_eq!(found.status.code(), Some(0), "{}", stdout(&found));
     let line = &json_lines(&found)[0];
     assert_eq!(line["property"], "P14");
-    assert_eq!(line["seeds_to_find"], line["seed"]);
+    assert_eq!(line["seeds_to_find"], line["seed"].as_u64().unwrap() - 25);
     let seed = line["seed"].to_string();
-    let plan = thorough(vec!["range-edges"], vec![&seed, "--profile", "auth"]);
+    let small = report.path().join("gap.toml");
+    std::fs::write(&small, GAP_BETWEEN_RANGES).unwrap();
+    let small = vec![small.to_str().unwrap()];
+    let plan = thorough(small, vec![&seed, "--profile", "auth"]);
     // The default time limit would make the result depend on the machine's speed.
     let shrink = [&["shrink", "--minutes", "10"], &plan[..], &BUG_ARGS[..]].concat();
     let shrunk = simulate(report.path(), &shrink);

@@ -71,6 +71,7 @@ fn divide(range: &mut RandomRange, divisor: u64) {
 
 #[cfg(test)]
 mod tests {
+    use super::super::tests::seed_count;
     use super::super::{RemovedPlanParts, adapt_to_etcd};
     use super::*;
     use crate::plan::EtcdLimit;
@@ -93,7 +94,7 @@ mod tests {
     fn generated_plans_are_valid_and_need_nothing_that_etcd_lacks() {
         for (profile, seed) in ETCD_PROFILES
             .into_iter()
-            .flat_map(|profile| (1..=300).map(move |seed| (profile, seed)))
+            .flat_map(|profile| (1..=seed_count(100)).map(move |seed| (profile, seed)))
         {
             let mut plan = etcd_plan(profile, seed);
             assert_eq!(

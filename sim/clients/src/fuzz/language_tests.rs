@@ -2,9 +2,9 @@
 //! which its types reject an unknown name, so a new call, option, fault or setting needs no entry here.
 
 use super::target::Target;
+use super::tests::live_plans;
 use super::{
-    ETCD_PROFILES, FuzzProfile, SharedOrDisposableCluster, etcd_plan_with_range_stream,
-    generate_live_plan, plan,
+    ETCD_PROFILES, FuzzProfile, SharedOrDisposableCluster, etcd_plan_with_range_stream, plan,
 };
 use crate::plan::{
     ClientSpec, ClusterSpec, DelayWindow, EtcdLimit, ExternalJwt, ExtraCheck, FaultKind, FaultTime,
@@ -142,10 +142,7 @@ fn every_target_draws_every_call_option_fault_and_setting_that_it_supports() {
         let plans = (profiles.iter()).flat_map(|it| (1..=250).map(|seed| generate(*it, seed)));
         Vec::from_iter(plans)
     };
-    let real = |usage| {
-        let plans = (1..=200).map(|seed| generate_live_plan(seed, usage));
-        (Target::Cluster(usage), Vec::from_iter(plans))
-    };
+    let real = |usage| (Target::Cluster(usage), live_plans(usage).to_vec());
     let targets = [
         (Target::Gatehouse, simulated(plan, &FuzzProfile::ALL[..5])),
         (

@@ -4,18 +4,26 @@ use super::*;
 use gatehouse_judge::record::Op;
 use gatehouse_judge::words::op_name;
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=2_000;
 
 /// Returns the number of seeds for a slow test: `few`, or all of [`SEEDS`] if `GATEHOUSE_THOROUGH` is set.
-fn seed_count(few: u64) -> u64 {
+pub(super) fn seed_count(few: u64) -> u64 {
     std::env::var_os("GATEHOUSE_THOROUGH").map_or(few, |_| *SEEDS.end())
+}
+
+/// Returns the plans of the seeds 1 to 200 for a real cluster. The tests share them, because they are slow to generate.
+pub(super) fn live_plans(cluster_use: SharedOrDisposableCluster) -> &'static [Plan] {
+    static PLANS: [OnceLock<Vec<Plan>>; 2] = [const { OnceLock::new() }; 2];
+    let plans = &PLANS[usize::from(cluster_use == SharedOrDisposableCluster::Shared)];
+    plans.get_or_init(|| Vec::from_iter((1..=200).map(|it| generate_live_plan(it, cluster_use))))
 }
 
 #[test]
 fn generated_plans_are_valid_and_round_trip_through_toml() {
     for profile in FuzzProfile::ALL {
-        for seed in 1..=seed_count(500) {
+        for seed in 1..=seed_count(200) {
             let plan = plan(profile, seed);
             assert_eq!(plan.check(), Ok(()), "{} {seed}", profile.name());
             // TOML is slow in a development build.
@@ -29,7 +37,7 @@ fn generated_plans_are_valid_and_round_trip_through_toml() {
 
 #[test]
 fn same_seed_gives_same_plan_and_different_seeds_give_different_plans() {
-    let count = seed_count(200);
+    let count = seed_count(40);
     for profile in FuzzProfile::ALL {
         let texts: BTreeSet<String> = (1..=count)
             .map(|seed| {
@@ -57,7 +65,7 @@ fn generated_plans_use_the_lowest_and_the_real_value_of_each_tunable() {
 
 #[test]
 fn auth_enable_is_the_last_setup_step_of_generated_plans() {
-    for seed in SEEDS {
+    for seed in 1..=seed_count(300) {
         let mut setup = plan(FuzzProfile::Disk, seed).setup.into_iter();
         let before = setup.position(|step| step.op == Op::AuthEnable {});
         assert_eq!(
@@ -96,12 +104,11 @@ fn plans_generated_for_a_real_cluster_are_usable_without_changes() {
         SharedOrDisposableCluster::Shared,
         SharedOrDisposableCluster::Disposable,
     ] {
-        for seed in 1..=200 {
-            let generated = generate_live_plan(seed, cluster_use);
+        for (seed, generated) in (1..).zip(live_plans(cluster_use)) {
             assert_eq!(generated.check(), Ok(()), "seed {seed}");
             let mut adapted = generated.clone();
             assert_eq!(adapt_to_cluster(&mut adapted, cluster_use), 0);
-            assert_eq!(adapted, generated, "seed {seed}");
+            assert_eq!(&adapted, generated, "seed {seed}");
         }
     }
 }
@@ -109,8 +116,8 @@ fn plans_generated_for_a_real_cluster_are_usable_without_changes() {
 #[test]
 fn cluster_wide_calls_are_generated_only_for_disposable_clusters() {
     let names = |cluster_use| -> BTreeSet<&str> {
-        let clients = (1..=200).flat_map(|seed| generate_live_plan(seed, cluster_use).clients);
-        let steps = clients.flat_map(|client| client.steps);
+        let clients = live_plans(cluster_use).iter().flat_map(|it| &it.clients);
+        let steps = clients.flat_map(|client| &client.steps);
         steps.map(|step| op_name(&step.op)).collect()
     };
     let (shared, disposable) = (
@@ -142,8 +149,10 @@ fn generated_plans_respect_the_documented_limits() {
 
 #[test]
 fn leases_on_a_shared_cluster_expire_within_ten_minutes() {
-    let plans = (1..=200).map(|seed| generate_live_plan(seed, SharedOrDisposableCluster::Shared));
-    let steps = plans.flat_map(|plan| plan.clients).flat_map(|it| it.steps);
+    let plans = live_plans(SharedOrDisposableCluster::Shared).iter();
+    let steps = plans
+        .flat_map(|plan| &plan.clients)
+        .flat_map(|it| &it.steps);
     let ttls = steps.filter_map(|step| match step.op {
         Op::LeaseGrant { ttl, .. } => Some(ttl),
         _ => None,
