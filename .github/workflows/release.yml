@@ -43,6 +43,7 @@ jobs:
           image=ghcr.io/${GITHUB_REPOSITORY,,}
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           docker build --file Containerfile --tag "$image:${GITHUB_REF_NAME#v}" .
+          docker run --rm --entrypoint test "$image:${GITHUB_REF_NAME#v}" -s /etc/ssl/certs/ca-certificates.crt
           docker push "$image:${GITHUB_REF_NAME#v}"
         env:
           TOKEN: ${{ github.token }}
