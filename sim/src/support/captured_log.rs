@@ -4,11 +4,12 @@ use gatehouse_judge::words;
 use madsim::time::TimeHandle;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
-use tracing::subscriber::{Interest, NoSubscriber};
+use tracing::subscriber::Interest;
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
 
 /// Number of log lines that a failure lists.
@@ -66,6 +67,8 @@ impl CapturedLog {
             log: self.clone(),
             level,
             machines: Mutex::default(),
+            machine_span: AtomicU64::new(0),
+            has_next: next.is_some(),
             next: next.unwrap_or_else(Dispatch::none),
         })
     }
@@ -102,14 +105,14 @@ struct CapturingSubscriber {
     log: CapturedLog,
     level: Level,
     next: Dispatch,
+    has_next: bool,
     machines: Mutex<MachineNames>,
+    /// The span of a machine or task that was entered last.
+    machine_span: AtomicU64,
 }
 
-#[derive(Default)]
-struct MachineNames {
-    by_span: BTreeMap<u64, Option<Arc<str>>>,
-    current: Option<Arc<str>>,
-}
+/// The name of the machine of each span.
+type MachineNames = BTreeMap<u64, Option<Arc<str>>>;
 
 impl CapturingSubscriber {
     fn machines(&self) -> MutexGuard<'_, MachineNames> {
@@ -118,7 +121,7 @@ impl CapturingSubscriber {
 
     /// Whether this subscriber must number the span itself.
     fn owns(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_span() && metadata.target() == MACHINE_SPANS && self.next.is::<NoSubscriber>()
+        !self.has_next && metadata.is_span() && metadata.target() == MACHINE_SPANS
     }
 }
 
@@ -148,8 +151,9 @@ impl Subscriber for CapturingSubscriber {
     fn event(&self, event: &Event<'_>) {
         if is_server_line(event.metadata(), self.level) {
             let time = TimeHandle::try_current().map(|it| it.elapsed().as_micros());
+            let span = self.machine_span.load(Ordering::Relaxed);
             let mut line = LogLine {
-                machine: self.machines().current.clone(),
+                machine: self.machines().get(&span).cloned().flatten(),
                 at_us: time.and_then(|it| it.try_into().ok()).unwrap_or(0),
                 level: *event.metadata().level(),
                 fields: BTreeMap::new(),
@@ -164,19 +168,21 @@ impl Subscriber for CapturingSubscriber {
 
     fn new_span(&self, span: &Attributes<'_>) -> Id {
         let id = match self.owns(span.metadata()) {
-            true => Id::from_u64(self.machines().by_span.len() as u64 + 1),
+            true => Id::from_u64(self.machines().len() as u64 + 1),
             false => self.next.new_span(span),
         };
         if span.metadata().target() == MACHINE_SPANS {
-            let names = &mut self.machines().by_span;
+            let names = &mut *self.machines();
             let mut name = span
                 .parent()
                 .and_then(|it| names.get(&it.into_u64())?.clone());
-            span.record(&mut |field: &Field, value: &dyn fmt::Debug| {
-                if name.is_none() && field.name() == "name" {
-                    name = Some(format!("{value:?}").trim_matches('"').into());
-                }
-            });
+            if name.is_none() {
+                span.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+                    if field.name() == "name" {
+                        name = Some(format!("{value:?}").trim_matches('"').into());
+                    }
+                });
+            }
             names.insert(id.into_u64(), name);
         }
         id
@@ -190,11 +196,11 @@ impl Subscriber for CapturingSubscriber {
         self.next.record_follows_from(span, follows);
     }
 
+    // This runs at every poll of a task, so it avoids the map. Without `next`, only the machines' spans are enabled.
     fn enter(&self, span: &Id) {
         self.next.enter(span);
-        let machines = &mut *self.machines();
-        if let Some(name) = machines.by_span.get(&span.into_u64()) {
-            machines.current.clone_from(name);
+        if !self.has_next || self.machines().contains_key(&span.into_u64()) {
+            self.machine_span.store(span.into_u64(), Ordering::Relaxed);
         }
     }
 
