@@ -186,29 +186,31 @@ fn few_calls_are_wasted_and_many_race_with_a_removal_of_access() {
     }
 }
 
-/// Returns how many generated plans with preemption pass before one shows `bug`. No other window delays their calls.
-fn plans_until_found(bug: Bug, is_wanted: fn(&Op) -> bool) -> Option<usize> {
-    let plans = (1..20_000).map(|seed| (fuzz::plan(FuzzProfile::Auth, seed), seed));
+/// Returns the seed of a generated plan with preemption that shows `bug`. No other window delays the calls. The search begins
+/// at `known`, which currently shows the bug, or at 1 in a thorough run.
+fn seed_that_shows(bug: Bug, known: u64, is_wanted: fn(&Op) -> bool) -> Option<u64> {
+    let plans =
+        (thorough(known, 1)..20_000).map(|seed| (fuzz::plan(FuzzProfile::Auth, seed), seed));
     let plans = plans.filter_map(|(mut plan, seed)| {
         plan.windows.retain(|it| it.name == "shared-read-to-next");
         let mut steps = plan.clients.iter().flat_map(|client| &client.steps);
         (!plan.windows.is_empty() && steps.any(|step| is_wanted(&step.op))).then_some((plan, seed))
     });
-    let position =
-        (plans.take(300)).position(|(plan, seed)| run_plan(plan, seed, Some(bug)).found_bug());
-    eprintln!("{bug:?}: {position:?}");
-    position
+    let seed = (plans.take(300))
+        .find_map(|(plan, seed)| run_plan(plan, seed, Some(bug)).found_bug().then_some(seed));
+    eprintln!("{bug:?}: {seed:?}");
+    seed
 }
 
 #[test]
 fn generated_plans_find_a_read_that_checks_one_view_and_serves_another() {
-    assert!(plans_until_found(Bug::ReadLoadsViewTwice, |_| true).is_some());
+    assert!(seed_that_shows(Bug::ReadLoadsViewTwice, 217, |_| true).is_some());
 }
 
 #[test]
 fn generated_plans_find_a_lease_that_ends_between_two_reads() {
     let revokes = |op: &Op| matches!(op, Op::LeaseRevoke { .. });
-    assert!(plans_until_found(Bug::LeaseTimeRacesRevoke, revokes).is_some());
+    assert!(seed_that_shows(Bug::LeaseTimeRacesRevoke, 205, revokes).is_some());
 }
 
 #[test]
