@@ -82,7 +82,7 @@ fn members_agree_and_keep_their_data_during_a_rolling_upgrade() {
                 .assert_contains("SUCCESS");
             (alice.with_endpoints(address))
                 .run("put foo v")
-                .assert_error(1, "permission denied");
+                .assert_error(1, "etcdserver: permission denied");
         }
         block_on(async {
             let client = |address: &String| GrpcTestClient::anonymous(address);
