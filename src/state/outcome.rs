@@ -27,9 +27,11 @@ impl AppliedEntry {
     /// Whether the caller was refused, which happens before the request reads or changes any key.
     pub(crate) fn is_denied(&self) -> bool {
         use ApplyError::{AuthOldRevision, InvalidAuthToken, PermissionDenied, UserEmpty};
+        use v2::V2Rejection::{Again, Denied};
         matches!(
             self.result,
             Err(UserEmpty | InvalidAuthToken | AuthOldRevision | PermissionDenied)
+                | Ok(ApplyResponse::V2(Err(Denied | Again)))
         )
     }
 }
@@ -288,4 +290,29 @@ pub enum ApplyError {
     /// The requested revision does not exist yet.
     #[error("required revision is a future revision")]
     FutureRevision,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn denial_is_recognised_in_both_apis() {
+        let is_denied = |result| {
+            let entry = AppliedEntry {
+                index: 1,
+                revision: 1,
+                result,
+                writes: Vec::new(),
+                events: Vec::new(),
+            };
+            entry.is_denied()
+        };
+        let results = [
+            Err(ApplyError::PermissionDenied),
+            Ok(ApplyResponse::V2(Err(v2::V2Rejection::Denied))),
+            Ok(ApplyResponse::V2(Ok(v2::V2Response::Done))),
+        ];
+        assert_eq!(results.map(is_denied), [true, true, false]);
+    }
 }
