@@ -359,7 +359,16 @@ fn cancelled_v2_writes_count_towards_the_limit_until_they_are_applied() {
         "Authorization: Basic cm9vdDpwdw==",
         "Content-Type: application/x-www-form-urlencoded",
     ];
-    let body = format!("value={}", "v".repeat(1_000_000));
+    // Neither half alone would reach the limit in eight writes.
+    let half = "v".repeat(500_000);
+    let body = format!("value={half}&prevValue={half}");
+    let created = http_request(
+        &address,
+        "PUT /v2/keys/key",
+        &headers,
+        &format!("value={half}"),
+    );
+    assert_eq!(created.status, 201);
     let request = format!(
         "PUT /v2/keys/key HTTP/1.1\r\nHost: m\r\n{}\r\nContent-Length: {}\r\n\r\n{body}",
         headers.join("\r\n"),
@@ -441,5 +450,23 @@ fn grant_is_refused_if_its_user_would_not_fit_into_a_snapshot() {
     assert_eq!(
         ["a", "b", "c", "a"].map(grant),
         [None, None, too_large, None]
+    );
+}
+
+#[test]
+fn v2_grant_is_refused_if_its_role_would_not_fit_into_a_snapshot() {
+    let cluster = GatehouseCluster::start_in_memory(&["--enable-v2"]);
+    let put = |body: &str| http_request(&cluster.addresses(), "PUT /v2/auth/roles/r", &[], body);
+    assert_eq!(put(r#"{"role":"r"}"#).status, 201);
+    let is_refused = |letter: &str| {
+        let pattern = letter.repeat(9_000_000);
+        let response = put(&format!(
+            r#"{{"role":"r","grant":{{"kv":{{"read":["/{pattern}"]}}}}}}"#
+        ));
+        response.status == 400 && response.body.contains("too large")
+    };
+    assert_eq!(
+        ["a", "b", "c", "d"].map(is_refused),
+        [false, false, false, true]
     );
 }

@@ -23,7 +23,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 /// Maximum size of a role's permissions, and of the names of a user's roles. Each may be stored in one row, which a snapshot
 /// sends in one message, and peers accept messages of up to 68 MiB. The rest is for concurrent grants, which the check does
 /// not see.
-const GRANTED_BYTES_MAX: usize = 32 << 20;
+pub(super) const GRANTED_BYTES_MAX: usize = 32 << 20;
 
 impl Api {
     pub(in crate::api) async fn auth_enable(

@@ -138,6 +138,9 @@ pub(super) fn auth_error_response(error: &V2Error) -> Response {
         V2Error::Failed(ApiError::Password(error)) if !error.is_server_error() => {
             error_message(StatusCode::BAD_REQUEST, &format!("auth: {error}"))
         }
+        V2Error::Failed(ApiError::Node(NodeError::TooLarge)) => {
+            error_message(StatusCode::BAD_REQUEST, "etcdserver: request is too large")
+        }
         V2Error::Failed(ApiError::Node(NodeError::Hindered(_)))
         | V2Error::CredentialsKeptChanging => {
             let text = format!("etcdserver: {error}");

@@ -11,6 +11,7 @@ mod audit;
 mod authorise;
 mod identify;
 mod request;
+mod size;
 pub(in crate::api) mod statistics;
 pub(in crate::api) mod watch;
 
@@ -34,6 +35,7 @@ use crate::state::{
     ApplyResponse, Caller, Command, MemberRecord, Op, PasswordHash, PermissionKind,
 };
 use crate::window::{self, ServerDelayPoint};
+use crate::wire::entry;
 pub(in crate::api) use request::{
     V2Credentials, V2Error, V2RequestContext, V2ResponseHeaderValues,
 };
@@ -336,34 +338,34 @@ impl Api {
                 return Err(V2Rejection::Denied.into());
             }
         }
-        let bytes = match &command.op {
-            V2Op::Write(write) => write.value.len(),
-            _ => 0,
+        let mut proposal = Command {
+            request_id: 0,
+            caller: Caller::ANONYMOUS,
+            op: Op::V2(Box::new(command)),
         };
+        let bytes = entry::encode(&proposal).len();
         let owner = Owner::new(user, context.connection);
         let permits = self
             .limits
             .admit_write(owner, bytes, context.deadline)
             .await?;
+        if let Op::V2(command) = &proposal.op {
+            self.v2_check_grant_size(context, command, bytes).await?;
+        }
         window::pass(
             ServerDelayPoint::TokenResolvedToProposed,
             self.node.member_id(),
         )
         .await;
-        let request_id = self.node.next_request_id();
+        proposal.request_id = self.node.next_request_id();
         self.node.observer().observe(ObservedEvent::Proposed {
             call: &context.id,
-            request_id,
+            request_id: proposal.request_id,
         });
-        let command = Command {
-            request_id,
-            caller: Caller::ANONYMOUS,
-            op: Op::V2(Box::new(command)),
-        };
         context.audit.proposing();
         let outcome = self
             .node
-            .propose_holding(Some(permits), command, context.deadline)
+            .propose_holding(Some(permits), proposal, context.deadline)
             .await?;
         outcome.note_in(&context.audit);
         let done = match outcome.result? {
