@@ -16,7 +16,7 @@ pub(crate) use tokio::spawn;
 pub(crate) fn point(_member_id: u64) {}
 
 #[cfg(simulated)]
-pub use simulated::{LocalTask, Preemptor, set_preemptor};
+pub use simulated::{LocalTask, set_preemptor};
 #[cfg(simulated)]
 pub(crate) use simulated::{point, spawn};
 
@@ -31,25 +31,19 @@ pub(crate) fn around<T>(member_id: u64, read: impl FnOnce() -> T) -> T {
 
 #[cfg(simulated)]
 mod simulated {
-    use crate::window::{self, ServerDelayPoint};
     use futures_util::FutureExt as _;
     use std::cell::Cell;
     use std::pin::Pin;
     use std::rc::Rc;
-    use std::time::Duration;
     use tokio::task::JoinHandle;
 
     /// A task that stays on the simulation's thread.
     pub type LocalTask = Pin<Box<dyn Future<Output = ()>>>;
 
-    /// The simulator's implementation of preemption.
-    #[derive(Clone, Copy, Debug)]
-    pub struct Preemptor {
-        /// Returns a task that runs the given one, and that `suspend` can stop in the middle of a poll.
-        pub wrap: fn(LocalTask) -> LocalTask,
-        /// Suspends the current task for the time that the callback returns. Outside a task from `wrap`, it does
-        /// nothing, and does not call the callback.
-        pub suspend: fn(&dyn Fn() -> Duration),
+    #[derive(Clone, Copy)]
+    struct Preemptor {
+        wrap: fn(LocalTask) -> LocalTask,
+        suspend: fn(u64),
     }
 
     thread_local! {
@@ -57,13 +51,16 @@ mod simulated {
     }
 
     /// Enables preemption for the tasks that the simulation on the current thread starts from now on.
-    pub fn set_preemptor(preemptor: Preemptor) {
-        PREEMPTOR.set(Some(preemptor));
+    ///
+    /// `wrap` returns a task that runs the given one, and that `suspend` can stop in the middle of a poll. `suspend` is
+    /// called with the member's id at every point, also outside such tasks.
+    pub fn set_preemptor(wrap: fn(LocalTask) -> LocalTask, suspend: fn(u64)) {
+        PREEMPTOR.set(Some(Preemptor { wrap, suspend }));
     }
 
     pub(crate) fn point(member_id: u64) {
         if let Some(preemptor) = PREEMPTOR.get() {
-            (preemptor.suspend)(&|| window::delay(ServerDelayPoint::SharedReadToNext, member_id));
+            (preemptor.suspend)(member_id);
         }
     }
 

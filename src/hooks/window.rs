@@ -21,13 +21,11 @@ pub enum ServerDelayPoint {
     SnapshotPartToNext,
     /// In a Snapshot call, before each chunk of the backup is read.
     BackupChunkToNext,
-    /// In any call, at each read of state that it shares with the event loop. See the module `preemption`.
-    SharedReadToNext,
 }
 
 impl ServerDelayPoint {
     /// All delay points, in the order in which the simulator's coverage reports list them.
-    pub const ALL: [ServerDelayPoint; 8] = [
+    pub const ALL: [ServerDelayPoint; 7] = [
         ServerDelayPoint::PasswordCheckedToProposed,
         ServerDelayPoint::TokenResolvedToProposed,
         ServerDelayPoint::ReadIndexToCheck,
@@ -35,7 +33,6 @@ impl ServerDelayPoint {
         ServerDelayPoint::CommitToPublish,
         ServerDelayPoint::SnapshotPartToNext,
         ServerDelayPoint::BackupChunkToNext,
-        ServerDelayPoint::SharedReadToNext,
     ];
 
     /// Returns the name of this delay point, as used in the simulator's plan files and reports.
@@ -48,7 +45,6 @@ impl ServerDelayPoint {
             ServerDelayPoint::CommitToPublish => "commit-to-publish",
             ServerDelayPoint::SnapshotPartToNext => "snapshot-part-to-next",
             ServerDelayPoint::BackupChunkToNext => "backup-chunk-to-next",
-            ServerDelayPoint::SharedReadToNext => "shared-read-to-next",
         }
     }
 }
@@ -60,9 +56,9 @@ impl ServerDelayPoint {
 pub(crate) async fn pass(_window: ServerDelayPoint, _member_id: u64) {}
 
 #[cfg(simulated)]
-pub use simulated::{WindowDelayFn, set_delay_fn};
+pub(crate) use simulated::pass;
 #[cfg(simulated)]
-pub(crate) use simulated::{delay, pass};
+pub use simulated::{WindowDelayFn, set_delay_fn};
 
 pub use crate::deprecated::window::*;
 
@@ -86,16 +82,11 @@ mod simulated {
         WINDOW_DELAY.set(decide);
     }
 
-    /// Reports that member `member_id` has reached `window`, and returns how long it must wait there.
-    pub(crate) fn delay(window: ServerDelayPoint, member_id: u64) -> Duration {
-        WINDOW_DELAY.with_borrow_mut(|decide| match decide {
+    pub(crate) async fn pass(window: ServerDelayPoint, member_id: u64) {
+        let delay = WINDOW_DELAY.with_borrow_mut(|decide| match decide {
             Some(decide) => decide(window, member_id),
             None => Duration::ZERO,
-        })
-    }
-
-    pub(crate) async fn pass(window: ServerDelayPoint, member_id: u64) {
-        let delay = delay(window, member_id);
+        });
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }

@@ -454,19 +454,29 @@ fn grant_is_refused_if_its_user_would_not_fit_into_a_snapshot() {
 }
 
 #[test]
-fn v2_grant_is_refused_if_its_role_would_not_fit_into_a_snapshot() {
+fn v2_grant_is_refused_if_its_role_or_user_would_not_fit_into_a_snapshot() {
     let cluster = GatehouseCluster::start_in_memory(&["--enable-v2"]);
-    let put = |body: &str| http_request(&cluster.addresses(), "PUT /v2/auth/roles/r", &[], body);
-    assert_eq!(put(r#"{"role":"r"}"#).status, 201);
-    let is_refused = |letter: &str| {
-        let pattern = letter.repeat(9_000_000);
-        let response = put(&format!(
-            r#"{{"role":"r","grant":{{"kv":{{"read":["/{pattern}"]}}}}}}"#
-        ));
-        response.status == 400 && response.body.contains("too large")
-    };
-    assert_eq!(
-        ["a", "b", "c", "d"].map(is_refused),
-        [false, false, false, true]
-    );
+    for (kind, creation, [before, after]) in [
+        ("role", "", [r#"{"kv":{"read":[""#, r#""]}}"#]),
+        ("user", r#","password":"pw""#, [r#"[""#, r#""]"#]),
+    ] {
+        let put = |fields: &str| {
+            let body = format!(r#"{{"{kind}":"x"{fields}}}"#);
+            let request = format!("PUT /v2/auth/{kind}s/x");
+            let response = http_request(&cluster.addresses(), &request, &[], &body);
+            (response.status, response.body.contains("too large"))
+        };
+        let field = |name: &str, letter: &str, megabytes: usize| {
+            let item = letter.repeat(megabytes * 1_000_000);
+            format!(r#","{name}":{before}{item}{after}"#)
+        };
+        let (accepted, refused) = ((200, false), (400, true));
+        assert_eq!(put(creation), (201, false));
+        for (letter, megabytes) in [("a", 9), ("b", 9), ("c", 9), ("d", 4)] {
+            assert_eq!(put(&field("grant", letter, megabytes)), accepted, "{kind}");
+        }
+        assert_eq!(put(&field("grant", "e", 4)), refused, "{kind}");
+        let replacement = field("grant", "e", 4) + &field("revoke", "d", 4);
+        assert_eq!(put(&replacement), accepted, "{kind}");
+    }
 }

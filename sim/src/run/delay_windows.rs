@@ -4,10 +4,11 @@
 use crate::run::recorder::{DelaySubject, HistoryRecorder};
 use crate::run::{delay_points, preemption};
 use gatehouse::window::{ServerDelayPoint, set_delay_fn};
-use gatehouse_clients::plan::Plan;
+use gatehouse_clients::plan::{DelayWindow, Plan};
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::FaultEvent;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -24,6 +25,43 @@ const STALL_PERIOD: Duration = Duration::from_secs(2);
 
 /// Shorter stalls of an event loop do not add up: a request meets only a few of them, and they leave no backlog.
 const COUNTED_STALL_MIN: Duration = Duration::from_millis(50);
+
+/// A place where a plan can inject a delay.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Window {
+    Server(ServerDelayPoint),
+    /// In any call, at each read of state that it shares with the event loop. See the module `preemption`.
+    SharedRead,
+}
+
+impl Window {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Window::Server(point) => point.name(),
+            Window::SharedRead => DelayWindow::PREEMPTION,
+        }
+    }
+
+    /// Whether a delay here blocks a whole member. The other windows delay a single request.
+    pub(crate) fn stalls_member(self) -> bool {
+        use ServerDelayPoint::{CommitToPublish, SnapshotPartToNext};
+        matches!(self, Window::Server(CommitToPublish | SnapshotPartToNext))
+    }
+}
+
+type DelayFn = Box<dyn FnMut(Window, u64) -> Duration>;
+
+thread_local! {
+    static DELAY_FN: RefCell<Option<DelayFn>> = const { RefCell::new(None) };
+}
+
+/// Reports that the member with `raft_id` has reached `window`, and returns how long it must wait there.
+pub(super) fn delay(window: Window, raft_id: u64) -> Duration {
+    DELAY_FN.with_borrow_mut(|decide| match decide {
+        Some(decide) => decide(window, raft_id),
+        None => Duration::ZERO,
+    })
+}
 
 /// The recent intervals in which any member was stalled, in order and without overlap.
 #[derive(Default)]
@@ -51,7 +89,7 @@ pub(crate) struct InjectedDelayTracker(Arc<Mutex<InjectedDelayStats>>);
 
 #[derive(Default)]
 struct InjectedDelayStats {
-    counts: [u64; ServerDelayPoint::ALL.len()],
+    counts: BTreeMap<Window, u64>,
     /// Time at which the last injected stall ends, or `None` if there has been no stall. A stall is a long delay that
     /// blocks a whole member instead of a single request.
     stalled_until: Option<Instant>,
@@ -70,19 +108,21 @@ impl InjectedDelayTracker {
         let mut rngs = BTreeMap::new();
         let held: Vec<_> = plan.windows.clone();
         // Without this window, its points are not numbered, so that `explore` need not try them and stored schedules hold.
-        let preempts = ServerDelayPoint::SharedReadToNext.name();
-        if held.iter().any(|window| window.name == preempts) {
+        if held.iter().any(|it| it.name == DelayWindow::PREEMPTION) {
             preemption::enable();
         }
         // Delays can overload a member for as long as clients retry, so the cluster needs time to recover from them.
         let (duration, mut end) = (Duration::from_millis(plan.limit_ms / 2), None);
         let mut stalls = RecentStalls::default();
-        set_delay_fn(Some(Box::new(move |window, raft_id| {
+        set_delay_fn(Some(Box::new(|point, raft_id| {
+            delay(Window::Server(point), raft_id)
+        })));
+        DELAY_FN.set(Some(Box::new(move |window, raft_id| {
             counter.count(window);
             let member = recorder.machine(raft_id);
             let subject = DelaySubject::Window(member, window);
             let scheduled = delay_points::pass(|_| subject);
-            let applies = |held: &&gatehouse_clients::plan::DelayWindow| {
+            let applies = |held: &&DelayWindow| {
                 held.name == window.name() && held.member.is_none_or(|only| only == member)
             };
             let Some(held) = held.iter().find(applies) else {
@@ -104,13 +144,12 @@ impl InjectedDelayTracker {
             if !delay.is_zero() {
                 recorder.note_delay(subject, delay, false);
             }
-            // The other windows delay only a single request, which the liveness check need not wait for.
-            let is_stall = matches!(
-                window,
-                ServerDelayPoint::CommitToPublish | ServerDelayPoint::SnapshotPartToNext
-            );
+            // The liveness check need not wait for a single request.
+            let is_stall = window.stalls_member();
             let length = match window {
-                ServerDelayPoint::CommitToPublish if delay < COUNTED_STALL_MIN => delay,
+                Window::Server(ServerDelayPoint::CommitToPublish) if delay < COUNTED_STALL_MIN => {
+                    delay
+                }
                 _ if is_stall && hold => stalls.add(delay),
                 _ => delay,
             };
@@ -136,7 +175,7 @@ impl InjectedDelayTracker {
     /// Afterwards, the tracker still counts how often the server reaches each point where a delay could be injected.
     pub(crate) async fn heal(&self) {
         let counter = self.clone();
-        set_delay_fn(Some(Box::new(move |window, _| {
+        DELAY_FN.set(Some(Box::new(move |window, _| {
             counter.count(window);
             Duration::ZERO
         })));
@@ -150,22 +189,17 @@ impl InjectedDelayTracker {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn count(&self, window: ServerDelayPoint) {
-        let at = ServerDelayPoint::ALL
-            .iter()
-            .position(|known| *known == window)
-            .expect("ServerDelayPoint::ALL lists every delay window");
-        self.stats().counts[at] += 1;
+    fn count(&self, window: Window) {
+        *self.stats().counts.entry(window).or_default() += 1;
     }
 
     /// Returns how often the server has reached each delay window (a point where the simulator can add a delay), keyed
     /// by the window's name.
     pub(crate) fn hit_counts(&self) -> CoverageCounts {
-        let counts = self.stats().counts;
-        ServerDelayPoint::ALL
-            .iter()
-            .zip(counts.iter())
-            .map(|(window, count)| (window.name().to_owned(), *count))
+        let counts = &self.stats().counts;
+        let hits = counts.iter().map(|(window, count)| (window.name(), *count));
+        (DelayWindow::names().map(|name| (name, 0)).chain(hits))
+            .map(|(name, count)| (name.to_owned(), count))
             .collect()
     }
 }

@@ -4,9 +4,10 @@
 //! from older state, so the real server can have every execution that results. The whole task stops, with its timeouts,
 //! because a real task cannot be cancelled during a poll either. If its member is killed meanwhile, the stack is unwound.
 
+use super::delay_windows::{self, Window};
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
-use gatehouse::preemption::{LocalTask, Preemptor, set_preemptor};
+use gatehouse::preemption::{LocalTask, set_preemptor};
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::ptr::NonNull;
@@ -24,10 +25,7 @@ thread_local! {
 
 /// Enables preemption in the simulation on the current thread.
 pub(super) fn enable() {
-    set_preemptor(Preemptor {
-        wrap: |task| Box::pin(run(task)),
-        suspend,
-    });
+    set_preemptor(|task| Box::pin(run(task)), suspend);
 }
 
 async fn run(mut task: LocalTask) {
@@ -90,12 +88,12 @@ impl Drop for RunningPoll {
     unsafe_code,
     reason = "the yielder cannot be passed down through the server's code"
 )]
-fn suspend(delay: &dyn Fn() -> Duration) {
+fn suspend(raft_id: u64) {
     // Other tasks must not run while the thread counts as panicking.
     let Some(yielder) = RUNNING.take().filter(|_| !std::thread::panicking()) else {
         return;
     };
-    let delay = delay();
+    let delay = delay_windows::delay(Window::SharedRead, raft_id);
     if !delay.is_zero() {
         // SAFETY: `RUNNING` is cleared whenever control leaves a poll, here or by `RunningPoll`. This code therefore runs
         // inside the coroutine that owns the yielder, and the yielder lives as long as that coroutine.

@@ -68,8 +68,7 @@ impl CapturedLog {
             level,
             machines: Mutex::default(),
             machine_span: AtomicU64::new(0),
-            has_next: next.is_some(),
-            next: next.unwrap_or_else(Dispatch::none),
+            next,
         })
     }
 
@@ -104,8 +103,7 @@ impl CapturedLog {
 struct CapturingSubscriber {
     log: CapturedLog,
     level: Level,
-    next: Dispatch,
-    has_next: bool,
+    next: Option<Dispatch>,
     machines: Mutex<MachineNames>,
     /// The span of a machine or task that was entered last.
     machine_span: AtomicU64,
@@ -121,7 +119,7 @@ impl CapturingSubscriber {
 
     /// Whether this subscriber must number the span itself.
     fn owns(&self, metadata: &Metadata<'_>) -> bool {
-        !self.has_next && metadata.is_span() && metadata.target() == MACHINE_SPANS
+        self.next.is_none() && metadata.is_span() && metadata.target() == MACHINE_SPANS
     }
 }
 
@@ -133,10 +131,10 @@ fn is_server_line(metadata: &Metadata<'_>, level: Level) -> bool {
 
 impl Subscriber for CapturingSubscriber {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        match is_server_line(metadata, Level::DEBUG) || self.owns(metadata) {
-            true => Interest::sometimes(),
-            false => self.next.register_callsite(metadata),
+        if is_server_line(metadata, Level::DEBUG) || self.owns(metadata) {
+            return Interest::sometimes();
         }
+        (self.next.as_ref()).map_or_else(Interest::never, |next| next.register_callsite(metadata))
     }
 
     // The level of `next` counts as well, because it stays registered with `tracing`.
@@ -145,7 +143,12 @@ impl Subscriber for CapturingSubscriber {
     }
 
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        is_server_line(metadata, self.level) || self.owns(metadata) || self.next.enabled(metadata)
+        is_server_line(metadata, self.level)
+            || self.owns(metadata)
+            || self
+                .next
+                .as_ref()
+                .is_some_and(|next| next.enabled(metadata))
     }
 
     fn event(&self, event: &Event<'_>) {
@@ -161,15 +164,17 @@ impl Subscriber for CapturingSubscriber {
             event.record(&mut line);
             self.log.lines().push(line);
         }
-        if self.next.enabled(event.metadata()) {
-            self.next.event(event);
+        if let Some(next) = &self.next
+            && next.enabled(event.metadata())
+        {
+            next.event(event);
         }
     }
 
     fn new_span(&self, span: &Attributes<'_>) -> Id {
-        let id = match self.owns(span.metadata()) {
-            true => Id::from_u64(self.machines().len() as u64 + 1),
-            false => self.next.new_span(span),
+        let id = match &self.next {
+            Some(next) => next.new_span(span),
+            None => Id::from_u64(self.machines().len() as u64 + 1),
         };
         if span.metadata().target() == MACHINE_SPANS {
             let names = &mut *self.machines();
@@ -189,30 +194,40 @@ impl Subscriber for CapturingSubscriber {
     }
 
     fn record(&self, span: &Id, values: &Record<'_>) {
-        self.next.record(span, values);
+        if let Some(next) = &self.next {
+            next.record(span, values);
+        }
     }
 
     fn record_follows_from(&self, span: &Id, follows: &Id) {
-        self.next.record_follows_from(span, follows);
+        if let Some(next) = &self.next {
+            next.record_follows_from(span, follows);
+        }
     }
 
     // This runs at every poll of a task, so it avoids the map. Without `next`, only the machines' spans are enabled.
     fn enter(&self, span: &Id) {
-        self.next.enter(span);
-        if !self.has_next || self.machines().contains_key(&span.into_u64()) {
+        if let Some(next) = &self.next {
+            next.enter(span);
+        }
+        if self.next.is_none() || self.machines().contains_key(&span.into_u64()) {
             self.machine_span.store(span.into_u64(), Ordering::Relaxed);
         }
     }
 
     fn exit(&self, span: &Id) {
-        self.next.exit(span);
+        if let Some(next) = &self.next {
+            next.exit(span);
+        }
     }
 
     fn clone_span(&self, id: &Id) -> Id {
-        self.next.clone_span(id)
+        self.next
+            .as_ref()
+            .map_or_else(|| id.clone(), |next| next.clone_span(id))
     }
 
     fn try_close(&self, id: Id) -> bool {
-        self.next.try_close(id)
+        self.next.as_ref().is_some_and(|next| next.try_close(id))
     }
 }

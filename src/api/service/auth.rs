@@ -9,7 +9,7 @@ use super::identity::ResolvedCaller;
 use crate::audit::{AuditedRequestResources, CredentialKind};
 use crate::credential::login::{PendingLogin, SuccessfulLogin};
 use crate::credential::passwords::PlainPassword;
-use crate::node::NodeError;
+use crate::node::{NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::state::{
@@ -19,11 +19,13 @@ use crate::state::{
 use crate::wire::{permission_from_pb, permission_to_pb};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use std::sync::Arc;
+use tokio::time::Instant;
 
 /// Maximum size of a role's permissions, and of the names of a user's roles. Each may be stored in one row, which a snapshot
 /// sends in one message, and peers accept messages of up to 68 MiB. The rest is for concurrent grants, which the check does
 /// not see.
-pub(super) const GRANTED_BYTES_MAX: usize = 32 << 20;
+const GRANTED_BYTES_MAX: usize = 32 << 20;
 
 impl Api {
     pub(in crate::api) async fn auth_enable(
@@ -332,17 +334,31 @@ impl Api {
         caller: &Caller,
         op: &Op,
     ) -> Result<(), ApiError> {
-        let is_too_large = |state: &State| state.bytes_after_grant(op) > Some(GRANTED_BYTES_MAX);
-        if !is_too_large(&self.node.view().state) {
+        let bytes_after = |state: &State| state.bytes_after_grant(op);
+        let Some(view) = self
+            .view_refusing_grant(bytes_after, call.deadline())
+            .await?
+        else {
             return Ok(());
-        }
-        let view = self.node.linearizable_view(call.deadline()).await?;
-        if !is_too_large(&view.state) {
-            return Ok(());
-        }
+        };
         call.audit().decided_in(&view.state);
         view.state.permit(caller, op)?;
         Err(NodeError::TooLarge.into())
+    }
+
+    /// Returns a linearizable view in which a grant exceeds [`GRANTED_BYTES_MAX`], or `None` if it fits. A grant that fits
+    /// in the local view waits for no ReadIndex.
+    pub(super) async fn view_refusing_grant(
+        &self,
+        bytes_after: impl Fn(&State) -> Option<usize>,
+        deadline: Instant,
+    ) -> Result<Option<Arc<ReadView>>, NodeError> {
+        let is_too_large =
+            |view: &Arc<ReadView>| bytes_after(&view.state) > Some(GRANTED_BYTES_MAX);
+        if !is_too_large(&self.node.view()) {
+            return Ok(None);
+        }
+        Ok(Some(self.node.linearizable_view(deadline).await?).filter(is_too_large))
     }
 
     async fn hash_password(

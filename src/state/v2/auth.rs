@@ -217,6 +217,34 @@ impl V2AuthStore {
             answer: AuthChangeResponse::Role(name.clone(), role, is_new),
         })
     }
+
+    /// If `change` grants something to a role or a user, returns the size of that role or user afterwards.
+    pub(super) fn bytes_after_grant(&self, change: &AuthChange) -> Option<usize> {
+        if let AuthChange::PutRole(change) = change {
+            let (grant, role) = (change.grant.as_ref()?, self.roles.get(&change.name)?);
+            let none = Role::default();
+            let revoke = change.revoke.as_ref().unwrap_or(&none);
+            let side = |list: fn(&Role) -> &Option<Vec<String>>| {
+                let lists = [role, grant, revoke].map(|it| list(it).as_deref().unwrap_or_default());
+                remaining_bytes(lists, String::as_str)
+            };
+            return Some(side(|role| &role.read) + side(|role| &role.write));
+        }
+        let AuthChange::PutUser(change) = change else {
+            return None;
+        };
+        let held = self.users.get(&change.name)?.roles.as_deref();
+        let lists = [held.unwrap_or_default(), &change.grant, &change.revoke];
+        (!change.grant.is_empty()).then(|| remaining_bytes(lists, RoleName::as_str))
+    }
+}
+
+/// Returns the size of the held and granted items that are not revoked.
+fn remaining_bytes<T: Ord>([held, granted, revoked]: [&[T]; 3], text: fn(&T) -> &str) -> usize {
+    let revoked = BTreeSet::from_iter(revoked);
+    let items = held.iter().chain(granted);
+    let remaining = items.filter(|item| !revoked.contains(item));
+    remaining.map(|item| text(item).len()).sum()
 }
 
 /// Returns `role` with the key patterns of `grant` added and those of `revoke` removed.

@@ -124,26 +124,9 @@ impl V2State {
         self.auth.check_admin(caller)
     }
 
-    /// If `change` grants something to a role or a user, returns the size of what that role or user holds so far.
-    pub(crate) fn bytes_before_grant(&self, change: &AuthChange) -> Option<usize> {
-        use AuthChange::{PutRole, PutUser};
-        if let PutRole(change) = change {
-            let role = change
-                .grant
-                .as_ref()
-                .and(self.auth.roles.get(&change.name))?;
-            let patterns = role.read.iter().chain(&role.write).flatten();
-            return Some(patterns.map(String::len).sum());
-        }
-        let PutUser(change) = change else {
-            return None;
-        };
-        let user = change
-            .grant
-            .first()
-            .and(self.auth.users.get(&change.name))?;
-        let roles = user.roles.iter().flatten();
-        Some(roles.map(|role| role.as_str().len()).sum())
+    /// If `change` grants something to a role or a user, returns the size of that role or user afterwards.
+    pub(crate) fn bytes_after_grant(&self, change: &AuthChange) -> Option<usize> {
+        self.auth.bytes_after_grant(change)
     }
 
     /// Returns all v2 users, each with the roles that the user holds. A role name that refers to no existing role is

@@ -155,10 +155,10 @@ pub(super) fn windows(
     rng: &mut Rng,
 ) -> Vec<DelayWindow> {
     let mut windows = Vec::new();
-    for window in ServerDelayPoint::ALL {
-        let preempts = window == ServerDelayPoint::SharedReadToNext;
+    for name in DelayWindow::names() {
+        let preempts = name == DelayWindow::PREEMPTION;
         // Only the workload of `topics::running_backups` allows for slow backups.
-        if window == ServerDelayPoint::BackupChunkToNext
+        if name == ServerDelayPoint::BackupChunkToNext.name()
             || rng.chance(if preempts { 0.5 } else { 0.65 })
         {
             continue;
@@ -171,7 +171,7 @@ pub(super) fn windows(
             percent = (200 * PREEMPTION_MS_MAX / high).min(rng.one_of(&[10, 30]));
         }
         windows.push(DelayWindow {
-            name: window.name().to_owned(),
+            name: name.to_owned(),
             member,
             ms: RandomRange { low: 0, high },
             chance: f64::from(u8::try_from(percent).unwrap_or(100)) / 100.0,

@@ -10,7 +10,6 @@ use crate::plan::{
     ClientSpec, ClusterSpec, DelayWindow, EtcdLimit, ExternalJwt, ExtraCheck, FaultKind, FaultTime,
     JwtConfig, NetworkSpec, Plan, SimpleTokenConfig, Stall, StepOptions, TokenForgery,
 };
-use gatehouse::window::ServerDelayPoint;
 use gatehouse_judge::record::{GetOptions, HealthProbe, Op, PutOptions, WatchOptions};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -66,7 +65,7 @@ fn variants<T: DeserializeOwned>(tag: &str) -> Vec<String> {
 }
 
 fn language() -> Words {
-    let windows = ServerDelayPoint::ALL.map(|point| format!("window.name.{}", point.name()));
+    let windows = DelayWindow::names().map(|name| format!("window.name.{name}"));
     let words = [
         variants::<Op>("do"),
         fields::<PutOptions>("put-with.options"),

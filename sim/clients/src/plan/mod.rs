@@ -492,8 +492,7 @@ pub enum MemberRole {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DelayWindow {
-    /// Name of the point in the server's code at which to inject the delay. The valid names are those that
-    /// `gatehouse::window::ServerDelayPoint::name` returns.
+    /// Name of the point in the server's code at which to inject the delay. It must be one of [`DelayWindow::names`].
     pub name: String,
     /// The member on which to inject the delay. By default, the delay is injected on all members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -503,6 +502,17 @@ pub struct DelayWindow {
     /// Probability that the delay is injected each time that the server reaches the named point, from 0 to 1.
     #[serde(default = "always", skip_serializing_if = "is_always")]
     pub chance: f64,
+}
+
+impl DelayWindow {
+    /// Name of the window that preempts a call at each read of shared state.
+    pub const PREEMPTION: &str = "shared-read-to-next";
+
+    /// Returns the names of all windows: those of the server's delay points, and [`DelayWindow::PREEMPTION`].
+    pub fn names() -> impl Iterator<Item = &'static str> {
+        let points = gatehouse::window::ServerDelayPoint::ALL.map(|point| point.name());
+        points.into_iter().chain([DelayWindow::PREEMPTION])
+    }
 }
 
 fn always() -> f64 {

@@ -2,6 +2,7 @@
 
 use super::notes::InjectedDelay;
 use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, micros, now_us};
+use crate::run::delay_windows::Window;
 use gatehouse::window::ServerDelayPoint;
 use gatehouse_clients::environment::FinishedStep;
 use gatehouse_clients::plan::{InjectedStall, RunVariation, ScheduledCrash};
@@ -88,10 +89,9 @@ impl HistoryRecorder {
         };
         let kind = match subject {
             _ if is_scheduled => AnnotationKind::ScheduledDelay,
-            DelaySubject::Window(
-                _,
-                ServerDelayPoint::CommitToPublish | ServerDelayPoint::SnapshotPartToNext,
-            ) => AnnotationKind::RandomMemberDelay,
+            DelaySubject::Window(_, window) if window.stalls_member() => {
+                AnnotationKind::RandomMemberDelay
+            }
             _ => AnnotationKind::RandomDelay,
         };
         let mut annotation = Annotation::new(kind, now_us(), member, description.clone());
@@ -157,11 +157,14 @@ impl HistoryRecorder {
 #[derive(Clone, Copy)]
 pub(crate) enum DelaySubject {
     Message { from: u64, to: u64 },
-    Window(u64, ServerDelayPoint),
+    Window(u64, Window),
 }
 
-fn describe_window(window: ServerDelayPoint) -> &'static str {
-    match window {
+fn describe_window(window: Window) -> &'static str {
+    let Window::Server(point) = window else {
+        return "in a call, between two reads of shared state";
+    };
+    match point {
         ServerDelayPoint::PasswordCheckedToProposed => {
             "between checking a password and proposing the login"
         }
@@ -177,6 +180,5 @@ fn describe_window(window: ServerDelayPoint) -> &'static str {
         }
         ServerDelayPoint::SnapshotPartToNext => "between two parts of a snapshot",
         ServerDelayPoint::BackupChunkToNext => "between two chunks of a backup",
-        ServerDelayPoint::SharedReadToNext => "in a call, between two reads of shared state",
     }
 }

@@ -343,6 +343,7 @@ impl Api {
             caller: Caller::ANONYMOUS,
             op: Op::V2(Box::new(command)),
         };
+        // Not the size of the request: with `--v2-auth=receiver`, the entry of a small grant holds the whole role.
         let bytes = entry::encode(&proposal).len();
         let owner = Owner::new(user, context.connection);
         let permits = self
@@ -350,7 +351,7 @@ impl Api {
             .admit_write(owner, bytes, context.deadline)
             .await?;
         if let Op::V2(command) = &proposal.op {
-            self.v2_check_grant_size(context, command, bytes).await?;
+            self.v2_check_grant_size(context, command).await?;
         }
         window::pass(
             ServerDelayPoint::TokenResolvedToProposed,

@@ -10,9 +10,8 @@ use crate::fuzz::profile::FuzzProfile;
 use crate::fuzz::steps::LEADER;
 use crate::fuzz::target::{Feature, Target};
 use crate::fuzz::topics::jwt;
-use crate::plan::{ClusterSpec, EtcdLimit, MEMBERS_MAX, Plan, PlanStep, RandomRange};
+use crate::plan::{ClusterSpec, DelayWindow, EtcdLimit, MEMBERS_MAX, Plan, PlanStep, RandomRange};
 use crate::rng::Rng;
-use gatehouse::window::ServerDelayPoint;
 use gatehouse_judge::operations::is_auth_change;
 use gatehouse_judge::record::Op;
 
@@ -169,9 +168,9 @@ fn linger_ms(target: Target, is_calm: bool, longest_ms: u64) -> (u64, u64) {
 }
 
 fn copies(target: Target, plan: &Plan, has_stalls: bool) -> u64 {
-    let preemption = ServerDelayPoint::SharedReadToNext.name();
+    let preempts = |window: &DelayWindow| window.name == DelayWindow::PREEMPTION;
     match target {
-        Target::Gatehouse if plan.windows.iter().any(|it| it.name == preemption) => 7,
+        Target::Gatehouse if plan.windows.iter().any(preempts) => 7,
         _ if has_stalls => 3,
         _ => 1,
     }

@@ -27,9 +27,8 @@ mod waits;
 pub use value::PlanError;
 
 use super::suggestions::no_such_bug;
-use super::{ClientSpec, Fault, FaultKind, MemberSelector, Plan, PlanStep, VERSION};
+use super::{ClientSpec, DelayWindow, Fault, FaultKind, MemberSelector, Plan, PlanStep, VERSION};
 use gatehouse::planted::Bug;
-use gatehouse::window::ServerDelayPoint;
 use gatehouse_judge::marks::CoveragePoint;
 use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
@@ -206,15 +205,11 @@ impl Plan {
     }
 
     fn check_windows(&self) -> CheckResult {
-        let known = |name: &str| {
-            ServerDelayPoint::ALL
-                .into_iter()
-                .any(|window| window.name() == name)
-        };
+        let known = |name: &str| DelayWindow::names().any(|known| known == name);
         for (at, window) in self.windows.iter().enumerate() {
             let field = format!("window {}", at + 1);
             if !known(&window.name) {
-                let names = ServerDelayPoint::ALL.map(ServerDelayPoint::name).join(", ");
+                let names = Vec::from_iter(DelayWindow::names()).join(", ");
                 return invalid(
                     format!("{field}, name"),
                     format!(
@@ -237,7 +232,7 @@ impl Plan {
         let unknown = |name: &&String| !known(name) && !is_mark(name);
         match self.expect.marks.keys().find(unknown) {
             Some(name) => {
-                let names = ServerDelayPoint::ALL.map(ServerDelayPoint::name).join(", ");
+                let names = Vec::from_iter(DelayWindow::names()).join(", ");
                 let marks = CoveragePoint::ALL.map(CoveragePoint::name).join(", ");
                 let problem = format!(
                     "unknown delay window or coverage point \"{name}\"; expected one of {names}, {marks}"
