@@ -1,6 +1,6 @@
 //! Command-line tests for the explanation of failures, the summary of a campaign, and the wording of help and errors.
 
-use super::{command, json_lines, simulate, stderr, stdout};
+use super::{command, json_lines, simulate, stderr, stdout, with_members};
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -14,46 +14,54 @@ pub(super) fn assert_has(text: &str, parts: &[&str]) {
     }
 }
 
+/// Returns the name and the history of the first failing run that `explore` finds.
+fn explore(report: &Path, options: &str) -> [String; 2] {
+    let output = run_line(report, &format!("explore {options} --format json"));
+    let found = json_lines(&output).remove(0);
+    ["run", "history"].map(|field| found[field].as_str().unwrap().to_owned())
+}
+
 #[test]
-fn scheduled_delay_is_named_by_replay_report_and_why() {
+fn scheduled_delay_is_named_by_replay_and_report() {
     let report = tempfile::tempdir().unwrap();
     let options = "race-stale-follower --bug stale-member-check/a";
     assert_has(
         &stderr(&run_line(report.path(), &format!("run {options}"))),
         &["explore "],
     );
-    let found = json_lines(&run_line(
-        report.path(),
-        &format!("explore {options} --format json"),
-    ))
-    .remove(0);
-    let (name, history) = (
-        found["run"].as_str().unwrap(),
-        found["history"].as_str().unwrap(),
-    );
-    let why = stdout(&run_line(
-        report.path(),
-        &format!("why {options} --seed {name}"),
-    ));
-    assert_has(
-        &why,
-        &[
-            "scheduled cause at",
-            "confirm a fix with `explore --delays 1`",
-        ],
-    );
+    let [name, history] = explore(report.path(), options);
     let replay = stdout(&run_line(
         report.path(),
         &format!("replay {options} --seed {name}"),
     ));
-    let summary = stdout(&simulate(report.path(), &["report", history]));
-    for text in [why, replay, summary] {
+    let summary = stdout(&simulate(report.path(), &["report", &history]));
+    for text in [replay, summary] {
         assert_has(
             &text,
             &["is delayed by 250 ms", "is committed, so it lacks call"],
         );
         assert!(!text.contains("healed"), "{text}");
     }
+}
+
+#[test]
+fn scheduled_delay_is_named_by_why() {
+    let report = tempfile::tempdir().unwrap();
+    let plan = with_members(report.path(), "race-revoked-write", 1);
+    let options = format!("{plan} --bug check-at-api-layer/a");
+    let [name, _] = explore(report.path(), &options);
+    let line = format!("why {options} --seed {name}");
+    let why = stdout(&run_line(report.path(), &line));
+    assert_has(
+        &why,
+        &[
+            "scheduled cause at",
+            "is delayed by 250 ms",
+            "it had checked the caller earlier",
+            "confirm a fix with `explore --delays 1`",
+        ],
+    );
+    assert!(!why.contains("healed"), "{why}");
 }
 
 #[test]
@@ -283,10 +291,9 @@ fn report_repeats_a_failure_of_an_edited_scenario_beside_fuzz_results() {
 #[test]
 fn why_names_no_event_if_every_branch_fails_without_a_call() {
     let report = tempfile::tempdir().unwrap();
-    let why = stdout(&run_line(
-        report.path(),
-        "why race-restart --bug token-table-volatile",
-    ));
+    let plan = with_members(report.path(), "race-restart", 1);
+    let line = format!("why {plan} --bug token-table-volatile");
+    let why = stdout(&run_line(report.path(), &line));
     assert_has(&why, &["inevitable from the start"]);
 }
 

@@ -1,6 +1,7 @@
 //! Command-line tests for branches, `why`, `explore` and `replay --until`.
 
-use super::{assert_rejected, json_lines, simulate, stderr, stdout};
+use super::size::thorough;
+use super::{assert_rejected, json_lines, simulate, stderr, stdout, with_members};
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -285,11 +286,13 @@ fn failing_schedule_passes_without_the_planted_bug() {
 #[test]
 fn explore_command_finds_bugs_that_need_a_crash() {
     let report = tempfile::tempdir().unwrap();
-    let search = "explore race-restart --delays 0 --crashes 1";
-    let clean = json_result(report.path(), search, 0);
+    let members = thorough(2, 3);
+    let plan = with_members(report.path(), "race-restart", members);
+    let search = format!("explore {plan} --delays 0 --crashes 1");
+    let clean = json_result(report.path(), &search, 0);
     assert_eq!(
         clean["schedules"],
-        3 * clean["delay_points"].as_u64().unwrap() + 1
+        members * clean["delay_points"].as_u64().unwrap() + 1
     );
     // A member's comparison of its memory with its store reveals the second bug even before a crash.
     for (bug, prefix) in [
@@ -301,7 +304,7 @@ fn explore_command_finds_bugs_that_need_a_crash() {
         assert!(name.starts_with(prefix), "{found}");
         let replayed = json_result(
             report.path(),
-            &format!("replay race-restart --seed {name} --bug {bug}"),
+            &format!("replay {plan} --seed {name} --bug {bug}"),
             0,
         );
         assert_eq!(replayed["property"], found["property"]);

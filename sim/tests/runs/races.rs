@@ -1,33 +1,30 @@
 //! Tests that the lines of a race name its cause, for several kinds of failure.
 
 use gatehouse::planted::Bug;
-use gatehouse_clients::plan::scenarios;
+use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_sim::report::{page, race};
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
+use std::sync::LazyLock;
 
 /// Runs the first scenario that shows `bug`, on the first of its seeds that does.
 fn failing_run(bug: Bug) -> FinishedRun {
-    let shows = |scenario: &scenarios::Scenario| {
+    static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| scenarios::all().unwrap());
+    let shows = |scenario: &&Scenario| {
         scenario
             .plan
             .shows
             .iter()
             .any(|shown| Bug::named(&shown.bug).contains(&bug))
     };
-    let plan = scenarios::all()
-        .unwrap()
-        .into_iter()
-        .find(shows)
-        .unwrap()
-        .plan;
+    let plan = &SCENARIOS.iter().find(shows).unwrap().plan;
     let options = RunOptions {
         bug: Some(bug),
         ..RunOptions::default()
     };
     plan.seeds
         .iter()
-        .map(|seed| run(&plan, *seed, &options))
+        .map(|seed| run(plan, *seed, &options))
         .find(FinishedRun::found_bug)
         .unwrap()
 }

@@ -86,51 +86,67 @@ fn language() -> Words {
         fields::<Stall>("stall"),
         expected::<EtcdLimit>("etcd", json!("?")),
         expected::<ExtraCheck>("checks", json!("?")),
-        windows.into(),
+        windows.collect(),
     ];
     words.into_iter().flatten().collect()
 }
 
-/// Adds the path of every field within `value` that differs from `default`, and of every string.
-fn collect(path: &str, value: &Value, default: &Value, words: &mut Words) {
+/// Removes the path of every field within `value` that differs from `default`, and of every string, from `unused`.
+fn remove_used(path: &str, value: &Value, default: &Value, unused: &mut Words) {
     if value == default {
         return;
     }
-    words.insert(path.to_owned());
+    unused.remove(path);
     match value {
-        Value::Array(items) => (items.iter()).for_each(|it| collect(path, it, &Value::Null, words)),
-        Value::String(text) if text.len() < 40 => words.extend([format!("{path}.{text}")]),
+        Value::Array(items) => {
+            (items.iter()).for_each(|it| remove_used(path, it, &Value::Null, unused));
+        }
+        Value::String(text) if text.len() < 40 => drop(unused.remove(&join(path, text))),
         Value::Object(fields) => {
-            let tag = ["do", "kind"]
-                .into_iter()
-                .find(|it| fields.contains_key(*it));
             // A grant has a `kind` too.
-            let tag = tag.filter(|_| !path.ends_with("grant"));
-            let variant = tag.and_then(|tag| Some((tag, fields[tag].as_str()?)));
-            words.extend(variant.map(|(tag, name)| format!("{tag}.{name}")));
+            let tagged = (fields.get_key_value("do").or(fields.get_key_value("kind")))
+                .filter(|_| !path.ends_with("grant"));
+            let variant = tagged.and_then(|(tag, name)| Some((tag, name.as_str()?)));
+            if let Some((tag, name)) = variant {
+                unused.remove(&join(tag, name));
+            }
             for (name, field) in fields {
                 let own = match name.as_str() {
                     "steps" => "step".to_owned(),
-                    _ => format!("{path}.{name}"),
+                    _ => join(path, name),
                 };
-                collect(own.trim_start_matches('.'), field, &default[name], words);
-                if let Some((_, variant)) = variant.filter(|_| !field.is_array()) {
-                    collect(&format!("{variant}.{name}"), field, &Value::Null, words);
+                remove_used(&own, field, &default[name], unused);
+                if let Some((_, variant)) = variant {
+                    let word = join(variant, name);
+                    unused.remove(&word);
+                    if field.is_object() || field.is_string() {
+                        remove_used(&word, field, &Value::Null, unused);
+                    }
                 }
-                words.extend(variant.map(|(_, variant)| format!("{variant}.{name}")));
             }
         }
         _ => {}
     }
 }
 
-fn words_of<'p>(plans: impl IntoIterator<Item = &'p Plan>, language: &Words) -> Words {
-    let empty: Plan = toml::from_str("version = 1\nname = 'a'").unwrap();
-    let (empty, mut words) = (json!(empty), Words::from(["client.steps".to_owned()]));
-    for plan in plans {
-        collect("", &json!(plan), &empty, &mut words);
+fn join(path: &str, name: &str) -> String {
+    match path {
+        "" => name.to_owned(),
+        _ => format!("{path}.{name}"),
     }
-    &words & language
+}
+
+/// Returns the words of `language` that `plans` use, and each plan that is the first to use one of them.
+fn words_of<'p>(plans: &'p [Plan], language: &Words) -> (Words, Vec<&'p Plan>) {
+    let empty: Plan = toml::from_str("version = 1\nname = 'a'").unwrap();
+    let (empty, mut unused) = (json!(empty), language.clone());
+    unused.remove("client.steps");
+    let examples = Vec::from_iter(plans.iter().filter(|plan| {
+        let before = unused.len();
+        remove_used("", &json!(plan), &empty, &mut unused);
+        unused.len() < before
+    }));
+    (language - &unused, examples)
 }
 
 #[test]
@@ -155,12 +171,8 @@ fn every_target_draws_every_call_option_fault_and_setting_that_it_supports() {
     let mut drawn = Words::from(NEVER_DRAWN.map(str::to_owned));
     let mut own_words = Vec::new();
     for (_, plans) in &targets {
-        let mut own = Words::new();
-        for plan in plans {
-            let before = own.len();
-            own.extend(words_of([plan], &language));
-            examples.extend((own.len() > before).then_some(plan));
-        }
+        let (own, own_examples) = words_of(plans, &language);
+        examples.extend(own_examples);
         assert!(NEVER_DRAWN.iter().all(|word| !own.contains(*word)));
         drawn.extend(own.iter().cloned());
         own_words.push(own);
@@ -169,7 +181,7 @@ fn every_target_draws_every_call_option_fault_and_setting_that_it_supports() {
     for ((target, _), own) in targets.iter().zip(&own_words) {
         let mut adapted = Vec::from_iter(examples.iter().copied().cloned());
         adapted.iter_mut().for_each(|plan| target.adapt(plan));
-        let mut supported = words_of(&adapted, &language);
+        let (mut supported, _) = words_of(&adapted, &language);
         if matches!(target, Target::Cluster(_)) {
             supported.retain(|word| {
                 !NEVER_DRAWN_FOR_CLUSTERS
