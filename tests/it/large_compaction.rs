@@ -1,4 +1,4 @@
-//! Tests that a compaction of many key versions runs concurrently with other requests and survives a crash.
+//! Tests that a compaction of many key versions does not hold up other requests, and survives a crash.
 
 use crate::client::{GrpcTestClient, block_on};
 use crate::harness::{GatehouseCluster, eventually};
@@ -102,4 +102,34 @@ fn compaction_interrupted_by_a_kill_completes_after_restart() {
         (block_on(bytes_in_use(&client)) < COMPACTED_BYTES_MAX).then_some(())
     });
     assert_eq!(block_on(hash(&GrpcTestClient::anonymous(&address))), before);
+}
+
+/// The allocator would otherwise return the memory from the event loop, which then stops during a compaction.
+#[test]
+fn free_memory_is_returned_in_the_background() {
+    let mut cluster = GatehouseCluster::prepare(1, &[]);
+    let member = &mut cluster.members[0];
+    // Only the background task can return memory before this delay, which is in milliseconds.
+    member.environment = vec![("MIMALLOC_PURGE_DELAY", "600000".to_owned())];
+    member.start();
+    member.wait_until_ready(1);
+    let client = || GrpcTestClient::anonymous(&member.address());
+    block_on(client().set("key", &"v".repeat(1_000_000))).unwrap();
+    let limit = member.memory_bytes("VmRSS") + 20_000_000;
+    let get = pb::RequestOp {
+        request: Some(pb::request_op::Request::RequestRange(pb::RangeRequest {
+            key: "key".into(),
+            ..Default::default()
+        })),
+    };
+    let txn = pb::TxnRequest {
+        success: vec![get; 50],
+        ..Default::default()
+    };
+    // The response is too large for the client, but the member has built it.
+    let _ = block_on(client().txn(txn));
+    assert!(member.memory_bytes("VmHWM") > limit + 20_000_000);
+    eventually("the memory of the response is returned", || {
+        (member.memory_bytes("VmRSS") < limit).then_some(())
+    });
 }

@@ -297,8 +297,9 @@ impl ResultsTable {
             .unwrap_or(8);
         let (time_heading, rate_heading) = match self.shows_cpu_time {
             false => ("wall", "seeds/min"),
-            true => ("cpu", "per cpu"),
+            true => ("cpu", "seeds/cpu-min"),
         };
+        let rate_width = rate_heading.len();
         let verdicts: Vec<String> = self.rows.iter().map(ResultsRow::verdicts).collect();
         let verdicts_width = verdicts
             .iter()
@@ -308,13 +309,13 @@ impl ResultsTable {
             .unwrap_or(8);
         writeln!(
             out,
-            "{:width$}  {:>6}  {:verdicts_width$}  {:>8}  {:>10}  {:>8}  {:>9}",
+            "{:width$}  {:>6}  {:verdicts_width$}  {:>8}  {:>10}  {:>8}  {}",
             "scenario", "seeds", "verdicts", "calls", "virtual", time_heading, rate_heading
         )?;
         for (row, verdicts) in self.rows.iter().zip(&verdicts) {
             writeln!(
                 out,
-                "{:width$}  {:>6}  {verdicts:verdicts_width$}  {:>8}  {:>8.1} s  {:>6.2} s  {:>9.0}",
+                "{:width$}  {:>6}  {verdicts:verdicts_width$}  {:>8}  {:>8.1} s  {:>6.2} s  {:>rate_width$.0}",
                 row.name,
                 row.seeds,
                 row.ops,
