@@ -478,5 +478,40 @@ fn v2_grant_is_refused_if_its_role_or_user_would_not_fit_into_a_snapshot() {
         assert_eq!(put(&field("grant", "e", 4)), refused, "{kind}");
         let replacement = field("grant", "e", 4) + &field("revoke", "d", 4);
         assert_eq!(put(&replacement), accepted, "{kind}");
+        assert_eq!(put(&field("grant", "e", 4)), (409, false), "{kind}");
     }
+}
+
+#[test]
+fn snapshot_carries_a_v2_event_with_two_large_values() {
+    let flags = [
+        "--enable-v2",
+        "--max-request-bytes=37000000",
+        "--snapshot-count=10",
+    ];
+    let mut cluster = GatehouseCluster::start(3, &flags);
+    let address = cluster.members[0].address();
+    let put_v2 = |bytes: usize| {
+        let request = "PUT /v2/keys/key?noValueOnSuccess=true";
+        let form = ["Content-Type: application/x-www-form-urlencoded"];
+        let body = format!("value={}", "v".repeat(bytes));
+        eventually("the write succeeds", || {
+            (http_request(&address, request, &form, &body).status < 300).then_some(())
+        });
+    };
+    // The v2 API needs a cluster version, and that needs all members.
+    put_v2(1);
+    cluster.members[2].kill();
+    // The event of the second write holds both values.
+    put_v2(36_000_000);
+    put_v2(36_000_000);
+    let put = |address: &str| block_on(GrpcTestClient::anonymous(address).set("key", "")).ok();
+    // Writes to the v3 API truncate the log, and keep that event.
+    for _ in 0..50 {
+        eventually("the write succeeds", || put(&address));
+    }
+    cluster.members[2].start();
+    eventually("the member catches up", || {
+        put(&cluster.members[2].address())
+    });
 }

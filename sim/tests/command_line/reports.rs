@@ -1,5 +1,6 @@
 //! Command-line tests for the explanation of failures, the summary of a campaign, and the wording of help and errors.
 
+use super::size::thorough;
 use super::{command, json_lines, simulate, stderr, stdout, with_members};
 use std::path::Path;
 use std::process::{Command, Output};
@@ -35,7 +36,12 @@ fn scheduled_delay_is_named_by_replay_and_report() {
         &format!("replay {options} --seed {name}"),
     ));
     let summary = stdout(&simulate(report.path(), &["report", &history]));
-    for text in [replay, summary] {
+    let mut texts = vec![replay, summary];
+    if thorough(false, true) {
+        let line = format!("why {options} --seed {name}");
+        texts.push(stdout(&run_line(report.path(), &line)));
+    }
+    for text in texts {
         assert_has(
             &text,
             &["is delayed by 250 ms", "is committed, so it lacks call"],

@@ -23,8 +23,8 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 /// Maximum size of a role's permissions, and of the names of a user's roles. Each may be stored in one row, which a snapshot
-/// sends in one message, and peers accept messages of up to 68 MiB. The rest is for concurrent grants, which the check does
-/// not see.
+/// sends in one message, and peers accept messages of up to 132 MiB (68 MiB before release 0.7.0). The rest is for
+/// concurrent grants, which the check does not see.
 const GRANTED_BYTES_MAX: usize = 32 << 20;
 
 impl Api {

@@ -34,12 +34,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Maximum size of an incoming frame (a batch of raft messages), in bytes. The limit leaves room for the largest log
-/// entry that any member can accept, and in addition for other entries, messages and headers.
+/// Maximum size of an incoming batch of raft messages or part of a snapshot, in bytes. The largest row of a snapshot is
+/// an event of the v2 API, whose new and previous value can each fill a log entry. The rest is for other entries, rows
+/// and headers.
 ///
 /// The limit does not depend on the request size limit that is configured on this member. Another member may have a
 /// higher limit, and every member must accept every log entry.
-const FRAME_BYTES_MAX: usize = REQUEST_BYTES_MAX + (4 << 20);
+const FRAME_BYTES_MAX: usize = 2 * REQUEST_BYTES_MAX + (4 << 20);
 
 /// Error message returned to a member that has been removed from the cluster. The removed member recognises its removal
 /// by this exact text.

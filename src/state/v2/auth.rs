@@ -242,9 +242,11 @@ impl V2AuthStore {
 /// Returns the size of the held and granted items that are not revoked.
 fn remaining_bytes<T: Ord>([held, granted, revoked]: [&[T]; 3], text: fn(&T) -> &str) -> usize {
     let revoked = BTreeSet::from_iter(revoked);
-    let items = held.iter().chain(granted);
-    let remaining = items.filter(|item| !revoked.contains(item));
-    remaining.map(|item| text(item).len()).sum()
+    let items = BTreeSet::from_iter(held.iter().chain(granted));
+    items
+        .difference(&revoked)
+        .map(|item| text(item).len())
+        .sum()
 }
 
 /// Returns `role` with the key patterns of `grant` added and those of `revoke` removed.

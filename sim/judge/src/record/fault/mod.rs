@@ -20,6 +20,7 @@ macro_rules! fault_events {
         /// The content of a [`HistoryEventKind::Fault`]: the start, the end or a consequence of a fault.
         #[derive(Clone, Copy, Debug, PartialEq)]
         #[doc(hidden)]
+        #[non_exhaustive]
         pub enum FaultEvent<'t> {
             $($(#[$doc])* $name $({ $($field: $type),* })?,)*
             /// A goroutine of etcd sleeps.
