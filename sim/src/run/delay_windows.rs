@@ -2,13 +2,13 @@
 //! also counts how often each window is reached, and reports the counts as coverage of the run.
 
 use crate::run::recorder::{DelaySubject, HistoryRecorder};
+use crate::run::window::{self, Window};
 use crate::run::{delay_points, preemption};
-use gatehouse::window::{ServerDelayPoint, set_delay_fn};
+use gatehouse::window::ServerDelayPoint;
 use gatehouse_clients::plan::{DelayWindow, Plan};
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::FaultEvent;
-use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -25,43 +25,6 @@ const STALL_PERIOD: Duration = Duration::from_secs(2);
 
 /// Shorter stalls of an event loop do not add up: a request meets only a few of them, and they leave no backlog.
 const COUNTED_STALL_MIN: Duration = Duration::from_millis(50);
-
-/// A place where a plan can inject a delay.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Window {
-    Server(ServerDelayPoint),
-    /// In any call, at each read of state that it shares with the event loop. See the module `preemption`.
-    SharedRead,
-}
-
-impl Window {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Window::Server(point) => point.name(),
-            Window::SharedRead => DelayWindow::PREEMPTION,
-        }
-    }
-
-    /// Whether a delay here blocks a whole member. The other windows delay a single request.
-    pub(crate) fn stalls_member(self) -> bool {
-        use ServerDelayPoint::{CommitToPublish, SnapshotPartToNext};
-        matches!(self, Window::Server(CommitToPublish | SnapshotPartToNext))
-    }
-}
-
-type DelayFn = Box<dyn FnMut(Window, u64) -> Duration>;
-
-thread_local! {
-    static DELAY_FN: RefCell<Option<DelayFn>> = const { RefCell::new(None) };
-}
-
-/// Reports that the member with `raft_id` has reached `window`, and returns how long it must wait there.
-pub(super) fn delay(window: Window, raft_id: u64) -> Duration {
-    DELAY_FN.with_borrow_mut(|decide| match decide {
-        Some(decide) => decide(window, raft_id),
-        None => Duration::ZERO,
-    })
-}
 
 /// The recent intervals in which any member was stalled, in order and without overlap.
 #[derive(Default)]
@@ -114,10 +77,7 @@ impl InjectedDelayTracker {
         // Delays can overload a member for as long as clients retry, so the cluster needs time to recover from them.
         let (duration, mut end) = (Duration::from_millis(plan.limit_ms / 2), None);
         let mut stalls = RecentStalls::default();
-        set_delay_fn(Some(Box::new(|point, raft_id| {
-            delay(Window::Server(point), raft_id)
-        })));
-        DELAY_FN.set(Some(Box::new(move |window, raft_id| {
+        window::set_delay_fn(Box::new(move |window, raft_id| {
             counter.count(window);
             let member = recorder.machine(raft_id);
             let subject = DelaySubject::Window(member, window);
@@ -165,7 +125,7 @@ impl InjectedDelayTracker {
                 }
             }
             delay + scheduled
-        })));
+        }));
         tracker
     }
 
@@ -175,10 +135,10 @@ impl InjectedDelayTracker {
     /// Afterwards, the tracker still counts how often the server reaches each point where a delay could be injected.
     pub(crate) async fn heal(&self) {
         let counter = self.clone();
-        DELAY_FN.set(Some(Box::new(move |window, _| {
+        window::set_delay_fn(Box::new(move |window, _| {
             counter.count(window);
             Duration::ZERO
-        })));
+        }));
         let held_until = self.stats().stalled_until;
         if let Some(end) = held_until {
             sleep_until(end).await;

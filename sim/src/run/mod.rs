@@ -27,6 +27,7 @@ mod simulation;
 mod step_outcomes;
 mod time_limit;
 mod watchdog;
+mod window;
 mod workload;
 
 pub use crate::sequences::SEQUENCES;

@@ -4,7 +4,7 @@
 //! from older state, so the real server can have every execution that results. The whole task stops, with its timeouts,
 //! because a real task cannot be cancelled during a poll either. If its member is killed meanwhile, the stack is unwound.
 
-use super::delay_windows::{self, Window};
+use super::window::{self, Window};
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use gatehouse::preemption::{LocalTask, set_preemptor};
@@ -93,7 +93,7 @@ fn suspend(raft_id: u64) {
     let Some(yielder) = RUNNING.take().filter(|_| !std::thread::panicking()) else {
         return;
     };
-    let delay = delay_windows::delay(Window::SharedRead, raft_id);
+    let delay = window::delay(Window::SharedRead, raft_id);
     if !delay.is_zero() {
         // SAFETY: `RUNNING` is cleared whenever control leaves a poll, here or by `RunningPoll`. This code therefore runs
         // inside the coroutine that owns the yielder, and the yielder lives as long as that coroutine.

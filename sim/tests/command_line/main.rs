@@ -53,15 +53,6 @@ fn json_lines(output: &Output) -> Vec<serde_json::Value> {
         .collect()
 }
 
-/// Writes a scenario for fewer members into `directory`, and returns its path. Searches of it take much less time.
-fn with_members(directory: &Path, scenario: &str, members: u64) -> String {
-    let text = gatehouse_sim::plan::scenarios::text_of(scenario).unwrap();
-    let text = text.replace("\"follower\"", "1");
-    let path = directory.join(format!("{scenario}.toml"));
-    std::fs::write(&path, format!("{text}[cluster]\nmembers = {members}\n")).unwrap();
-    path.to_str().unwrap().to_owned()
-}
-
 const LOGIN: &str = "scenarios/login-vs-change-password.toml";
 const SINGLE: &str = "scenarios/single-member.toml";
 

@@ -1,12 +1,21 @@
 //! Command-line tests for the explanation of failures, the summary of a campaign, and the wording of help and errors.
 
 use super::size::thorough;
-use super::{command, json_lines, simulate, stderr, stdout, with_members};
+use super::{command, json_lines, simulate, stderr, stdout};
 use std::path::Path;
 use std::process::{Command, Output};
 
 pub(super) fn run_line(report: &Path, line: &str) -> Output {
     simulate(report, &Vec::from_iter(line.split(' ')))
+}
+
+/// Writes a scenario for fewer members into `directory`, and returns its path. Searches of it take much less time.
+pub(super) fn with_members(directory: &Path, scenario: &str, members: u64) -> String {
+    let text = gatehouse_sim::plan::scenarios::text_of(scenario).unwrap();
+    let text = text.replace("\"follower\"", "1");
+    let path = directory.join(format!("{scenario}.toml"));
+    std::fs::write(&path, format!("{text}[cluster]\nmembers = {members}\n")).unwrap();
+    path.to_str().unwrap().to_owned()
 }
 
 pub(super) fn assert_has(text: &str, parts: &[&str]) {

@@ -1,7 +1,8 @@
 //! Command-line tests for branches, `why`, `explore` and `replay --until`.
 
+use super::reports::with_members;
 use super::size::thorough;
-use super::{assert_rejected, json_lines, simulate, stderr, stdout, with_members};
+use super::{assert_rejected, json_lines, simulate, stderr, stdout};
 use serde_json::{Value, json};
 use std::path::Path;
 

@@ -17,6 +17,7 @@ mod fault_targets;
 mod greedy;
 mod jwt;
 mod mirror;
+mod random_range;
 mod read;
 pub mod scenarios;
 mod seeds;
@@ -40,6 +41,7 @@ pub use jwt::{
     ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, ProviderTokenFlaw,
 };
 pub use mirror::{MirrorFault, MirrorFaultKind, MirrorSide, MirrorSpec, MovingClient};
+pub use random_range::RandomRange;
 pub use read::{PlanReadError, read};
 pub use step::{
     DEFAULT_SESSION, ExpectedOutcome, PlanStep, RelativeRevision, StepOptions, TIMEOUT_MS,
@@ -568,43 +570,4 @@ pub struct RunExpectations {
 )]
 fn is_zero(count: &u64) -> bool {
     *count == 0
-}
-
-/// An inclusive range from which a random number is picked. Written as `[low, high]` or as a single number.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "RandomRangeTomlValue", into = "RandomRangeTomlValue")]
-pub struct RandomRange {
-    /// Lowest possible value.
-    pub low: u64,
-    /// Highest possible value.
-    pub high: u64,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(untagged, expecting = "expected a number or [lowest, highest]")]
-enum RandomRangeTomlValue {
-    Exact(u64),
-    Between([u64; 2]),
-}
-
-impl From<RandomRangeTomlValue> for RandomRange {
-    fn from(form: RandomRangeTomlValue) -> RandomRange {
-        match form {
-            RandomRangeTomlValue::Exact(exact) => RandomRange {
-                low: exact,
-                high: exact,
-            },
-            RandomRangeTomlValue::Between([low, high]) => RandomRange { low, high },
-        }
-    }
-}
-
-impl From<RandomRange> for RandomRangeTomlValue {
-    fn from(span: RandomRange) -> RandomRangeTomlValue {
-        if span.low == span.high {
-            RandomRangeTomlValue::Exact(span.low)
-        } else {
-            RandomRangeTomlValue::Between([span.low, span.high])
-        }
-    }
 }

@@ -2,7 +2,7 @@
 
 use super::notes::InjectedDelay;
 use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, micros, now_us};
-use crate::run::delay_windows::Window;
+use crate::run::window::Window;
 use gatehouse::window::ServerDelayPoint;
 use gatehouse_clients::environment::FinishedStep;
 use gatehouse_clients::plan::{InjectedStall, RunVariation, ScheduledCrash};
