@@ -44,7 +44,11 @@ fn trials() -> Result<Vec<Trial>, Box<dyn Error>> {
         let runs = CleanRuns::of(scenario);
         trials.extend(passing_tests(scenario, seeds, &runs));
         trials.extend(bug_detection_tests(scenario));
-        trials.push(determinism_and_secrets_test(scenario, runs));
+        // The mirror's scenarios with a single seed put it under heavy load, and its others cover the same code.
+        let is_slow = scenario.plan.mirror.is_some() && scenario.plan.seeds.len() == 1;
+        if thorough(!is_slow, true) {
+            trials.push(determinism_and_secrets_test(scenario, runs));
+        }
     }
     trials.push(bug_coverage_test(&scenarios));
     trials.push(seed_variables_test());

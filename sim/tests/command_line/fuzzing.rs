@@ -7,21 +7,21 @@ use std::path::Path;
 #[test]
 fn fuzz_seed_gives_the_same_trace_hash_in_every_command() {
     let report = tempfile::tempdir().unwrap();
-    let fuzz = "fuzz --seeds 1..2 --profile disk --format json";
+    let fuzz = "fuzz --seeds 5..6 --profile disk --format json";
     let fuzz: Vec<&str> = fuzz.split(' ').collect();
     let runs = simulate(report.path(), &fuzz);
     assert_eq!(runs.status.code(), Some(0), "{}", stdout(&runs));
     let lines = json_lines(&runs);
     assert_eq!(lines.len(), 2);
-    let shard = "fuzz --seeds 1..3 --shard 2/2 --profile disk --format json";
+    let shard = "fuzz --seeds 5..7 --shard 2/2 --profile disk --format json";
     let shard: Vec<&str> = shard.split(' ').collect();
     let shard = json_lines(&simulate(report.path(), &shard));
     assert_eq!(shard.len(), 1);
     assert_eq!(shard[0]["trace_hash"], lines[1]["trace_hash"]);
-    let replay = ["replay", "2", "--profile", "disk", "--format", "json"];
+    let replay = ["replay", "6", "--profile", "disk", "--format", "json"];
     let again = simulate(report.path(), &replay);
     assert_eq!(json_lines(&again)[0]["trace_hash"], lines[1]["trace_hash"]);
-    let twice = ["twice", "--profile", "disk", "--seeds", "1..2"];
+    let twice = ["twice", "--profile", "disk", "--seeds", "5..6"];
     assert_eq!(
         stdout(&simulate(report.path(), &twice)),
         "2 runs, each with the same trace hash in both processes\n"

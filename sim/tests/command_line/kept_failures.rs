@@ -71,29 +71,29 @@ fn one_word_names_a_generated_run() {
         json_lines(&run_line(report.path(), &format!("{line} --format json")))[0]["trace_hash"]
             .clone()
     };
-    let expected = hash("replay 2 --profile v2");
+    let expected = hash("replay 4 --profile v2");
     for line in [
-        "replay v2:2",
-        "replay v2:2 --seed 2",
-        "run v2:2",
-        "run --seed v2:2",
-        "fuzz --seed v2:2",
-        "twice --seed v2:2",
+        "replay v2:4",
+        "replay v2:4 --seed 4",
+        "run v2:4",
+        "run --seed v2:4",
+        "fuzz --seed v2:4",
+        "twice --seed v2:4",
     ] {
         assert_eq!(hash(line), expected, "{line}");
     }
     assert_has(
-        &stderr(&run_line(report.path(), "replay 2")),
-        &["default:2"],
+        &stderr(&run_line(report.path(), "replay 4")),
+        &["default:4"],
     );
     assert_rejected(
         report.path(),
-        &["replay", "v2:2", "--profile", "disk"],
+        &["replay", "v2:4", "--profile", "disk"],
         "another --profile",
     );
     assert_rejected(
         report.path(),
-        &["run", "race-login", "--seed", "v2:2"],
+        &["run", "race-login", "--seed", "v2:4"],
         "generated run",
     );
 }

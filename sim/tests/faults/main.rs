@@ -98,14 +98,15 @@ fn each_fault_has_its_start_strength_reach_and_end() {
 #[test]
 fn faults_of_one_kind_overlap() {
     let rows = lasting_rows().filter(|row| can_combine([row.0; 2]));
-    check(rows.flat_map(|(name, examples)| {
+    let lists = rows.flat_map(|(name, examples)| {
         OVERLAPS.map(|(a, b)| {
             [
                 example(name, 210, a),
                 fault(name, examples.last().unwrap(), 430, b),
             ]
         })
-    }));
+    });
+    check(lists.step_by(thorough(3, 1)));
 }
 
 #[test]

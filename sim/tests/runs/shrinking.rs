@@ -133,6 +133,8 @@ setup = [
   { do = "grant-role", user = "alice", role = "app" },
   { do = "auth-enable" },
 ]
+[cluster]
+members = 1
 [liveness]
 user = "root"
 password = "root-1"

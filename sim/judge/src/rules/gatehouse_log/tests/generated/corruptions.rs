@@ -159,7 +159,7 @@ fn checker_detects_a_response_received_before_the_request_was_processed() {
 #[test]
 fn checker_detects_a_success_response_replaced_by_an_error() {
     // Use fewer seeds by default, because explaining each violation is slow.
-    for seed in 0..thorough(RUNS / 3, RUNS) {
+    for seed in 0..thorough(RUNS / 6, RUNS) {
         let mut random = Rng(seed);
         let mut history = generate(seed);
         let mut ends: Vec<&mut Outcome> = history

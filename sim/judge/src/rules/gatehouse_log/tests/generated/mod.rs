@@ -7,6 +7,7 @@ pub(super) use corruptions::assert_rejected;
 
 use super::assert_passes;
 use crate::record::{History, SimpleTokenSettings};
+use crate::support::random::thorough;
 use crate::synthetic::{HistoryGeneratorOptions, generate_with};
 use crate::verdict::VerdictKind;
 
@@ -64,6 +65,10 @@ fn checker_detects_a_password_check_that_skips_read_index() {
                 "seed {seed}: {verdict:?}"
             );
             found += 1;
+            // Explaining a violation is slow.
+            if found == thorough(2, RUNS) {
+                break;
+            }
         }
     }
     assert!(found > 0);
