@@ -184,12 +184,10 @@ fn explore_command_resumes_an_interrupted_search() {
 #[test]
 fn why_command_reports_the_event_that_made_a_failure_inevitable() {
     let report = tempfile::tempdir().unwrap();
-    let plan = report.path().join("plan.toml");
-    let window = "[cluster]\nmembers = 1\n[[window]]\nname = \"token-resolved-to-proposed\"\nms = 200\nchance = 0.3\n";
-    let scenario =
-        include_str!("../../../scenarios/race-revoked-write.toml").replace("\"follower\"", "1");
-    std::fs::write(&plan, scenario + window).unwrap();
-    let (plan, bug) = (plan.to_str().unwrap(), "check-at-api-layer/a");
+    let plan = with_members(report.path(), "race-revoked-write", 1);
+    let window = "[[window]]\nname = \"token-resolved-to-proposed\"\nms = 200\nchance = 0.3\n";
+    std::fs::write(&plan, std::fs::read_to_string(&plan).unwrap() + window).unwrap();
+    let (plan, bug) = (plan.as_str(), "check-at-api-layer/a");
     let runs = simulate(
         report.path(),
         &[
