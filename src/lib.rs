@@ -59,6 +59,9 @@ pub mod storage;
 pub mod tuning;
 mod wire;
 
+#[cfg(simulated)]
+#[doc(hidden)]
+pub use hooks::hold;
 #[cfg(any(simulated, feature = "real"))]
 #[doc(hidden)]
 pub use hooks::mutant;

@@ -14,6 +14,8 @@ use super::jwt::Jwt;
 use super::passwords::{PasswordHasher, PasswordHashingError, PlainPassword};
 use super::simple_token::SimpleTokenSecret;
 use crate::audit::CallAuditRecorder;
+#[cfg(simulated)]
+use crate::hold::{self, HoldPoint};
 use crate::node::{Node, NodeError, ProposalOutcome, ReadView};
 use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
@@ -96,6 +98,12 @@ impl PendingLogin<'_> {
     /// must then be retried.
     async fn try_once(&self) -> Result<Option<SuccessfulLogin>, LoginError> {
         let view = self.current_view().await?;
+        #[cfg(simulated)]
+        hold::pass(
+            self.node.member_id(),
+            HoldPoint::Check(self.client_request_id),
+        )
+        .await;
         let record = self.look_up_user(&view)?;
         if record.as_ref().is_some_and(|record| record.no_password) {
             return Err(self.reject(&view, ApplyError::NoPasswordUser));
@@ -137,9 +145,10 @@ impl PendingLogin<'_> {
         if self.jwt.is_some_and(|jwt| !jwt.can_sign()) {
             return Err(LoginError::VerifyOnly);
         }
-        window::pass(
+        window::pass_in_call(
             ServerDelayPoint::PasswordCheckedToProposed,
             self.node.member_id(),
+            self.client_request_id,
         )
         .await;
         let prefix = SimpleTokenSecret::generate();

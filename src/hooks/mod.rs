@@ -3,6 +3,9 @@
 //! The folder is not a layer: `state` uses `planted`, and `observer` uses `state`. The crate's root exports each module,
 //! and all code uses those paths.
 
+#[cfg(simulated)]
+#[doc(hidden)]
+pub mod hold;
 #[doc(hidden)]
 pub mod message_hooks;
 #[cfg(any(simulated, feature = "real"))]

@@ -55,16 +55,28 @@ impl ServerDelayPoint {
 #[inline(always)]
 pub(crate) async fn pass(_window: ServerDelayPoint, _member_id: u64) {}
 
-#[cfg(simulated)]
-pub(crate) use simulated::pass;
+/// Like [`pass`], for the call with the `x-request-id` `call`, which the simulator can also hold here.
+#[cfg(not(simulated))]
+#[inline(always)]
+pub(crate) fn pass_in_call(
+    window: ServerDelayPoint,
+    member_id: u64,
+    _call: &str,
+) -> impl Future<Output = ()> + use<> {
+    pass(window, member_id)
+}
+
 #[cfg(simulated)]
 pub use simulated::{WindowDelayFn, set_delay_fn};
+#[cfg(simulated)]
+pub(crate) use simulated::{pass, pass_in_call};
 
 pub use crate::deprecated::window::*;
 
 #[cfg(simulated)]
 mod simulated {
     use super::ServerDelayPoint;
+    use crate::hold::{self, HoldPoint};
     use std::cell::RefCell;
     use std::time::Duration;
 
@@ -90,5 +102,11 @@ mod simulated {
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }
+    }
+
+    pub(crate) async fn pass_in_call(window: ServerDelayPoint, member_id: u64, call: &str) {
+        pass(window, member_id).await;
+        let name = window.name();
+        hold::pass(member_id, HoldPoint::Window { call, name }).await;
     }
 }

@@ -10,6 +10,8 @@ use super::startup::StartupCatchUpTracker;
 use super::versions::{needs_newer_cluster, required_cluster_version};
 use super::{NodeStatus, OpenWatches, ReadView};
 use crate::config::{Config, REQUEST_BYTES_MAX};
+#[cfg(simulated)]
+use crate::hold::{self, HoldPoint};
 use crate::metrics::MemberMetrics;
 use crate::observer::Observer;
 use crate::planted::{Bug, planted};
@@ -317,6 +319,8 @@ impl Node {
     /// Returns [`NodeError::NoLeader`] or [`NodeError::Timeout`] at the deadline, [`NodeError::TooManyRequests`] on
     /// overload, and [`NodeError::Stopped`] if the member stops.
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, NodeError> {
+        #[cfg(simulated)]
+        hold::pass(self.member_id(), HoldPoint::Barrier(None)).await;
         let permit = self.inner.reads.try_acquire();
         let _permit = permit.map_err(|_| NodeError::TooManyRequests)?;
         self.wait_for_queue(deadline).await?;
@@ -342,6 +346,8 @@ impl Node {
         index: u64,
         deadline: Instant,
     ) -> Result<Arc<ReadView>, NodeError> {
+        #[cfg(simulated)]
+        hold::pass(self.member_id(), HoldPoint::Barrier(Some(index))).await;
         let reached = self.wait_for_view(|view| view.applied_index() >= index);
         match timeout_at(deadline, reached).await {
             Some(Some(view)) => Ok(view),

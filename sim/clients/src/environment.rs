@@ -3,6 +3,7 @@
 use crate::labels::PlanStepProgressByLabel;
 use crate::plan::{ExternalJwt, MemberSelector, Plan};
 use crate::rng::Rng;
+use futures_util::future::BoxFuture;
 use gatehouse::platform::Channel;
 use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt, Op, Reply};
 use std::borrow::Cow;
@@ -23,6 +24,24 @@ pub struct FinishedStep {
     pub call: Option<u64>,
 }
 
+/// The points at which a run can hold the calls of its clients.
+pub trait ClientHolds: Sync {
+    /// Whether the step with this label is sent without its `after_ms`, because the run has chosen its time.
+    fn skips_pause(&self, label: &str) -> bool;
+
+    /// Waits until the step with this label may be sent. Returns the member for its next call, if the run has chosen one.
+    fn before_sending<'h>(&'h self, label: &'h str) -> BoxFuture<'h, Option<u64>>;
+
+    /// Reports that the step with this label makes no call.
+    fn skipped(&self, label: &str);
+
+    /// Waits until the request of `call` may go to its member.
+    fn before_arrival(&self, call: u64) -> BoxFuture<'_, ()>;
+
+    /// Waits until the client may see the response to `call`, which has arrived.
+    fn before_response(&self, call: u64) -> BoxFuture<'_, ()>;
+}
+
 /// The environment in which the clients of one run execute. It gives the clients access to the plan, the cluster and
 /// the recorder of the history. No method of this trait waits, so recording a call does not change the timing of the
 /// run.
@@ -41,6 +60,11 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     ///
     /// `token` identifies the call's auth token, if it has one, by the number of the call that produced the token.
     fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64;
+
+    /// Returns the holds of the run, if it has any.
+    fn holds(&self) -> Option<&dyn ClientHolds> {
+        None
+    }
 
     /// Records an event in the history.
     fn event(&self, what: HistoryEventKind);

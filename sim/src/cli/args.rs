@@ -92,7 +92,7 @@ pub(crate) enum SimulatorCommand {
         #[command(flatten)]
         options: CommonOptions,
     },
-    /// Tries every way to delay a few messages and steps of a race; Ctrl-C stops it and keeps the results
+    /// Tries every order of two racing calls, and every way to delay a few messages and steps; Ctrl-C stops it and keeps the results
     Explore(ExploreArgs),
     /// Checks determinism: runs every seed in two processes and compares the hashes of their event traces
     Twice {
@@ -182,13 +182,14 @@ pub(crate) struct ExploreArgs {
     #[command(flatten)]
     pub(crate) what: PlanSelectionArgs,
     /// Largest number of delays in one run. If N messages and server steps can be delayed, the search takes about
-    /// N^D / D! runs
+    /// N^D / D! runs. 0 tries only the orders of the two steps in [race], and crashes
     #[arg(long, value_name = "D", default_value_t = 1, value_parser = clap::value_parser!(u8).range(0..=4))]
     pub(crate) delays: u8,
     /// With 1, also tries a power cut and restart of each member at each point, alone and with the delays
     #[arg(long, value_name = "C", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=1))]
     pub(crate) crashes: u8,
-    /// Splits the combinations of delays into N shards by their first delay, and runs shard I
+    /// Splits the combinations of delays into N shards by their first delay, and runs shard I. Shard 1 also runs the
+    /// orders
     #[arg(long, value_name = "I/N", value_parser = parse_shard)]
     pub(crate) shard: Option<SeedShard>,
     /// Skips the combinations of delays that an earlier search has recorded in the report directory, even if that

@@ -6,6 +6,7 @@ use super::run_log;
 use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::verdict_of;
+use gatehouse_sim::explore::OrderSummary;
 use gatehouse_sim::plan::{self, Plan, scenarios, text};
 use gatehouse_sim::run::{FinishedRun, plan_hash};
 use std::collections::BTreeSet;
@@ -71,7 +72,9 @@ impl ReportDirectory {
             .replace('/', "-b")
             .replace(':', "-")
             .replace('+', "-d")
-            .replace('@', "-c");
+            .replace('@', "-c")
+            .replace('%', "-p")
+            .replace('=', "-");
         let server = super::etcd::file_suffix(run.history.header.etcd.as_ref());
         let name = format!("{}-{seed}{bug}{server}", run.scenario);
         let path = loop {
@@ -189,6 +192,26 @@ pub(crate) fn write_plan(history: &Path, plan: &Plan) -> Result<PathBuf, History
         Ok(()) => Ok(file),
         Err(cause) => Err(HistoryError::Io { file, cause }),
     }
+}
+
+/// Writes the orders of the search that has found the run in `history` next to that file, for the run's page.
+pub(crate) fn write_orders(history: &Path, orders: &OrderSummary) -> Result<(), HistoryError> {
+    let file = history.with_extension("orders");
+    let text = serde_json::to_string(orders).expect("the summary can be serialised as JSON");
+    std::fs::write(&file, text).map_err(|cause| HistoryError::Io { file, cause })
+}
+
+/// Reads what [`write_orders`] has written, and warns if that file is damaged.
+pub(crate) fn read_orders(history: &Path) -> Option<OrderSummary> {
+    let file = history.with_extension("orders");
+    let read = || -> io::Result<_> { Ok(serde_json::from_slice(&std::fs::read(&file)?)?) };
+    let warn = |error: &io::Error| {
+        print_stderr(&format!(
+            "{}: {error}; the page leaves out the orders",
+            file.display()
+        ))
+    };
+    file.exists().then(read)?.inspect_err(warn).ok()
 }
 
 /// Copies `file` to a numbered name, unless it is absent, holds `new_text`, or has such a copy already.

@@ -10,7 +10,9 @@ use std::str::FromStr;
 /// - `7` is the normal run of seed 7;
 /// - `7/120:3` switches to random sequence number 3 after event 120;
 /// - `7+5` injects a delay at the fifth opportunity for a delay;
-/// - `7@5n2` crashes member 2 at that point.
+/// - `7@5n2` crashes member 2 at that point;
+/// - `7%5` preempts a call at the fifth read of shared state;
+/// - `7=skCRcAar` holds the two steps of `[race]` to that order.
 #[derive(Clone, Debug)]
 pub(crate) struct SimulationRunId {
     pub(crate) seed: u64,
@@ -55,7 +57,8 @@ impl FromStr for SimulationRunId {
     fn from_str(text: &str) -> Result<SimulationRunId, String> {
         // A leading plus sign belongs to the number.
         let text = text.strip_prefix('+').unwrap_or(text);
-        let (seed, variation) = text.split_at(text.find(['/', '+', '@']).unwrap_or(text.len()));
+        let (seed, variation) =
+            text.split_at(text.find(['/', '+', '@', '%', '=']).unwrap_or(text.len()));
         Ok(SimulationRunId {
             seed: seed.parse().map_err(|error| format!("{error}"))?,
             variation: variation.parse()?,

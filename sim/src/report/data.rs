@@ -263,9 +263,14 @@ impl HtmlReportDataBuilder {
                 self.faults.push((at, "everything is healed".to_owned()));
             }
             HistoryEventKind::Annotations { annotations } => {
-                let scheduled = annotations
-                    .iter()
-                    .filter(|delay| delay.kind == AnnotationKind::ScheduledDelay);
+                let scheduled = annotations.iter().filter(|it| {
+                    matches!(
+                        it.kind,
+                        AnnotationKind::ScheduledDelay
+                            | AnnotationKind::Hold
+                            | AnnotationKind::MessageHold
+                    )
+                });
                 self.faults
                     .extend(scheduled.map(|delay| (delay.from_us, delay.description.clone())));
                 self.faults.sort_by_key(|(at, _)| *at);

@@ -81,6 +81,9 @@ struct HtmlReportContent<'p> {
     /// wrote the report.
     #[serde(skip_serializing_if = "Option::is_none")]
     why: Option<serde_json::Value>,
+    /// The orders of the race that the `explore` command has tried, if it has found this run among them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    orders: Option<serde_json::Value>,
 }
 
 impl<'p> HtmlReportContent<'p> {
@@ -100,6 +103,7 @@ impl<'p> HtmlReportContent<'p> {
             story,
             plan,
             why: None,
+            orders: None,
         }
     }
 
@@ -108,6 +112,7 @@ impl<'p> HtmlReportContent<'p> {
         let page = include_str!("page.html")
             .replacen("{{messages}}", include_str!("messages.js"), 1)
             .replacen("{{probability}}", include_str!("probability.js"), 1)
+            .replacen("{{orders}}", include_str!("orders.js"), 1)
             .replacen("{{race}}", include_str!("race.js"), 1);
         // Escape `<`, so that a value containing `</script>` cannot end the data element.
         page.replacen("{{data}}", &data.replace('<', "\\u003c"), 1)
@@ -129,6 +134,19 @@ pub fn page_with_plan(
     plan: Option<&str>,
 ) -> String {
     HtmlReportContent::of(history, verdict, again, plan).to_html()
+}
+
+/// Like [`page_with_plan`], and also shows `orders`, the summary of the search that has found the run.
+pub fn page_with_orders(
+    history: &History,
+    verdict: &impl Reported,
+    again: &[String],
+    plan: Option<&str>,
+    orders: Option<&impl Serialize>,
+) -> String {
+    let mut content = HtmlReportContent::of(history, verdict, again, plan);
+    content.orders = orders.and_then(|orders| serde_json::to_value(orders).ok());
+    content.to_html()
 }
 
 /// Returns the HTML report that the `why` command writes for a failing run. It includes a chart of how the probability

@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct Caveats {
-    has_runs: bool,
+    runs: u64,
+    /// For each step whose `expect` some runs have not decided, their number and the first one's reason.
+    undecided: BTreeMap<String, (u64, String)>,
     /// The steps that succeeded in no run and the expectations that no run decided, each with the first run's reason.
     pub untested: BTreeMap<String, String>,
     /// The parts of the plan that every run lacks, such as faults without effect.
@@ -22,7 +24,14 @@ impl Caveats {
     /// Adds a run of the plan.
     pub fn add(&mut self, run: &FinishedRun) {
         let (untested, omitted) = (&run.notes.untested, &run.history.header.omitted);
-        if !std::mem::replace(&mut self.has_runs, true) {
+        self.runs += 1;
+        for (step, reason) in &run.notes.undecided {
+            self.undecided
+                .entry(step.clone())
+                .or_insert_with(|| (0, reason.clone()))
+                .0 += 1;
+        }
+        if self.runs == 1 {
             (self.untested, self.omitted) = (untested.clone(), omitted.clone());
         }
         self.untested.retain(|part, _| untested.contains_key(part));
@@ -30,6 +39,20 @@ impl Caveats {
         for (behaviour, calls) in &run.notes.tolerated {
             *self.tolerated.entry(*behaviour).or_default() += calls;
         }
+    }
+
+    /// Returns a line for each `expect` that only some of the runs have decided.
+    pub fn partly_decided(&self) -> impl Iterator<Item = String> {
+        let partly = self
+            .undecided
+            .iter()
+            .filter(|(_, (runs, _))| *runs < self.runs);
+        partly.map(|(step, (runs, reason))| {
+            let all = self.runs;
+            abbreviated(&format!(
+                "the `expect` of {step} was not decided in {runs} of {all} runs; {reason}"
+            ))
+        })
     }
 
     /// Returns a line for each untested step, and for each tolerated behaviour.

@@ -3,15 +3,16 @@
 
 use crate::run::cluster::SimulatedCluster;
 use crate::run::credentials::{password, tls};
+use crate::run::holds::Holds;
 use crate::run::recorder::{self, HistoryRecorder};
 use gatehouse::platform::Channel;
 use gatehouse_clients::calls::RecordingClient;
-use gatehouse_clients::environment::{ClientEnvironment, FinishedStep};
+use gatehouse_clients::environment::{ClientEnvironment, ClientHolds, FinishedStep};
 use gatehouse_clients::labels::PlanStepProgressByLabel;
 use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector, Plan};
 use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt, Op};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// A raft ID that no etcd member has, because their IDs are hashes.
 const UNKNOWN_MEMBER_ID: u64 = 1;
@@ -28,6 +29,8 @@ pub(crate) struct RunContext {
     /// Tracks which labelled steps have started and finished. A step in a plan can have a `label`, so that other steps
     /// and faults can wait for it.
     pub(crate) labels: PlanStepProgressByLabel,
+    /// Set when the clients start, if the run has holds or an order.
+    pub(crate) holds: OnceLock<Arc<Holds>>,
 }
 
 impl RunContext {
@@ -43,6 +46,22 @@ impl RunContext {
     /// Returns this context as a [`ClientEnvironment`], the trait through which the simulated clients access the run.
     pub(crate) fn client_environment(self: &Arc<Self>) -> Arc<dyn ClientEnvironment> {
         Arc::clone(self) as Arc<dyn ClientEnvironment>
+    }
+
+    /// Starts the plan's holds and its order. They need the hooks of Gatehouse.
+    pub(crate) fn start_holds(self: &Arc<Self>) {
+        let context = Arc::downgrade(self);
+        let choose = move |members: &_, turn: &mut _, rng: &mut _| {
+            context
+                .upgrade()
+                .map_or(1, |it| it.choose(members, turn, rng))
+        };
+        if self.cluster.etcd().is_none()
+            && let Some(holds) =
+                Holds::install(&self.plan, self.seed, &self.recorder, Box::new(choose))
+        {
+            self.holds.get_or_init(|| holds);
+        }
     }
 
     /// Chooses one member according to the selector `members`, and returns that member's number.
@@ -136,7 +155,15 @@ impl ClientEnvironment for RunContext {
     }
 
     fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64 {
-        self.recorder.invoke(client, member, token, op)
+        let call = self.recorder.invoke(client, member, token, op);
+        if let Some(holds) = self.holds.get() {
+            holds.invoked(client, call);
+        }
+        call
+    }
+
+    fn holds(&self) -> Option<&dyn ClientHolds> {
+        Some(&**self.holds.get()?)
     }
 
     fn event(&self, what: HistoryEventKind) {

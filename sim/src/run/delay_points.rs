@@ -50,18 +50,37 @@ pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> DelaySubject) -> Du
     })
 }
 
+/// Like [`pass`], for a read of shared state in a plan that does not list that window. These reads have numbers of their own,
+/// so that they do not shift those of the delay points.
+pub(super) fn pass_preemption_point(subject: DelaySubject) -> Duration {
+    POINTS.with_borrow(|context| {
+        let is_due = |it: &&DelayInjectionContext| {
+            let preempted = it.plan.variation.preemption.filter(|_| it.is_in_race());
+            preempted.is_some_and(|point| it.recorder.count_preemption_point(point))
+        };
+        (context.as_ref().filter(is_due)).map_or(Duration::ZERO, |it| it.delay(subject))
+    })
+}
+
+impl DelayInjectionContext {
+    fn is_in_race(&self) -> bool {
+        let race = &self.plan.race;
+        (self.labels).is_between(race.from.as_deref(), race.until.as_deref())
+    }
+
+    fn delay(&self, subject: DelaySubject) -> Duration {
+        let delay = Duration::from_millis(self.plan.race.delay_ms);
+        self.recorder.note_delay(subject, delay, true);
+        delay
+    }
+}
+
 fn pass_in(
     context: &DelayInjectionContext,
     subject: impl FnOnce(&HistoryRecorder) -> DelaySubject,
 ) -> Duration {
-    let DelayInjectionContext {
-        plan,
-        labels,
-        recorder,
-        ..
-    } = context;
-    let race = &plan.race;
-    if !labels.is_between(race.from.as_deref(), race.until.as_deref()) {
+    let DelayInjectionContext { plan, recorder, .. } = context;
+    if !context.is_in_race() {
         return Duration::ZERO;
     }
     let is_delayed = recorder.count_delay_point(&plan.variation.delays);
@@ -75,9 +94,7 @@ fn pass_in(
     if !is_delayed {
         return Duration::ZERO;
     }
-    let delay = Duration::from_millis(race.delay_ms);
-    recorder.note_delay(subject(recorder), delay, true);
-    delay
+    context.delay(subject(recorder))
 }
 
 /// Makes each raft message a delay point, unless `fault` decides its fate.

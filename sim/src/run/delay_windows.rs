@@ -70,8 +70,8 @@ impl InjectedDelayTracker {
         let counter = tracker.clone();
         let mut rngs = BTreeMap::new();
         let held: Vec<_> = plan.windows.clone();
-        // Without this window, its points are not numbered, so that `explore` need not try them and stored schedules hold.
-        if held.iter().any(|it| it.name == DelayWindow::PREEMPTION) {
+        let lists_preemption = plan.lists_preemption();
+        if lists_preemption || plan.variation.preemption.is_some() {
             preemption::enable();
         }
         // Delays can overload a member for as long as clients retry, so the cluster needs time to recover from them.
@@ -81,7 +81,12 @@ impl InjectedDelayTracker {
             counter.count(window);
             let member = recorder.machine(raft_id);
             let subject = DelaySubject::Window(member, window);
-            let scheduled = delay_points::pass(|_| subject);
+            let scheduled = match window {
+                Window::SharedRead if !lists_preemption => {
+                    delay_points::pass_preemption_point(subject)
+                }
+                _ => delay_points::pass(|_| subject),
+            };
             let applies = |held: &&DelayWindow| {
                 held.name == window.name() && held.member.is_none_or(|only| only == member)
             };

@@ -17,8 +17,10 @@ mod expectations;
 mod faults;
 mod finished;
 mod header;
+mod holds;
 mod judge;
 pub mod log_lines;
+mod observed_order;
 mod options;
 mod preemption;
 mod probes;
@@ -39,7 +41,7 @@ pub use exercised::PROPERTY_SITUATIONS;
 pub use finished::FinishedRun;
 pub use header::{COMMIT, plan_hash};
 pub use options::RunOptions;
-pub use recorder::{InjectedDelay, MemberState, RunDiagnostics};
+pub use recorder::{InjectedDelay, MemberState, ObservedOrder, Obstacle, RunDiagnostics};
 
 use gatehouse::planted::Bug;
 use gatehouse::platform::links;
@@ -74,6 +76,12 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     } else {
         marks.extend(gatehouse_judge::marks::count(&history));
         notes.exercised = exercised::exercised(plan, &history, &marks);
+    }
+    notes.order = observed_order::read(plan, &history, &notes);
+    if let Some((wanted, observed)) = plan.variation.order.as_ref().zip(notes.order.as_ref()) {
+        let reasons = observed.obstacle.iter().map(|it| &it.reason);
+        let lacks = reasons.map(|reason| format!("the order {wanted}, because {reason}"));
+        history.header.omitted.extend(lacks);
     }
     let steps = step_outcomes::check(plan, &history, &mut notes);
     // A plan's expectations describe a run that was carried out to its end.

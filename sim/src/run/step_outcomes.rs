@@ -58,6 +58,10 @@ pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) 
         }
     }
     untested.retain(|(it, _)| tested.insert(it.position));
+    let expecting = untested
+        .iter()
+        .filter(|(it, _)| it.step.when.expect.is_some());
+    (notes.undecided).extend(expecting.map(|(it, reason)| (it.name(plan), reason.clone())));
     notes.untested.extend(
         untested
             .into_iter()

@@ -321,7 +321,8 @@ impl SimulatorRerunExecutor<'_> {
         let mut without = with.clone();
         match with.crash {
             Some(crash) if Some(&crash.point) > with.delays.last() => without.crash = None,
-            _ => drop(without.delays.pop()),
+            _ if !with.delays.is_empty() => drop(without.delays.pop()),
+            _ => (without.preemption, without.order) = (None, None),
         }
         let comparison = significance::confirm(0, |has_step, keys| {
             let variation = if has_step { with } else { &without };

@@ -31,10 +31,47 @@ fn explore(report: &Path, options: &str) -> [String; 2] {
     ["run", "history"].map(|field| found[field].as_str().unwrap().to_owned())
 }
 
+/// Removes the end of the race from the scenario at `path`, so that `explore` tries only delays.
+fn without_orders(path: &str) -> &str {
+    let text = std::fs::read_to_string(path).unwrap();
+    let lines = text.lines().filter(|line| !line.starts_with("until = "));
+    std::fs::write(path, Vec::from_iter(lines).join("\n")).unwrap();
+    path
+}
+
+#[test]
+fn failing_order_is_explained_by_explore_and_on_its_page() {
+    let report = tempfile::tempdir().unwrap();
+    let line = "explore race-stale-follower --bug stale-member-check/a";
+    let conclusion = "fails whenever \"write\" is checked before \"revoke\" is applied at n3";
+    let parts = [
+        "n3 is kept from seeing \"revoke\" until",
+        "5 of 5 orders reached, and 2 did not pass",
+        "fail (2): CRskcAar CRskAcar\n",
+        conclusion,
+    ];
+    assert_has(&stdout(&run_line(report.path(), line)), &parts);
+    let history = (report.path()).join("race-stale-follower-3-CRskcAar-stale-member-check-a.jsonl");
+    let page = || {
+        let output = simulate(report.path(), &["report", history.to_str().unwrap()]);
+        (
+            std::fs::read_to_string(history.with_extension("html")).unwrap(),
+            stderr(&output),
+        )
+    };
+    assert_has(&page().0, &[&conclusion.replace('"', "\\\"")]);
+    std::fs::write(history.with_extension("orders"), "{").unwrap();
+    assert_has(&page().1, &[".orders: ", "the page leaves out the orders"]);
+}
+
 #[test]
 fn scheduled_delay_is_named_by_replay_and_report() {
     let report = tempfile::tempdir().unwrap();
-    let options = "race-stale-follower --bug stale-member-check/a";
+    let plan = report.path().join("plan.toml");
+    let text = gatehouse_sim::plan::scenarios::text_of("race-stale-follower");
+    std::fs::write(&plan, text.unwrap()).unwrap();
+    let plan = without_orders(plan.to_str().unwrap());
+    let options = &format!("{plan} --bug stale-member-check/a");
     assert_has(
         &stderr(&run_line(report.path(), &format!("run {options}"))),
         &["explore "],
@@ -64,6 +101,20 @@ fn scheduled_delay_is_named_by_why() {
     let report = tempfile::tempdir().unwrap();
     let plan = with_members(report.path(), "race-revoked-write", 1);
     let options = format!("{plan} --bug check-at-api-layer/a");
+    if thorough(false, true) {
+        let why = stdout(&run_line(
+            report.path(),
+            &format!("why {options} --seed 1=skCARcar"),
+        ));
+        assert_has(
+            &why,
+            &[
+                "the race is held to the order skCARcar",
+                "which runs every order",
+            ],
+        );
+    }
+    without_orders(&plan);
     let [name, _] = explore(report.path(), &options);
     let line = format!("why {options} --seed {name}");
     let why = stdout(&run_line(report.path(), &line));

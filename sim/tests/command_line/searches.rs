@@ -1,6 +1,6 @@
 //! Command-line tests for branches, `why`, `explore` and `replay --until`.
 
-use super::reports::with_members;
+use super::reports::{assert_has, with_members};
 use super::size::thorough;
 use super::{assert_rejected, json_lines, simulate, stderr, stdout};
 use serde_json::{Value, json};
@@ -63,9 +63,9 @@ fn run_reseeded_midway_diverges_only_after_the_reseed() {
     assert_rejected(report.path(), &["replay", "1/60"], "expected EVENT:K");
 }
 
-/// Tests the `explore` command on `scenario`. Without a planted bug, every run with one injected delay must pass. With
-/// `bug` enabled, `explore` must find delays that reveal the bug, and `replay` must reproduce that failure.
-fn assert_race_is_covered(scenario: &str, bug: &str) {
+/// Tests the `explore` command on `scenario`. Without a planted bug, every order and every run with one injected delay must
+/// pass. With `bug` enabled, `explore` must find the orders that reveal the bug, and `replay` must reproduce that failure.
+fn assert_race_is_covered(scenario: &str, bug: &str, separation: &[[char; 2]]) {
     let report = tempfile::tempdir().unwrap();
     let clean = json_result(report.path(), &format!("explore {scenario} --delays 1"), 0);
     assert_eq!(
@@ -76,36 +76,133 @@ fn assert_race_is_covered(scenario: &str, bug: &str) {
         clean["schedules"],
         clean["delay_points"].as_u64().unwrap() + 1
     );
+    assert!(clean["preemption_points"].as_u64().unwrap() > 0, "{clean}");
+    assert!(clean["orders"]["reached"].as_u64().unwrap() > 1, "{clean}");
+    assert_eq!(clean["orders"]["unreached"], json!({}));
 
     let found = json_result(report.path(), &format!("explore {scenario} --bug {bug}"), 0);
+    assert_eq!(found["orders"]["separation"], json!(separation));
+    let replay = |name: &str, code| {
+        let command = format!("replay {scenario} --seed {name} --bug {bug}");
+        json_result(report.path(), &command, code)
+    };
     let name = found["run"].as_str().unwrap();
-    assert!(name.contains('+'), "the bug shows without a delay: {found}");
-    let replayed = json_result(
-        report.path(),
-        &format!("replay {scenario} --seed {name} --bug {bug}"),
-        0,
+    assert_eq!(replay(name, 0)["property"], found["property"]);
+    let passing = found["orders"]["passed"]
+        .as_array()
+        .unwrap()
+        .last()
+        .unwrap();
+    let passing = replay(
+        &format!("{}={}", found["seed"], passing.as_str().unwrap()),
+        1,
     );
-    assert_eq!(replayed["property"], found["property"]);
+    assert_eq!(
+        (&passing["verdict"], &passing["omitted"]),
+        (&json!("ok"), &Value::Null)
+    );
 }
 
 #[test]
 fn explore_command_finds_planted_race_between_login_and_password_change() {
-    assert_race_is_covered("race-login", "authn-changepw-toctou/a");
+    assert_race_is_covered(
+        "race-login",
+        "authn-changepw-toctou/a",
+        &[['k', 'A'], ['C', 'c']],
+    );
 }
 
 #[test]
 fn explore_command_finds_planted_use_of_stale_permissions_on_a_follower() {
-    assert_race_is_covered("race-stale-follower", "stale-member-check/a");
+    assert_race_is_covered("race-stale-follower", "stale-member-check/a", &[['k', 'A']]);
 }
 
 #[test]
 fn explore_command_finds_planted_rejection_of_a_new_token_by_a_follower() {
-    assert_race_is_covered("race-token-lag", "token-activation-lag");
+    assert_race_is_covered("race-token-lag", "token-activation-lag", &[['k', 'A']]);
 }
 
 #[test]
 fn explore_command_finds_planted_race_between_write_and_role_revocation() {
-    assert_race_is_covered("race-revoked-write", "check-at-api-layer/a");
+    assert_race_is_covered(
+        "race-revoked-write",
+        "check-at-api-layer/a",
+        &[['k', 'A'], ['C', 'c']],
+    );
+}
+
+/// Writes a plan for one member into `directory`, and returns its path. The steps `first` and `second` race.
+fn write_race(directory: &Path, first: &str, second: &str, race: &str) -> String {
+    let text = format!(
+        "version = 1\nname = 'p'\ncluster.members = 1\nsetup = [{{ do = 'lease-grant', lease = 1, ttl = 600 }}]\n{race}\n\
+         client = [{{ name = 'a', steps = [{{ {first}, label = 'first' }}] }},\
+         {{ name = 'b', steps = [{{ {second}, wait_for_start = 'first', after_ms = 60, label = 'second' }}] }}]"
+    );
+    let path = directory.join("p.toml");
+    std::fs::write(&path, text).unwrap();
+    path.to_str().unwrap().to_owned()
+}
+
+const RACE: &str = "race = { from = 'first', until = 'second' }";
+
+#[test]
+fn explore_command_finds_a_bug_that_needs_a_preemption() {
+    let report = tempfile::tempdir().unwrap();
+    let steps = [
+        "do = 'lease-time-to-live', lease = 1",
+        "do = 'lease-revoke', lease = 1",
+    ];
+    let plan = write_race(report.path(), steps[0], steps[1], RACE);
+    let options = format!("{plan} --bug lease-time-races-revoke");
+    let found = json_result(report.path(), &format!("explore {options}"), 0);
+    let name = found["run"].as_str().unwrap();
+    assert!(name.starts_with("1%"), "{found}");
+    json_result(report.path(), &format!("replay {options} --seed {name}"), 0);
+}
+
+#[test]
+fn explore_command_says_what_it_has_left_out() {
+    let report = tempfile::tempdir().unwrap();
+    // Only a delay makes this call time out.
+    let get = "do = 'get', key = 'k', timeout_ms = 200, expect = 'ok'";
+    let plan = write_race(report.path(), get, "do = 'status'", "");
+    let parts = [
+        "tried only delays; no violation",
+        "not tried: the orders of two calls, which need `from` and `until` in [race]; crashes",
+        "elections and lost messages",
+        "the `expect` of step 1 of client \"a\" (get k) was not decided in ",
+    ];
+    assert_has(
+        &stdout(&simulate(report.path(), &["explore", &plan])),
+        &parts,
+    );
+    assert_rejected(
+        report.path(),
+        &["explore", &plan, "--delays", "0"],
+        "needs --crashes 1",
+    );
+    assert_rejected(
+        report.path(),
+        &["replay", &plan, "--seed", "1=skrKR"],
+        "[race] must name two steps",
+    );
+}
+
+#[test]
+fn order_that_cannot_occur_is_rejected_or_named() {
+    let report = tempfile::tempdir().unwrap();
+    let replay = |name| ["replay", "race-token-lag", "--seed", name];
+    assert_rejected(
+        report.path(),
+        &replay("1=skrCAR"),
+        "cannot have this order; one that they can have is CARskr",
+    );
+    assert_rejected(report.path(), &replay("1=ss"), "expected an order");
+    let out = stdout(&simulate(report.path(), &replay("1=CRskrA")));
+    assert_has(
+        &out,
+        &["the order CRskrA, because n2 makes \"read\" wait until it has applied \"login\""],
+    );
 }
 
 #[test]

@@ -11,6 +11,8 @@ use super::token_validity::TokenValidity;
 use crate::audit::CredentialKind;
 use crate::credential::jwt::JwtClaims;
 use crate::credential::simple_token;
+#[cfg(simulated)]
+use crate::hold::{self, HoldPoint};
 use crate::node::{NodeError, ReadView};
 use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
@@ -73,6 +75,8 @@ impl Api {
         view: Arc<ReadView>,
         age: ViewAge,
     ) -> Result<ResolvedCaller, ApiError> {
+        #[cfg(simulated)]
+        hold::pass(self.node.member_id(), HoldPoint::Check(call.id())).await;
         let resolved = self.resolve_credential(call, view, age).await;
         match &resolved {
             Ok(resolved) => call.audit().identify(CredentialKind::of(&resolved.caller)),

@@ -209,7 +209,12 @@ impl Api {
         }
         let view = self.node.linearizable_view(call.deadline()).await?;
         let resolved = self.resolve_after_read_index(call, view).await?;
-        window::pass(ServerDelayPoint::ReadIndexToCheck, self.node.member_id()).await;
+        window::pass_in_call(
+            ServerDelayPoint::ReadIndexToCheck,
+            self.node.member_id(),
+            call.id(),
+        )
+        .await;
         self.planted_retry_on_old_revision(call, resolved).await
     }
 }

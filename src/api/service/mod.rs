@@ -230,9 +230,10 @@ impl Api {
             // This follows the wait for the permits, so that it sees the caller's earlier grants.
             Box::pin(self.check_grant_size(call, &caller, &op)).await?;
         }
-        window::pass(
+        window::pass_in_call(
             ServerDelayPoint::TokenResolvedToProposed,
             self.node.member_id(),
+            call.id(),
         )
         .await;
         let request_id = self.node.next_request_id();

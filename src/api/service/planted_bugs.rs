@@ -158,7 +158,12 @@ impl Api {
         if planted(Bug::SharedIdentitySlotA) {
             self.planted_identity_slot.set(&resolved.caller);
         }
-        window::pass(ServerDelayPoint::CheckToRead, self.node.member_id()).await;
+        window::pass_in_call(
+            ServerDelayPoint::CheckToRead,
+            self.node.member_id(),
+            call.id(),
+        )
+        .await;
         if is_prechecked {
             let view = self.node.view();
             return Ok(ResolvedCaller {

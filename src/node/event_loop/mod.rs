@@ -29,6 +29,8 @@ use super::ticker::RaftTicker;
 use super::token::TokenLifetimeManager;
 use super::versions::keeper::ClusterVersionUpgrader;
 use super::{NodeStatus, OpenWatches, ReadView};
+#[cfg(simulated)]
+use crate::hold::{self, HoldPoint};
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
@@ -477,6 +479,8 @@ impl EventLoop {
         }
         self.peers.set_cluster_version(self.applier.state.version());
         window::pass(ServerDelayPoint::CommitToPublish, self.raft.raft.id).await;
+        #[cfg(simulated)]
+        hold::pass(self.raft.raft.id, HoldPoint::Publication(index)).await;
         let state = self.applier.state.clone();
         let values = self.applier.storage.reader()?;
         let view = Arc::new(ReadView {

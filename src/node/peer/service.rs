@@ -5,6 +5,8 @@ use super::lane::MainOrHeartbeatConnection;
 use super::log_at_start::LogAtStart;
 use super::timeouts::PeerTimeouts;
 use crate::config::{Config, REQUEST_BYTES_MAX};
+#[cfg(simulated)]
+use crate::hold::{self, HoldPoint};
 use crate::message_hooks::{self, RaftMessageRpcId};
 use crate::metrics::MemberMetrics;
 use crate::node::ReadView;
@@ -394,6 +396,12 @@ impl PeerServiceInner {
                 is_established = true;
                 self.log_established(frame.sender);
             }
+            #[cfg(simulated)]
+            hold::pass(
+                self.member_id,
+                HoldPoint::CommitIndex(commit_index(&messages)),
+            )
+            .await;
             let queued = self.events.try_send(EventLoopInput::Messages(messages));
             stream
                 .get_or_insert_with(|| {
@@ -428,4 +436,16 @@ impl PeerServiceInner {
         let is_addressed_correctly = message.to == self.member_id && message.from == sender;
         Ok(is_addressed_correctly.then_some(message))
     }
+}
+
+/// Returns the highest index that the receiver of `messages` can learn to be committed.
+#[cfg(simulated)]
+fn commit_index(messages: &[Message]) -> u64 {
+    use raft::eraftpb::MessageType::{MsgAppend, MsgHeartbeat, MsgReadIndexResp};
+    let indexes = messages.iter().map(|message| match message.get_msg_type() {
+        MsgAppend | MsgHeartbeat => message.commit,
+        MsgReadIndexResp => message.index,
+        _ => 0,
+    });
+    indexes.max().unwrap_or(0)
 }

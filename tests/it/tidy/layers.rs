@@ -66,7 +66,8 @@ const SERVER: &ModuleLayerTable = &[
     ("mutant", &[]),
     ("bolt", &[]),
     ("pb", &[]),
-    ("window", &["planted"]),
+    ("hold", &[]),
+    ("window", &["hold", "planted"]),
     ("preemption", &["window"]),
     ("message_hooks", &[]),
     ("state", &["planted", "tuning"]),
@@ -93,6 +94,7 @@ const SERVER: &ModuleLayerTable = &[
         &[
             "audit",
             "config",
+            "hold",
             "message_hooks",
             "metrics",
             "observer",
@@ -110,7 +112,7 @@ const SERVER: &ModuleLayerTable = &[
     (
         "credential",
         &[
-            "audit", "node", "observer", "planted", "platform", "state", "window",
+            "audit", "hold", "node", "observer", "planted", "platform", "state", "window",
         ],
     ),
     (
@@ -118,6 +120,7 @@ const SERVER: &ModuleLayerTable = &[
         &[
             "audit",
             "credential",
+            "hold",
             "metrics",
             "node",
             "observer",

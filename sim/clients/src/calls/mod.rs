@@ -262,10 +262,13 @@ impl RecordingClient {
     ) -> SendResult {
         let wire = self.call_context(channel, number, call);
         let op = self.environment.outward(call.op);
-        let (reply, token) = match transport {
-            CallTransport::Grpc => wire.send(&op).await?,
-            CallTransport::Json => (wire.json(&op).await?, None),
+        wire.before_arrival().await;
+        let result = match transport {
+            CallTransport::Grpc => wire.send(&op).await,
+            CallTransport::Json => wire.json(&op).await.map(|reply| (reply, None)),
         };
+        wire.before_response().await;
+        let (reply, token) = result?;
         Ok((self.environment.inward(call.op, reply), token))
     }
 
@@ -339,6 +342,20 @@ fn attach_token<T>(request: &mut Request<T>, token: Option<AsciiMetadataValue>) 
 }
 
 impl CallContext<'_> {
+    /// Waits while the run holds the request.
+    async fn before_arrival(&self) {
+        if let Some(holds) = self.environment.holds() {
+            holds.before_arrival(self.number).await;
+        }
+    }
+
+    /// Waits while the run holds the response. Only the first response of a stream can be held.
+    async fn before_response(&self) {
+        if let Some(holds) = self.environment.holds() {
+            holds.before_response(self.number).await;
+        }
+    }
+
     /// Returns the timeout that the server gets for a stream. It must not expire before the client stops listening, even
     /// if the member's clock runs fast.
     fn stream_timeout(&self, listening: Duration) -> Duration {

@@ -18,6 +18,7 @@ impl CallContext<'_> {
         request.set_timeout(self.stream_timeout(listening));
         let mut elections = self.elections.clone();
         let mut responses = self.await_response(elections.observe(request)).await?;
+        self.before_response().await;
         let mut reply = Reply::default();
         let listen = async {
             let mut record_end = |status: Status| reply.names.extend(auth_error(&status));

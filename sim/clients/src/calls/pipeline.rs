@@ -82,13 +82,14 @@ impl RecordingClient {
         let Some((first, call)) = calls.first() else {
             return Vec::new();
         };
-        let deadline = Instant::now() + call.timeout;
         let leases = calls.iter().filter_map(|(_, call)| match call.op {
             Op::LeaseKeepAlive { lease } => Some(*lease),
             _ => None,
         });
         let requests: Vec<_> = leases.map(|id| pb::LeaseKeepAliveRequest { id }).collect();
         let wire = self.call_context(channel, *first, *call);
+        wire.before_arrival().await;
+        let mut deadline = Instant::now() + call.timeout;
         let mut client = wire.leases.clone();
         let mut responses = wire
             .await_response(client.lease_keep_alive(wire.request(stream::iter(requests.clone()))))
@@ -99,6 +100,9 @@ impl RecordingClient {
                 Ok(responses) => next_renewal(responses, request.id, deadline).await,
                 Err(status) => Err(status.clone()),
             };
+            let received = Instant::now();
+            wire.before_response().await;
+            deadline += received.elapsed();
             let error = result.as_ref().err().cloned();
             if error.is_some() {
                 // The member may still have applied the later renewals, so their outcome is unknown.

@@ -10,7 +10,7 @@ use tonic::Status;
 use tonic::metadata::AsciiMetadataValue;
 
 impl CallContext<'_> {
-    pub(super) async fn send(self, op: &Op) -> SendResult {
+    pub(super) async fn send(&self, op: &Op) -> SendResult {
         match op {
             Op::Login { user, password: id } => self.login(user, self.password_text(id)).await,
             _ if op.is_data() => self.key_value(op).await.map(|reply| (reply, None)),

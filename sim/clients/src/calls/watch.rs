@@ -66,6 +66,7 @@ impl CallContext<'_> {
             )))
         };
         let (created, mut responses) = self.await_response(opened).await?;
+        self.before_response().await;
         if created.canceled {
             return Err(parse_cancel_reason(&created.cancel_reason));
         }

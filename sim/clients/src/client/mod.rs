@@ -57,6 +57,8 @@ struct ClientRunner {
     members: MemberSelector,
     retry: bool,
     turn: usize,
+    /// The member that the run's holds have chosen for the next call.
+    next_member: Option<u64>,
     rng: Rng,
     sessions: BTreeMap<String, LoginSession>,
     /// Revision at which the client's next watch starts if that watch step sets `resume`. It is one more than the last
@@ -80,6 +82,7 @@ pub async fn run(
         members: planned.member.clone(),
         retry: planned.retry,
         turn: 0,
+        next_member: None,
         rng: Rng::new(environment.seed(), RngPurpose::Client(number)),
         sessions: BTreeMap::new(),
         resume_at: None,
@@ -116,11 +119,12 @@ impl ClientRunner {
             },
             None => None,
         };
+        let holds = environment.holds().zip(when.label.as_deref());
         if let Some(pause) = when.after_ms {
-            sleep(Duration::from_millis(
-                self.rng.between(pause.low, pause.high),
-            ))
-            .await;
+            let pause = Duration::from_millis(self.rng.between(pause.low, pause.high));
+            if !holds.is_some_and(|(holds, label)| holds.skips_pause(label)) {
+                sleep(pause).await;
+            }
         }
         if let Op::MemberRemove { old: member }
         | Op::MemberPromote { new: member }
@@ -132,6 +136,9 @@ impl ClientRunner {
         {
             return self.skip(step, "that member has not been added, and has no ID");
         }
+        if let Some((holds, label)) = holds {
+            self.next_member = holds.before_sending(label).await;
+        }
         labels.sent(when.label.as_ref());
         let completed = self.perform(step, borrowed).await;
         labels.returned(when.label.as_ref(), completed.token);
@@ -142,6 +149,9 @@ impl ClientRunner {
         let (client, op) = (self.caller.name(), words::describe_op(&step.op));
         self.environment
             .note_skipped(format!("{op} of client \"{client}\", because {reason}"));
+        if let Some((holds, label)) = self.environment.holds().zip(step.when.label.as_deref()) {
+            holds.skipped(label);
+        }
         self.environment
             .labels()
             .returned(step.when.label.as_ref(), None);
@@ -207,6 +217,7 @@ impl ClientRunner {
         let member = self
             .environment
             .choose(members, &mut self.turn, &mut self.rng);
+        let member = self.next_member.take().unwrap_or(member);
         let name = when.session.as_deref().unwrap_or(DEFAULT_SESSION);
         let login = matches!(step.op, Op::Login { .. });
         let token = if login || when.anonymous {
@@ -319,6 +330,7 @@ pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), Setup
         members: MemberSelector::default(),
         retry: false,
         turn: 0,
+        next_member: None,
         rng: Rng::new(environment.seed(), RngPurpose::Client(0)),
         sessions: BTreeMap::new(),
         resume_at: None,

@@ -72,6 +72,8 @@ pub fn gatehouse_only_parts(plan: &Plan) -> Vec<String> {
     let windows = plan.windows.iter();
     let windows = windows.map(|window| format!("the delay window {}", window.name));
     let others = [
+        (!plan.race.holds.is_empty(), "the holds"),
+        (plan.variation.order.is_some(), "the order of the race"),
         (!plan.checks.is_empty(), "the extra checks"),
         (!plan.expect.marks.is_empty(), "the expected marks"),
         (has_part_size, "the size of a snapshot's parts"),
@@ -117,6 +119,8 @@ pub fn adapt_scenario_to_etcd(plan: &mut Plan) -> Vec<String> {
         removed.push("the section [expect]".to_owned());
     }
     plan.windows.clear();
+    plan.race.holds.clear();
+    plan.variation.order = None;
     plan.checks.clear();
     plan.shows.clear();
     plan.cluster.snapshot_part_bytes = ClusterSpec::default().snapshot_part_bytes;

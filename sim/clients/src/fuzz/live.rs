@@ -74,6 +74,7 @@ pub fn omitted_on_cluster(plan: &Plan, cluster_use: SharedOrDisposableCluster) -
         (plan.tokens != adapted.tokens, "the section [tokens]"),
         (plan.expect != adapted.expect, "the section [expect]"),
         (!plan.windows.is_empty(), "the delay windows"),
+        (!plan.race.holds.is_empty(), "the holds"),
         (!plan.tuning.is_empty(), "the tuning values"),
         (!plan.checks.is_empty(), "the extra checks"),
         (!plan.stalls.is_empty(), "the stalls"),
@@ -168,6 +169,7 @@ fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
     plan.tokens = SimpleTokenConfig::default();
     plan.expect = RunExpectations::default();
     plan.windows.clear();
+    plan.race.holds.clear();
     plan.tuning.clear();
     plan.stalls.clear();
     plan.etcd.clear();

@@ -165,6 +165,7 @@ impl Plan {
             && self.mirror.is_none()
             && self.greedy.is_none()
             && self.windows.is_empty()
+            && self.race.holds.is_empty()
             && self.tuning.is_empty()
             && !self.variation.has_schedule()
             && network.loss == 0.0

@@ -15,8 +15,11 @@ mod extra_check;
 mod fault;
 mod fault_targets;
 mod greedy;
+mod hold;
 mod jwt;
 mod mirror;
+mod order;
+mod race;
 mod random_range;
 mod read;
 pub mod scenarios;
@@ -37,10 +40,13 @@ pub use expected_bug::ExpectedBug;
 pub use extra_check::ExtraCheck;
 pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
 pub use greedy::{GreedyClient, GreedyKind, GreedySpec, GreedyToken};
+pub use hold::{HeldAt, Hold};
 pub use jwt::{
     ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, ProviderTokenFlaw,
 };
 pub use mirror::{MirrorFault, MirrorFaultKind, MirrorSide, MirrorSpec, MovingClient};
+pub use order::{RaceEvent, RaceOrder};
+pub use race::{Dependency, LabelledStep, Race};
 pub use random_range::RandomRange;
 pub use read::{PlanReadError, read};
 pub use step::{
@@ -82,8 +88,7 @@ pub struct Plan {
     /// the run. When such a changed run is saved as a plan, this field lets the plan reproduce it.
     #[serde(default, skip_serializing_if = "RunVariation::is_empty")]
     pub variation: RunVariation,
-    /// The part of the run in which the `explore` command delays messages and server steps to search for race
-    /// conditions.
+    /// The steps whose orders and delays the `explore` command tries, and the holds that apply in every run.
     #[serde(default, skip_serializing_if = "DelayExplorationSettings::is_default")]
     pub race: DelayExplorationSettings,
     /// A planted bug (a known bug that the simulator can switch on) to enable when the plan runs. Set in plans that
@@ -390,6 +395,11 @@ impl Plan {
             .iter()
             .map(ClientSpec::calls)
             .fold(0, u64::saturating_add)
+    }
+
+    /// Whether the plan has a window that preempts calls, whose points are then among its delay points.
+    pub fn lists_preemption(&self) -> bool {
+        (self.windows.iter()).any(|it| it.name == DelayWindow::PREEMPTION)
     }
 
     /// Returns the JWT settings that the checker needs, or `None` if the plan uses simple tokens.

@@ -3,8 +3,11 @@
 //! A variation is written after the seed. `7/120:3` equals the run of seed 7 for the first 120 events, and then
 //! continues with alternative random sequence number 3. `7+4+17` is the run of seed 7 with delays at the delay points 4
 //! and 17. A delay point is one opportunity for a delay, such as the sending of a raft message. In `7+4@9n2`, member 2
-//! also loses power at delay point 9.
+//! also loses power at delay point 9. `7%3` preempts a call at the third read of shared state. `7=skCRcAar` holds the two
+//! steps of `[race]` to that order.
 
+use super::hold::Hold;
+use super::order::RaceOrder;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
@@ -43,11 +46,13 @@ impl ScheduledCrash {
     }
 }
 
-/// Changes that make a simulated run differ from the normal run of its seed. There are three kinds:
+/// Changes that make a simulated run differ from the normal run of its seed. The kinds are:
 ///
 /// - a switch to other random numbers in the middle of the run;
 /// - a delay of one chosen raft message or server step;
-/// - a crash of one member at such a message or step.
+/// - a crash of one member at such a message or step;
+/// - a preemption of one call;
+/// - an order of the events of two racing steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 #[non_exhaustive]
@@ -62,6 +67,11 @@ pub struct RunVariation {
     pub delays: Vec<u64>,
     /// The crash that the simulator injects.
     pub crash: Option<ScheduledCrash>,
+    /// Number of the read of shared state at which a call is preempted. A run numbers these reads like delay points, but
+    /// separately, unless the plan lists their window.
+    pub preemption: Option<u64>,
+    /// The order to which the two steps of `[race]` are held.
+    pub order: Option<RaceOrder>,
 }
 
 impl RunVariation {
@@ -70,9 +80,12 @@ impl RunVariation {
         self.branches.is_empty() && !self.has_schedule()
     }
 
-    /// Whether this variation has delays or a crash.
+    /// Whether this variation has delays, a crash, a preemption or an order.
     pub fn has_schedule(&self) -> bool {
-        !self.delays.is_empty() || self.crash.is_some()
+        !self.delays.is_empty()
+            || self.crash.is_some()
+            || self.preemption.is_some()
+            || self.order.is_some()
     }
 
     /// Returns a copy of `self` that also makes the run switch to different random numbers after `event` events. `key`
@@ -98,7 +111,11 @@ impl Display for RunVariation {
             .try_for_each(|point| write!(f, "+{point}"))?;
         self.crash
             .iter()
-            .try_for_each(|ScheduledCrash { point, member }| write!(f, "@{point}n{member}"))
+            .try_for_each(|ScheduledCrash { point, member }| write!(f, "@{point}n{member}"))?;
+        (self.preemption.iter()).try_for_each(|point| write!(f, "%{point}"))?;
+        self.order
+            .iter()
+            .try_for_each(|order| write!(f, "={order}"))
     }
 }
 
@@ -106,10 +123,9 @@ impl FromStr for RunVariation {
     type Err = String;
 
     fn from_str(text: &str) -> Result<RunVariation, String> {
-        let (text, crash) = match text.split_once('@') {
-            Some((text, crash)) => (text, Some(parse_crash(crash)?)),
-            None => (text, None),
-        };
+        let (text, order) = split_suffix(text, '=', str::parse)?;
+        let (text, preemption) = split_suffix(text, '%', parse_preemption)?;
+        let (text, crash) = split_suffix(text, '@', parse_crash)?;
         let mut parts = text.split('+');
         let mut branches = parts.next().unwrap_or_default().split('/');
         if branches.next() != Some("") {
@@ -141,8 +157,29 @@ impl FromStr for RunVariation {
             branches,
             delays,
             crash,
+            preemption,
+            order,
         })
     }
+}
+
+/// Returns the text before `sign`, and the parsed text after it, if there is that sign.
+fn split_suffix<T>(
+    text: &str,
+    sign: char,
+    parse: impl Fn(&str) -> Result<T, String>,
+) -> Result<(&str, Option<T>), String> {
+    match text.split_once(sign) {
+        Some((text, suffix)) => Ok((text, Some(parse(suffix)?))),
+        None => Ok((text, None)),
+    }
+}
+
+fn parse_preemption(text: &str) -> Result<u64, String> {
+    let point = text.parse().ok().filter(|point| *point > 0);
+    point.ok_or_else(|| {
+        format!("expected the number of a point of preemption (1 or more) after %, not \"{text}\"")
+    })
 }
 
 fn parse_crash(text: &str) -> Result<ScheduledCrash, String> {
@@ -184,9 +221,8 @@ impl From<RunVariation> for String {
     }
 }
 
-/// Settings for the `explore` command, which searches for race conditions by delaying messages and server steps. They
-/// select the part of the run in which delays are tried, and the length of a delay. By default, delays are tried for as
-/// long as the clients run.
+/// The section `[race]`. The `explore` command tries every order of the steps `from` and `until`, and delays in the part of
+/// the run between them. By default, it tries only delays, for as long as the clients run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
@@ -201,6 +237,9 @@ pub struct DelayExplorationSettings {
     pub until: Option<String>,
     /// Length of each delay that the `explore` command injects, in milliseconds.
     pub delay_ms: u64,
+    /// Holds that apply in every run. An order replaces those of its two steps.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub holds: Vec<Hold>,
 }
 
 impl DelayExplorationSettings {
@@ -217,6 +256,7 @@ impl Default for DelayExplorationSettings {
             until: None,
             // Longer than a password comparison and a heartbeat interval, but too short to cause an election.
             delay_ms: 250,
+            holds: Vec::new(),
         }
     }
 }
@@ -235,6 +275,9 @@ mod tests {
             "/9:2+1",
             "@3n1",
             "/9:2+1@3n2",
+            "%4",
+            "=skCRcAar",
+            "/9:2+1@3n2%4=CRskAr",
         ] {
             assert_eq!(text.parse::<RunVariation>().unwrap().to_string(), text);
         }
@@ -251,6 +294,10 @@ mod tests {
             ("@3n1+4", "a member at the end"),
             ("@3n0", "a member at the end"),
             ("+3+3", "ascending order"),
+            ("%0", "point of preemption"),
+            ("=", "expected an order"),
+            ("=sks", "at most once"),
+            ("=skx", "letters skcarKCAR"),
             ("/5:1/4:1", "ascending order"),
         ] {
             let error = text.parse::<RunVariation>().unwrap_err();

@@ -57,7 +57,9 @@ fn write_section(text: &mut String, heading: &str, section: &Value) {
     let _ = writeln!(text, "\n{heading}");
     for (name, value) in fields {
         match value {
-            Value::Array(steps) if ["steps", "clients", "faults"].contains(&name.as_str()) => {
+            Value::Array(steps)
+                if ["steps", "clients", "faults", "holds"].contains(&name.as_str()) =>
+            {
                 write_list(text, name, steps)
             }
             value => write_field(text, name, value),

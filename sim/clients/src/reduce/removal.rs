@@ -22,15 +22,18 @@ pub enum ShrinkablePlanSection {
     Setup,
     /// The stalls of etcd.
     Stalls,
+    /// The holds of `[race]`.
+    Holds,
 }
 
 /// The lists in a plan from which the minimiser removes elements, in the order in which it tries them. A list comes
 /// earlier if removing one of its elements shortens the run more.
-pub const SECTIONS: [ShrinkablePlanSection; 6] = [
+pub const SECTIONS: [ShrinkablePlanSection; 7] = [
     ShrinkablePlanSection::Stalls,
     ShrinkablePlanSection::Clients,
     ShrinkablePlanSection::Faults,
     ShrinkablePlanSection::Windows,
+    ShrinkablePlanSection::Holds,
     ShrinkablePlanSection::Steps,
     ShrinkablePlanSection::Setup,
 ];
@@ -48,6 +51,7 @@ impl ShrinkablePlanSection {
             }
             ShrinkablePlanSection::Setup => plan.setup.len(),
             ShrinkablePlanSection::Stalls => plan.stalls.len(),
+            ShrinkablePlanSection::Holds => plan.race.holds.len(),
         }
     }
 
@@ -71,6 +75,7 @@ impl ShrinkablePlanSection {
             ShrinkablePlanSection::Clients => remove_range(&mut plan.clients, removed),
             ShrinkablePlanSection::Setup => remove_range(&mut plan.setup, removed),
             ShrinkablePlanSection::Stalls => remove_range(&mut plan.stalls, removed),
+            ShrinkablePlanSection::Holds => remove_range(&mut plan.race.holds, removed),
             ShrinkablePlanSection::Steps => {
                 let mut number = 0;
                 for client in &mut plan.clients {
@@ -98,7 +103,7 @@ fn remove_range<T>(list: &mut Vec<T>, removed: &Range<usize>) {
 /// Repairs the references to steps that were removed from `plan`. Steps and faults refer to a step by its label.
 ///
 /// - A step, fault or stall that waited for a removed step no longer waits for it.
-/// - A step that used the auth token of a removed step is removed too.
+/// - A step that used the auth token of a removed step is removed too, and so is a hold that names a removed step.
 fn remove_dangling_references(plan: &mut Plan) {
     loop {
         let steps = plan.clients.iter().flat_map(|client| &client.steps);
@@ -120,6 +125,7 @@ fn remove_dangling_references(plan: &mut Plan) {
                 after += usize::from(when.label.is_some());
             }
         }
+        (plan.race.holds).retain(|hold| hold.labels().all(|(_, label)| labels.contains(label)));
         let faults = plan.faults.iter_mut().map(|fault| &mut fault.when);
         let waits = faults.flat_map(|when| [&mut when.wait_for, &mut when.wait_for_start]);
         let bounds = (plan.stalls.iter_mut())

@@ -221,7 +221,13 @@ fn delays(history: &History, found: &Disturbances, limits: TimeLimits, action: A
     let annotations = history.annotations();
     let injected = annotations.filter(|it| match (it.kind, action) {
         (_, Action::Delivery(member)) if member != it.member => false,
-        (AnnotationKind::ScheduledDelay | AnnotationKind::RandomMemberDelay, _) => true,
+        (
+            AnnotationKind::ScheduledDelay
+            | AnnotationKind::RandomMemberDelay
+            | AnnotationKind::Hold
+            | AnnotationKind::MessageHold,
+            _,
+        ) => true,
         (AnnotationKind::RandomDelay, Action::Response(member) | Action::Delivery(member)) => {
             member == it.member
         }

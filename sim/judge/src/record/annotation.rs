@@ -55,4 +55,8 @@ pub enum AnnotationKind {
     Crash,
     /// The first difference between the auth data of the member and that of the first voter.
     Disagreement,
+    /// A hold of a call or a log entry in the member, until another event.
+    Hold,
+    /// A hold of a request or a response on its way between the client and the member.
+    MessageHold,
 }

@@ -25,6 +25,7 @@ mod password;
 mod response;
 mod rule_set;
 mod simulated_etcd;
+mod stage;
 mod stall;
 mod time_limits;
 mod v2;
@@ -53,6 +54,7 @@ pub use response::{
 };
 pub use rule_set::RuleSet;
 pub use simulated_etcd::{ClusterTiming, CommittedEntry, SimulatedEtcd};
+pub use stage::CallStage;
 pub use stall::StallFault;
 pub use time_limits::TimeLimits;
 pub use v2::V2Ask;
@@ -579,6 +581,17 @@ pub enum HistoryEventKind {
         call: u64,
         /// The fields of the response that its [`Reply`] lacks.
         cluster: Box<ClusterReport>,
+    },
+    /// A call has reached a stage. Only runs with holds or a chosen order have this event, for the steps that those name.
+    Stage {
+        /// The number in the call's `Invoke` event.
+        call: u64,
+        /// Label of the call's step.
+        step: Text,
+        /// The stage.
+        stage: CallStage,
+        /// The member that has committed or applied the entry, or else the member of the call.
+        member: u64,
     },
 }
 

@@ -138,7 +138,7 @@ pub fn may_write(op: &Op) -> bool {
 }
 
 /// Whether a member can serve `op` without writing a log entry. A nested transaction always needs one.
-pub(crate) fn is_read(op: &Op) -> bool {
+pub fn is_read(op: &Op) -> bool {
     match op {
         Op::AuthStatus {}
         | Op::UserGet { .. }

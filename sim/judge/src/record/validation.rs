@@ -163,6 +163,7 @@ impl EventValidator {
             | HistoryEventKind::AuditLagged { member, .. }
             | HistoryEventKind::Received { member, .. }
             | HistoryEventKind::Reached { member, .. }
+            | HistoryEventKind::Stage { member, .. }
             | HistoryEventKind::Role { member, .. }
             | HistoryEventKind::Probe { member, .. } => *member,
             HistoryEventKind::Applied(applied) => applied.member,

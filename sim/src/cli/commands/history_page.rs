@@ -4,6 +4,7 @@ use super::history_plan::{StoredPlan, find_plan};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
 use crate::cli::quoting::quoted;
+use crate::cli::report_directory::read_orders;
 use crate::cli::run_name;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::record::History;
@@ -25,11 +26,12 @@ pub(super) fn write_page(
         StoredPlan::File(file) => std::fs::read_to_string(file).ok(),
         StoredPlan::Scenario => scenarios::text_of(&history.header.scenario),
     });
-    let text = report::page_with_plan(
+    let text = report::page_with_orders(
         history,
         checked,
         &replay_commands(file, history, args),
         plan.as_deref(),
+        read_orders(file).as_ref(),
     );
     std::fs::write(&page, text).map_err(with_path(&page))?;
     Ok(page)

@@ -84,6 +84,20 @@ pub(crate) fn select_run(
     plan_args: &PlanSelectionArgs,
     args: &ValidatedArgs,
 ) -> Result<SelectedPlanAndSeed, CommandError> {
+    let selected = select(plan_args, args)?;
+    let plan = &selected.plan;
+    (plan.check_order()).map_err(|error| CommandError::Usage(error.to_string()))?;
+    if args.etcd.is_some() && plan.variation.order.is_some() {
+        let problem = "the calls of etcd cannot be held to an order; use `explore` to delay them";
+        return Err(CommandError::Usage(problem.to_owned()));
+    }
+    Ok(selected)
+}
+
+fn select(
+    plan_args: &PlanSelectionArgs,
+    args: &ValidatedArgs,
+) -> Result<SelectedPlanAndSeed, CommandError> {
     let usage = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
     let (named, what) = split_profile(&plan_args.what);
     if named.is_some() && (plan_args.scenario.is_some() || plan_args.profile.or(named) != named) {

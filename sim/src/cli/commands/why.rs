@@ -206,13 +206,21 @@ fn print_confirmation(
         seeds_to_confirm,
         ..
     } = explanation;
-    if run.notes.variation.has_schedule() {
-        let crash = run.notes.variation.crash.map_or("", |_| " --crashes 1");
+    let variation = &run.notes.variation;
+    if variation.order.is_some() {
+        return writeln!(
+            out,
+            "without its order, the plan fails on {other_failures} of {other_seeds} other seeds; confirm a fix with \
+             `explore`, which runs every order"
+        );
+    }
+    if variation.has_schedule() {
+        let crash = variation.crash.map_or("", |_| " --crashes 1");
         return writeln!(
             out,
             "without its schedule, the plan fails on {other_failures} of {other_seeds} other seeds; confirm a fix \
              with `explore --delays {}{crash}`, because a change of the code renumbers the delay points",
-            run.notes.variation.delays.len()
+            variation.delays.len() + usize::from(variation.preemption.is_some())
         );
     }
     writeln!(

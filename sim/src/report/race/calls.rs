@@ -4,7 +4,7 @@ use super::step::{Importance, Participant, RaceStep};
 use super::subjects::RaceSubjects;
 use gatehouse_judge::calls::Call;
 use gatehouse_judge::record::{
-    EntryAppliedEvent, FaultEvent, History, HistoryEventKind, IssuedJwt, Op, Outcome,
+    CallStage, EntryAppliedEvent, FaultEvent, History, HistoryEventKind, IssuedJwt, Op, Outcome,
 };
 use gatehouse_judge::words;
 use std::collections::BTreeMap;
@@ -68,6 +68,11 @@ impl<'h> CallScan<'_, 'h> {
                 self.proposal(*call)
             }
             HistoryEventKind::Served { call, index, .. } => self.read(*call, *index),
+            HistoryEventKind::Stage {
+                call,
+                stage: CallStage::Checked,
+                ..
+            } => self.check(*call),
             HistoryEventKind::Applied(entry) => self.entry(entry),
             HistoryEventKind::Role { member, term, .. } => {
                 self.terms.insert(*member, *term);
@@ -178,6 +183,20 @@ impl<'h> CallScan<'_, 'h> {
             shortened(&words::outcome(outcome))
         );
         Some(self.message(number, call, label.to_owned(), text))
+    }
+
+    /// Only a run with holds records the time of a check.
+    fn check(&self, number: u64) -> Option<RaceStep> {
+        let member = self.subjects.named_call(number)?.member;
+        let index = self.applied.get(&member).copied().unwrap_or_default();
+        let (subject, lag) = (self.describe(number), self.lag(index));
+        let text = format!("n{member} checks {subject}; it has applied index {index}{lag}");
+        let mut step = self.decision(Some(number), member, "checks".to_owned(), text);
+        step.importance = match step.is_blamed || self.subjects.is_login(number) {
+            true => Importance::Decision,
+            false => Importance::Message,
+        };
+        Some(step)
     }
 
     fn proposal(&self, number: u64) -> Option<RaceStep> {

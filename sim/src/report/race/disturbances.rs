@@ -314,7 +314,7 @@ fn member_in(text: &str, preferred: &[u64]) -> Option<Participant> {
         .map(Participant::Member)
 }
 
-/// Returns the scheduled delays, and the longest random delays of the members' `steps`. A delay does not name its call, so
+/// Returns the scheduled delays, the holds, and the longest random delays of the members' `steps`. A delay does not name its call, so
 /// a step is matched with the delay that ended just before it, or with one that stalled its member at that time.
 pub(super) fn delays(history: &History, steps: &[RaceStep]) -> Vec<RaceStep> {
     let length = |delay: &Annotation| delay.until_us.saturating_sub(delay.from_us);
@@ -348,7 +348,21 @@ pub(super) fn delays(history: &History, steps: &[RaceStep]) -> Vec<RaceStep> {
     let scheduled = annotations(history, AnnotationKind::ScheduledDelay)
         .map(|delay| (delay, Importance::Cause));
     let step = |(delay, importance)| annotated(delay, "delay", "delayed", importance);
-    scheduled.chain(random).map(step).collect()
+    let all = scheduled.chain(random).map(step);
+    all.chain(holds(history)).collect()
+}
+
+fn holds(history: &History) -> impl Iterator<Item = RaceStep> {
+    // A follower's two connections from the leader are held separately.
+    let mut seen = BTreeSet::new();
+    history.annotations().filter_map(move |hold| {
+        let importance = match hold.kind {
+            AnnotationKind::Hold => Importance::Disturbance,
+            AnnotationKind::MessageHold => Importance::Replication,
+            _ => return None,
+        };
+        (seen.insert(&hold.description)).then(|| annotated(hold, "delay", "held", importance))
+    })
 }
 
 fn annotated(

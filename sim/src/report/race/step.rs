@@ -12,11 +12,11 @@ pub(super) enum Importance {
     Decision,
     /// The request or the response of the blamed call.
     BlamedMessage,
-    /// A fault or a random delay.
+    /// A fault, a random delay, or a hold in a member.
     Disturbance,
     /// Any other request, response or proposal.
     Message,
-    /// A further member applies an entry, with the same result.
+    /// A further member applies an entry, with the same result, or a request or response is held.
     Replication,
 }
 

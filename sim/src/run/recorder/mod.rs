@@ -26,7 +26,7 @@ mod votes;
 pub(crate) use members::peer_url;
 pub(crate) use messages::LinkOrMemberOutage;
 pub(crate) use note_hooks::DelaySubject;
-pub use notes::{InjectedDelay, MemberState, RunDiagnostics};
+pub use notes::{InjectedDelay, MemberState, ObservedOrder, Obstacle, RunDiagnostics};
 pub(crate) use stop_reason::MemberStopReason;
 
 use activity::MemberActivity;
@@ -115,7 +115,11 @@ pub(crate) struct RecordedRun {
     messages: Option<RaftMessageLog>,
     /// Term and member number of the current leader, if there is one.
     leader: Option<(u64, u64)>,
+    listener: Option<EventListener>,
 }
+
+/// Gets each event of a member, with that member's number, after the history has it.
+type EventListener = Arc<dyn Fn(u64, ObservedEvent<'_>) + Send + Sync>;
 
 impl HistoryRecorder {
     fn record(&self) -> MutexGuard<'_, RecordedRun> {
@@ -278,6 +282,10 @@ impl HistoryRecorder {
         for value in values {
             record.trace.add_number(*value);
         }
+    }
+
+    pub(crate) fn set_listener(&self, listener: EventListener) {
+        self.record().listener = Some(listener);
     }
 
     pub(crate) fn observer(&self, member: u64) -> Arc<dyn Observer> {
@@ -492,6 +500,16 @@ impl Observer for MemberEventRecorder {
     }
 
     fn observe(&self, event: ObservedEvent<'_>) {
+        self.record_event(event);
+        let listener = self.recorder.record().listener.clone();
+        if let Some(listener) = listener {
+            listener(self.member, event);
+        }
+    }
+}
+
+impl MemberEventRecorder {
+    fn record_event(&self, event: ObservedEvent<'_>) {
         let member = self.member;
         let mut record = self.recorder.record();
         match event {
@@ -630,7 +648,7 @@ impl RecordedRun {
 /// Returns the number of the client call that has the `x-request-id` value `call`. Simulated clients send the call's
 /// number in that header, and members include it in the events that they report. Returns `None` if the id did not come
 /// from a simulated client.
-fn parse_call_number(call: &str) -> Option<u64> {
+pub(crate) fn parse_call_number(call: &str) -> Option<u64> {
     // Renewals on one keep-alive stream have ids of the form `FIRST/POSITION`, and consecutive call numbers.
     let (first, position) = call.split_once('/').unwrap_or((call, "0"));
     first

@@ -1,11 +1,11 @@
 //! The methods through which the simulator adds to `RunDiagnostics`, the diagnostic data of a run (see `notes.rs`).
 
-use super::notes::InjectedDelay;
+use super::notes::{InjectedDelay, Obstacle};
 use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, micros, now_us};
 use crate::run::window::Window;
 use gatehouse::window::ServerDelayPoint;
 use gatehouse_clients::environment::FinishedStep;
-use gatehouse_clients::plan::{InjectedStall, RunVariation, ScheduledCrash};
+use gatehouse_clients::plan::{InjectedStall, RaceOrder, RunVariation, ScheduledCrash};
 use gatehouse_judge::record::{Annotation, AnnotationKind};
 use std::time::Duration;
 
@@ -44,6 +44,58 @@ impl HistoryRecorder {
             notes.variation.delays.push(notes.delay_points);
         }
         is_delayed
+    }
+
+    /// Gives the next number to a read of shared state, and returns whether that is `preempted`.
+    pub(crate) fn count_preemption_point(&self, preempted: u64) -> bool {
+        let notes = &mut self.record().collector.notes;
+        notes.preemption_points += 1;
+        let is_due = notes.preemption_points == preempted;
+        if is_due {
+            notes.variation.preemption = Some(preempted);
+        }
+        is_due
+    }
+
+    /// Notes that the run is held to `order` from now on.
+    pub(crate) fn note_order(&self, order: &RaceOrder) {
+        let RecordedRun {
+            events, collector, ..
+        } = &mut *self.record();
+        collector.notes.variation.order = Some(order.clone());
+        collector.notes.delays.push(InjectedDelay {
+            after_events: events.len(),
+            at_us: now_us(),
+            is_scheduled: true,
+            description: format!("the race is held to the order {order}"),
+        });
+    }
+
+    pub(crate) fn note_obstacle(&self, obstacle: Obstacle) {
+        let notes = &mut self.record().collector.notes;
+        notes.obstacle.get_or_insert(obstacle);
+    }
+
+    /// Notes why the plan's hold at `position` has not had its effect, or with `None` that it has.
+    pub(crate) fn note_planned_hold(&self, position: usize, problem: Option<String>) {
+        let holds = &mut self.record().collector.notes.ineffective_holds;
+        match problem {
+            Some(problem) => holds.insert(position, problem),
+            None => holds.remove(&position),
+        };
+    }
+
+    /// Annotates a hold at `member` that begins now, and lasts until the result is dropped.
+    pub(crate) fn begin_hold(
+        &self,
+        kind: AnnotationKind,
+        member: u64,
+        description: String,
+    ) -> impl Drop + use<> {
+        let annotation = Annotation::new(kind, now_us(), member, description);
+        let annotations = &mut self.record().collector.annotations;
+        annotations.push(annotation);
+        OpenHold(self.clone(), annotations.len() - 1)
     }
 
     /// Returns whether the delay point that was counted last is that of `crash`, and if so notes that it takes effect.
@@ -149,6 +201,22 @@ impl HistoryRecorder {
         let mut record = self.record();
         if !record.is_closed {
             record.collector.annotations.push(annotation);
+        }
+    }
+}
+
+/// The recorder, and the position of the annotation that ends when this is dropped.
+struct OpenHold(HistoryRecorder, usize);
+
+impl Drop for OpenHold {
+    fn drop(&mut self) {
+        // There is no time when the tasks of a finished simulation are dropped.
+        let now = madsim::time::TimeHandle::try_current().map(|it| micros(it.elapsed()));
+        let record = &mut *self.0.record();
+        if let Some(annotation) = record.collector.annotations.get_mut(self.1) {
+            annotation.until_us = now
+                .unwrap_or(micros(record.elapsed))
+                .max(annotation.from_us);
         }
     }
 }

@@ -5,7 +5,7 @@
 use gatehouse::state::State;
 use gatehouse_clients::environment::FinishedStep;
 use gatehouse_clients::findings::PlanFailure;
-use gatehouse_clients::plan::{InjectedStall, RngReseedPoint, RunVariation};
+use gatehouse_clients::plan::{InjectedStall, RaceOrder, RngReseedPoint, RunVariation};
 use gatehouse_judge::finding::Subjects;
 use gatehouse_judge::live::ToleratedServerBehaviour;
 use gatehouse_judge::record::Annotation;
@@ -25,6 +25,16 @@ pub struct RunDiagnostics {
     /// Number of opportunities for a delay, such as raft messages, in the part of the run that the plan's `[race]`
     /// section selects.
     pub delay_points: u64,
+    /// Number of reads of shared state in that part, if the run's `variation` preempts one of them.
+    pub preemption_points: u64,
+    /// The order of the two steps of `[race]`, if the history shows it.
+    pub order: Option<ObservedOrder>,
+    /// The first reason why a condition of the run's order was given up.
+    pub(crate) obstacle: Option<Obstacle>,
+    /// The holds that were never reached or ran out, by their position in the plan, each with the reason.
+    pub(crate) ineffective_holds: BTreeMap<usize, String>,
+    /// The steps whose `expect` this run has not decided, each with a reason.
+    pub(crate) undecided: BTreeMap<String, String>,
     /// The delays that the simulator injected, in the order in which they began. The list has the random delays inside
     /// the server, and the delays and the crash that the plan's `variation` requests.
     pub delays: Vec<InjectedDelay>,
@@ -64,6 +74,30 @@ pub struct RunDiagnostics {
     pub exercised: Vec<&'static str>,
     /// The cases that each rule of the checker has judged and excused.
     pub rules: gatehouse_judge::coverage::RuleCoverage,
+}
+
+/// The order that a run has had.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ObservedOrder {
+    /// The events that have happened. A history of etcd does not show the checks.
+    pub order: RaceOrder,
+    /// The members of the call and of the change, if they were sent.
+    pub members: [Option<u64>; 2],
+    /// The leader when the first of the events happened.
+    pub leader: Option<u64>,
+    /// Set if the run lacks events that it should have, or does not have the order that it was held to.
+    pub obstacle: Option<Obstacle>,
+}
+
+/// The reason why a run did not have its order.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Obstacle {
+    /// A sentence without its full stop.
+    pub reason: String,
+    /// Whether the call's member waited for the very entry that the order keeps from it, so that no run has this order.
+    pub is_prevented: bool,
 }
 
 /// A delay that the simulator injected.

@@ -13,7 +13,7 @@ use gatehouse_clients::plan::ExtraCheck;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::HistoryEventKind;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -32,6 +32,7 @@ impl Workload for ClientWorkload {
         let context = Arc::new(RunContext {
             cluster: SimulatedCluster::boot(&run.plan, run.seed, &run.recorder, kind),
             labels: PlanStepProgressByLabel::new(&run.plan),
+            holds: OnceLock::new(),
             plan: run.plan,
             seed: run.seed,
             recorder: run.recorder,
@@ -129,6 +130,7 @@ async fn run_clients_and_faults(context: &Arc<RunContext>) {
     delay_points::intercept_messages(move |from, to| {
         weak.upgrade()?.cluster.message_fate(from, to)
     });
+    context.start_holds();
     let start = tokio::time::Instant::now();
     let (pending, mut all_over) = tokio::sync::mpsc::channel(1);
     let mut faults = faults::start(context, &pending);

@@ -2,6 +2,8 @@
 
 use crate::api::service::error::ApiError;
 use crate::api::service::owner::Owner;
+#[cfg(simulated)]
+use crate::hold::{self, HoldPoint};
 use crate::node::{BackupStream, NodeError};
 use crate::pb::etcdserverpb as pb;
 use crate::platform::{BackgroundPool, Share};
@@ -15,6 +17,9 @@ use tokio::time::{Instant, sleep};
 /// A backup that is being streamed to a client in chunks.
 pub(in crate::api) struct BackupChunkStream {
     pub(super) header: pb::ResponseHeader,
+    /// The call's `x-request-id`.
+    #[cfg(simulated)]
+    pub(super) call: String,
     /// Reader that produces the bytes of the backup. It is `None` once a read has failed or the whole backup has been
     /// read.
     pub(super) backup: Option<BackupStream>,
@@ -33,6 +38,15 @@ impl BackupChunkStream {
     pub(super) async fn next(&mut self) -> Result<Option<pb::SnapshotResponse>, ApiError> {
         if self.buffer.is_empty() {
             window::pass(ServerDelayPoint::BackupChunkToNext, self.header.member_id).await;
+            #[cfg(simulated)]
+            hold::pass(
+                self.header.member_id,
+                HoldPoint::Window {
+                    call: &self.call,
+                    name: ServerDelayPoint::BackupChunkToNext.name(),
+                },
+            )
+            .await;
             let mut backup = self.backup.take().ok_or(NodeError::Stopped)?;
             let began = Instant::now();
             let read = self.background.run(move || (backup.read(), backup)).await;

@@ -197,6 +197,8 @@ impl Api {
         )?;
         let chunks = BackupChunkStream {
             header: self.header(state.meta().kv_revision, view.term),
+            #[cfg(simulated)]
+            call: call.id().to_owned(),
             unread_bytes: backup.left(),
             backup: Some(backup),
             background: Arc::clone(&self.background),

@@ -3,6 +3,8 @@
 use super::request::{V2Credentials, V2Error, V2RequestContext};
 use crate::api::service::Api;
 use crate::audit::CredentialKind;
+#[cfg(simulated)]
+use crate::hold::{self, HoldPoint};
 use crate::node::ReadView;
 use crate::state::v2::{Caller, V2Rejection};
 use crate::window::{self, ServerDelayPoint};
@@ -19,6 +21,8 @@ impl Api {
         context: &V2RequestContext,
         view: &ReadView,
     ) -> Result<Caller, V2Error> {
+        #[cfg(simulated)]
+        hold::pass(self.node.member_id(), HoldPoint::Check(&context.id)).await;
         let caller = self.v2_verify_credentials(context, view).await;
         self.audit_v2_caller(context, view, &caller);
         caller
@@ -50,9 +54,10 @@ impl Api {
         let passwords = self.passwords.for_client(context.connection, None);
         let compared = passwords.matches(password.clone(), hash.as_ref(), context.deadline);
         let matches = compared.await?;
-        window::pass(
+        window::pass_in_call(
             ServerDelayPoint::PasswordCheckedToProposed,
             self.node.member_id(),
+            &context.id,
         )
         .await;
         match index.filter(|_| matches) {

@@ -353,9 +353,10 @@ impl Api {
         if let Op::V2(command) = &proposal.op {
             self.v2_check_grant_size(context, command).await?;
         }
-        window::pass(
+        window::pass_in_call(
             ServerDelayPoint::TokenResolvedToProposed,
             self.node.member_id(),
+            &context.id,
         )
         .await;
         proposal.request_id = self.node.next_request_id();

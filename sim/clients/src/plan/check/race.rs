@@ -19,7 +19,41 @@ impl Plan {
             );
         }
         self.check_client_label("race.from", race.from.as_ref())?;
-        self.check_client_label("race.until", race.until.as_ref())
+        self.check_client_label("race.until", race.until.as_ref())?;
+        for (at, hold) in race.holds.iter().enumerate() {
+            let field = format!("race.holds {}", at + 1);
+            for (name, label) in hold.labels() {
+                self.check_client_label(&format!("{field}, {name}"), Some(label))?;
+            }
+            if hold.step == hold.until {
+                return invalid(format!("{field}, until"), "a step cannot wait for itself");
+            }
+        }
+        self.check_order()
+    }
+
+    /// Checks that the plan allows the order in its `variation`, if there is one.
+    ///
+    /// # Errors
+    /// Returns an error if `[race]` does not name two steps, or if their events cannot have that order.
+    pub fn check_order(&self) -> CheckResult {
+        let Some(order) = &self.variation.order else {
+            return Ok(());
+        };
+        let field = format!("order {order}");
+        let Some(race) = self.racing_steps() else {
+            return invalid(field, "[race] must name two steps, in `from` and `until`");
+        };
+        let possible = race.orders();
+        let is_given = |event| order.events().contains(&event);
+        if possible.iter().any(|it| it.only(is_given) == *order) {
+            return Ok(());
+        }
+        let (call, change, first) = (race.call.label, race.change.label, &possible[0]);
+        let problem = format!(
+            "\"{call}\" and \"{change}\" cannot have this order; one that they can have is {first}"
+        );
+        invalid(field, problem)
     }
 
     pub(super) fn check_client_label(&self, field: &str, label: Option<&String>) -> CheckResult {

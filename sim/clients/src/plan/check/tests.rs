@@ -43,6 +43,26 @@ fn assert_errors(rows: &[(&str, &str, &str)]) {
 }
 
 #[test]
+fn hold_must_name_two_steps_and_a_point() {
+    let with_hold = |fields| format!("{BASE}[race]\nholds = [{{ {fields} }}]");
+    for (fields, message) in [
+        (
+            "step = 'x', at = 'arrival', until = 'in'",
+            "race.holds 1, step: no step of a client is labelled \"x\"",
+        ),
+        (
+            "step = 'in', at = 'response', until = 'in'",
+            "race.holds 1, until: a step cannot wait for itself",
+        ),
+    ] {
+        assert_eq!(validation_error(&with_hold(fields)), message);
+    }
+    let text = with_hold("step = 'in', at = 'snapshot-part-to-next', until = 'x'");
+    let error = toml::from_str::<Plan>(&text).unwrap_err().to_string();
+    assert!(error.contains("expected one of arrival, "), "{error}");
+}
+
+#[test]
 fn error_for_an_unknown_member_number_names_the_offending_field() {
     assert_errors(&[
         (

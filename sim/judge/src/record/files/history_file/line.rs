@@ -6,9 +6,9 @@
 use crate::finding::RunFinding;
 use crate::record::workload::WorkloadRecord;
 use crate::record::{
-    Annotation, ClusterReport, CommittedEntry, EntryAppliedEvent, Event, Failure, HistoryEventKind,
-    IssuedJwt, LeaseExpiryDetails, Op, Outcome, RaftMessageGroup, RefreshedOrExpiredToken,
-    SnapshotInstalledEvent, WatchResponse,
+    Annotation, CallStage, ClusterReport, CommittedEntry, EntryAppliedEvent, Event, Failure,
+    HistoryEventKind, IssuedJwt, LeaseExpiryDetails, Op, Outcome, RaftMessageGroup,
+    RefreshedOrExpiredToken, SnapshotInstalledEvent, WatchResponse,
 };
 use crate::text::Text;
 use serde::Deserialize;
@@ -45,6 +45,7 @@ enum EventKind {
     Reported,
     Committed,
     Reached,
+    Stage,
     Workload,
     Found,
     Over,
@@ -102,6 +103,8 @@ pub(super) struct EventLine {
     cluster: Option<Box<ClusterReport>>,
     records: Option<Box<[WorkloadRecord]>>,
     finding: Option<Box<RunFinding>>,
+    step: Option<Text>,
+    stage: Option<CallStage>,
 }
 
 /// Moves the value out of `field` and returns it. If `field` is `None`, returns an error message which says that the
@@ -207,6 +210,12 @@ impl EventLine {
                 entry: take_required("entry", &mut self.entry)?,
             },
             EventKind::Reached => self.take_reached()?,
+            EventKind::Stage => HistoryEventKind::Stage {
+                call: take_required("call", &mut self.call)?,
+                step: take_required("step", &mut self.step)?,
+                stage: take_required("stage", &mut self.stage)?,
+                member: self.take_member()?,
+            },
             EventKind::Found => HistoryEventKind::Found {
                 finding: take_required("finding", &mut self.finding)?,
             },
@@ -387,6 +396,8 @@ impl EventLine {
             ("failure", self.failure.is_some()),
             ("records", self.records.is_some()),
             ("finding", self.finding.is_some()),
+            ("step", self.step.is_some()),
+            ("stage", self.stage.is_some()),
         ];
         fields
             .into_iter()

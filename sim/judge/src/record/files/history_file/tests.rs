@@ -206,6 +206,12 @@ fn snapshot_events() -> Vec<HistoryEventKind> {
             equal: false,
         },
         HistoryEventKind::Received { member: 3, call: 1 },
+        HistoryEventKind::Stage {
+            call: 1,
+            step: "write".into(),
+            stage: crate::record::CallStage::Checked,
+            member: 3,
+        },
         HistoryEventKind::AuditLagged {
             member: 3,
             first_index: 4,

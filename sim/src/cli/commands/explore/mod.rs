@@ -1,6 +1,9 @@
-//! The `explore` command: repeats a run with every way to delay a few of its raft messages and server steps.
+//! The `explore` command: repeats a run with every order of its two racing steps, and then with every way to delay a few
+//! of its raft messages and server steps.
 
-use super::reporter::describe_run;
+mod orders;
+mod output;
+
 use super::selection::{PlanSource, SelectedPlanAndSeed, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::ExploreArgs;
@@ -8,56 +11,24 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
 use crate::cli::explore_log::ExploreProgressFile;
 use crate::cli::interrupt::InterruptFlag;
-use crate::cli::options::OutputFormat;
-use crate::cli::output::{json_line, triage_of};
+use crate::cli::output::triage_of;
 use crate::cli::progress::{ProgressDisplay, print_stderr};
-use crate::cli::report_directory::{ReportDirectory, bug_suffix, keep_plan, write_plan};
+use crate::cli::report_directory::{
+    ReportDirectory, bug_suffix, keep_plan, write_orders, write_plan,
+};
 use crate::cli::run_log;
 use crate::cli::seed_args::SeedShard;
-use gatehouse_clients::findings::Triage;
-use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_judge::words::seconds;
 use gatehouse_sim::explore::{
-    DelaySearchCallbacks, DelaySearchResult, Schedule, explore_with_crash,
+    DelaySearchCallbacks, DelaySearchResult, OrderSummary, Schedule, explore_after, explore_orders,
 };
 use gatehouse_sim::plan::{self, Plan};
-use gatehouse_sim::report::race;
-use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, run};
-use serde::Serialize;
-use std::collections::BTreeMap;
+use gatehouse_sim::run::{COMMIT, Caveats, FinishedRun, RunSpec, run};
+use output::{ExploreCommandJsonOutput, print_result};
 use std::io::{self, Write};
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-
-#[derive(Serialize)]
-struct ExploreCommandJsonOutput<'e> {
-    scenario: &'e str,
-    seed: u64,
-    bug: Option<&'e str>,
-    delays: u8,
-    crashes: u8,
-    delay_ms: u64,
-    delay_points: u64,
-    stall_points: usize,
-    schedules: usize,
-    complete: bool,
-    verdict: VerdictKind,
-    property: Option<&'e str>,
-    /// Value to pass to `replay --seed` to repeat the failing run. `None` if no run failed.
-    run: Option<String>,
-    history: Option<PathBuf>,
-    /// The triage of each finding of the failing run, on etcd.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    triage: BTreeMap<&'e str, Triage>,
-    /// The parts of the plan that every run lacks.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    omitted: Vec<String>,
-    /// The steps that tested nothing, and tolerated behaviour.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    notes: Vec<String>,
-}
 
 struct ExploreCommandMonitor<'m> {
     args: &'m ValidatedArgs,
@@ -111,7 +82,7 @@ pub(crate) fn execute(
         .bug
         .map(|bug| bug.slug())
         .or(spec.plan.bug.as_deref());
-    let mut result = search(command, args, &spec, bug)?;
+    let (mut result, orders) = search(command, args, &spec, bug)?;
     if result.is_complete {
         repeat_logged_failures(&spec, bug, args, &mut directory)?;
     }
@@ -129,9 +100,19 @@ pub(crate) fn execute(
     }
     let history = failed.as_ref().map(|run| directory.store_if_needed(run));
     let history = history.transpose()?.flatten();
+    let is_schedule =
+        |it: &Arc<Plan>| it.variation.order.is_none() && it.variation.preemption.is_none();
+    let schedules = result.passed + usize::from(failing.as_ref().is_some_and(is_schedule));
     if let Some((history, failing)) = history.as_ref().zip(failing) {
         store_plan(history, &failing, &mut selected)?;
+        if let Some(orders) = orders
+            .as_ref()
+            .filter(|_| failing.variation.order.is_some())
+        {
+            write_orders(history, orders)?;
+        }
     }
+    let verdict = verdict(&result, orders.as_ref(), failed.as_ref());
     let output = ExploreCommandJsonOutput {
         scenario: &spec.plan.name,
         seed: spec.seed,
@@ -141,16 +122,24 @@ pub(crate) fn execute(
         delay_ms: spec.plan.race.delay_ms,
         delay_points: result.delay_points,
         stall_points: result.stall_points,
-        schedules: result.passed + usize::from(failed.is_some()),
+        preemption_points: result.preemption_points,
+        orders,
+        not_tried: not_tried(command, &spec),
+        schedules,
         complete: result.is_complete,
-        verdict: verdict(&result, failed.as_ref()),
+        verdict,
         property: failed
             .as_ref()
             .and_then(|run| run.verdict.property.as_deref()),
         run: failed.as_ref().map(FinishedRun::name),
         history,
         triage: failed.as_ref().map(triage_of).unwrap_or_default(),
-        notes: result.caveats.lines().collect(),
+        notes: Vec::from_iter(
+            result
+                .caveats
+                .lines()
+                .chain(result.caveats.partly_decided()),
+        ),
         omitted: result.caveats.omitted,
     };
     print_result(out, &output, failed.as_ref(), &selected, (command, args))?;
@@ -166,7 +155,7 @@ fn search(
     args: &ValidatedArgs,
     spec: &RunSpec,
     bug: Option<&str>,
-) -> io::Result<DelaySearchResult> {
+) -> io::Result<(DelaySearchResult, Option<OrderSummary>)> {
     let mut monitor = ExploreCommandMonitor {
         args,
         shard: command.shard,
@@ -183,15 +172,64 @@ fn search(
         ));
     }
     let bound = (command.delays.into(), command.crashes > 0);
-    let mut result = explore_with_crash(spec, bound, args.jobs, &mut monitor);
+    let (mut caveats, mut has_begun) = (Caveats::default(), false);
+    let advance = |runs| {
+        if !std::mem::replace(&mut has_begun, true) {
+            monitor.begin(0, runs);
+        }
+        monitor.progress.advance(|| "; orders".to_owned());
+        match monitor.interrupt.is_set() {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        }
+    };
+    let orders = match why_no_orders(command, spec) {
+        None => explore_orders(spec, args.jobs, &mut caveats, advance),
+        Some(_) => None,
+    };
+    let mut result = match &orders {
+        Some(orders) if orders.failing.is_some() || !orders.is_complete => {
+            let mut result = DelaySearchResult::default();
+            (result.failing, result.caveats) = (orders.failing.clone(), caveats);
+            result
+        }
+        _ => explore_after(caveats, spec, bound, args.jobs, &mut monitor),
+    };
     monitor.progress.clear();
+    let orders = orders.map(|it| it.summary);
+    let orders = orders.or_else(|| OrderSummary::of_etcd(&spec.plan, &result.orders));
     // The record of an earlier search lacks the outcomes of the steps.
     if command.resume {
         result
             .caveats
             .add(&run(&spec.plan, spec.seed, &spec.options));
     }
-    monitor.write_result.map(|()| result)
+    monitor.write_result.map(|()| (result, orders))
+}
+
+/// Says which orders the search does not try, if there is a reason.
+fn why_no_orders(command: &ExploreArgs, spec: &RunSpec) -> Option<&'static str> {
+    match spec.plan.racing_steps() {
+        None => Some("the orders of two calls, which need `from` and `until` in [race]"),
+        _ if spec.options.etcd.is_some() => {
+            Some("the other orders, because etcd's calls cannot be held")
+        }
+        _ if command.shard.is_some_and(|it| !it.contains(1)) => {
+            Some("the orders, which the first shard runs")
+        }
+        _ => None,
+    }
+}
+
+fn not_tried(command: &ExploreArgs, spec: &RunSpec) -> Vec<&'static str> {
+    let parts = [
+        why_no_orders(command, spec),
+        (command.delays == 0).then_some("delays and preemption (--delays 1)"),
+        (command.crashes == 0).then_some("crashes (--crashes 1)"),
+        Some("elections and lost messages beyond the plan's faults"),
+        Some("other seeds"),
+    ];
+    parts.into_iter().flatten().collect()
 }
 
 /// Repeats the schedules with which earlier searches failed, so that `report` has their latest results.
@@ -236,25 +274,32 @@ fn store_plan(
 }
 
 fn check_usage(command: &ExploreArgs, spec: &RunSpec) -> Result<(), CommandError> {
-    if (command.delays, command.crashes) == (0, 0) {
+    if (command.delays, command.crashes) == (0, 0) && why_no_orders(command, spec).is_some() {
         return Err(CommandError::Usage(
-            "--delays 0 needs --crashes 1".to_owned(),
+            "--delays 0 needs --crashes 1, unless there are orders to try".to_owned(),
         ));
     }
     if spec.plan.variation.has_schedule() {
-        let problem =
-            "`explore` chooses the delays itself; give it a seed and a plan without delay points";
+        let problem = "`explore` chooses the delays itself, and the order too; give it a seed and a plan without them";
         return Err(CommandError::Usage(problem.to_owned()));
     }
     Ok(())
 }
 
 /// Returns the overall verdict of the `explore` command. If a run failed, this is that run's verdict. Otherwise it is
-/// "ok", or "undecided" if the search was interrupted or found nothing to delay.
-fn verdict(result: &DelaySearchResult, failed: Option<&FinishedRun>) -> VerdictKind {
+/// "ok", or "undecided" if the search was interrupted or found nothing to order or delay.
+fn verdict(
+    result: &DelaySearchResult,
+    orders: Option<&OrderSummary>,
+    failed: Option<&FinishedRun>,
+) -> VerdictKind {
+    // A single order is no race. On etcd, it is that of the run without delays.
+    let has_orders = orders.is_some_and(|it| it.reached > 1);
     match failed {
         Some(run) => run.verdict.kind,
-        None if result.is_complete && (result.delay_points, result.stall_points) != (0, 0) => {
+        None if result.is_complete
+            && (has_orders || (result.delay_points, result.stall_points) != (0, 0)) =>
+        {
             VerdictKind::Ok
         }
         None => VerdictKind::Undecided,
@@ -286,124 +331,4 @@ fn open_log(
         etcd::arguments(etcd.as_ref()).escape_debug()
     );
     ExploreProgressFile::open(&args.report.join(name), &identity, command.resume)
-}
-
-fn print_result(
-    out: &mut impl Write,
-    output: &ExploreCommandJsonOutput<'_>,
-    failed: Option<&FinishedRun>,
-    selected: &SelectedPlanAndSeed,
-    (command, args): (&ExploreArgs, &ValidatedArgs),
-) -> io::Result<()> {
-    match (args.format, failed) {
-        (OutputFormat::Json, _) => return json_line(out, output),
-        (OutputFormat::Text, Some(run)) => print_failure(out, output, run, selected, args)?,
-        (OutputFormat::Text, None) => print_bound(out, output, command.shard)?,
-    }
-    for note in output
-        .notes
-        .iter()
-        .filter(|_| output.verdict != VerdictKind::Violation)
-    {
-        writeln!(out, "{}: {note}", output.scenario)?;
-    }
-    let mut omitted = output.omitted.iter();
-    omitted.try_for_each(|part| writeln!(out, "{}: left out of all runs: {part}", output.scenario))
-}
-
-fn print_failure(
-    out: &mut impl Write,
-    output: &ExploreCommandJsonOutput<'_>,
-    run: &FinishedRun,
-    selected: &SelectedPlanAndSeed,
-    args: &ValidatedArgs,
-) -> io::Result<()> {
-    describe_run(
-        out,
-        run,
-        &selected.replay_args(run),
-        output.history.as_deref(),
-        args,
-        true,
-    )?;
-    if output.stall_points > 0 {
-        return writeln!(out, "schedule {} fails, with 1 stall", output.schedules);
-    }
-    let delays = counted(run.notes.variation.delays.len() as u64, "delay");
-    let crash = run.notes.variation.crash.map_or("", |_| " and a crash");
-    writeln!(
-        out,
-        "schedule {} fails, with {delays}{crash}",
-        output.schedules
-    )?;
-    let shown = race(&run.history, &run.finding()).concat();
-    let scheduled = run.notes.delays.iter().filter(|delay| delay.is_scheduled);
-    for delay in scheduled.filter(|delay| !shown.contains(&delay.description)) {
-        writeln!(
-            out,
-            "    at {}, {}",
-            seconds(delay.at_us),
-            delay.description
-        )?;
-    }
-    Ok(())
-}
-
-fn print_bound(
-    out: &mut impl Write,
-    output: &ExploreCommandJsonOutput<'_>,
-    shard: Option<SeedShard>,
-) -> io::Result<()> {
-    let ExploreCommandJsonOutput {
-        scenario,
-        seed,
-        schedules,
-        delay_ms,
-        delay_points,
-        ..
-    } = output;
-    write!(out, "{scenario} seed {seed}: ")?;
-    if !output.complete {
-        return writeln!(
-            out,
-            "undecided: interrupted after {schedules} schedules; --resume continues the search"
-        );
-    }
-    if output.verdict == VerdictKind::Undecided {
-        return writeln!(
-            out,
-            "undecided: the race has no message or delay window; check the labels in [race]. A plan with [mirror] or \
-             [greedy] cannot be explored"
-        );
-    }
-    let shard = shard
-        .map(|shard| format!(" of shard {shard}"))
-        .unwrap_or_default();
-    let delays = counted(output.delays.into(), "delay");
-    let schedules = match schedules {
-        1 => "the only schedule".to_owned(),
-        _ => format!("all {schedules} schedules"),
-    };
-    let crash = if output.crashes > 0 {
-        " and 1 crash"
-    } else {
-        ""
-    };
-    let stalls = match output.stall_points {
-        0 => String::new(),
-        points => format!(", or with 1 stall ({points} stall points)"),
-    };
-    let but = if output.notes.is_empty() && output.omitted.is_empty() {
-        ""
-    } else {
-        ", but:"
-    };
-    writeln!(
-        out,
-        "no violation in {schedules}{shard} with up to {delays} of {delay_ms} ms{crash} ({delay_points} delay points){stalls}{but}"
-    )?;
-    match output.bug {
-        Some(bug) => writeln!(out, "no schedule found the planted bug: {bug}"),
-        None => Ok(()),
-    }
 }

@@ -1,4 +1,5 @@
-//! Bounded exhaustive search: runs a plan once for every way to delay up to a given number of its delay points.
+//! Bounded exhaustive searches. [`explore_orders`] runs every order of two racing steps. [`explore`] runs a plan once for every
+//! way to delay up to a given number of its delay points.
 //!
 //! A *delay point* is one opportunity for a delay in a run: a raft message is sent, or a member reaches a place in its
 //! code where the simulator can hold it up. Delay points are numbered in the order in which they occur.
@@ -7,9 +8,16 @@
 //! what happens after it, so the points that can extend a schedule are known only once that schedule has run. The search
 //! therefore runs all schedules with one step, then all with two, and so on. The first failure has the fewest steps.
 //!
-//! On etcd, a last round tries single stalls inside a member. They are too many to be combined with each other.
+//! A last round tries single preemptions of a call, or on etcd single stalls inside a member. They are too many to be
+//! combined with each other.
 
-use crate::run::{Caveats, FinishedRun, RunOptions, RunSpec, run, run_each};
+mod orders;
+mod separation;
+
+pub use orders::{OrderSearchResult, OrderSummary, explore_orders};
+pub use separation::Precedence;
+
+use crate::run::{Caveats, FinishedRun, ObservedOrder, RunOptions, RunSpec, run, run_each};
 use gatehouse_clients::plan::{Plan, RandomRange, ScheduledCrash, Stall};
 use gatehouse_judge::verdict::VerdictKind;
 use std::ops::ControlFlow;
@@ -25,6 +33,9 @@ const MEMBER_SHIFT: u32 = 48;
 /// In the place of a member, these mark a step whose number is that of a stall point.
 const STALL: u64 = 0x100;
 const STALL_AND_CRASH: u64 = 0x101;
+
+/// In the place of a member, this marks a step whose number is that of a point of preemption.
+const PREEMPTION: u64 = 0x102;
 
 /// Number of passes of one site by one member that are tried.
 const STALL_PASSES: u64 = 3;
@@ -61,7 +72,7 @@ pub trait DelaySearchCallbacks {
 }
 
 /// Result of [`explore`], which runs a plan with every combination of delays up to a given number of delays.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct DelaySearchResult {
     /// Number of schedules (combinations of injected delays) whose run passed. The run without delays counts as one.
@@ -71,6 +82,11 @@ pub struct DelaySearchResult {
     pub delay_points: u64,
     /// Number of points at which a member of etcd can stall. It is 0 if the search ended before it tried them.
     pub stall_points: usize,
+    /// Number of points at which a call can be preempted, apart from the delay points. It is 0 if the search ended before it
+    /// tried them. `passed` does not count their runs.
+    pub preemption_points: u64,
+    /// The order of the racing steps in each run whose history shows it, and whether that run passed.
+    pub orders: Vec<(ObservedOrder, bool)>,
     /// Whether the search tried all its combinations of delays, and every run passed. This is false if a run failed or
     /// the search was stopped early.
     pub is_complete: bool,
@@ -100,6 +116,23 @@ pub fn explore_with_crash(
     jobs: usize,
     monitor: &mut impl DelaySearchCallbacks,
 ) -> DelaySearchResult {
+    explore_after(
+        Caveats::default(),
+        base,
+        (delays_max, may_crash),
+        jobs,
+        monitor,
+    )
+}
+
+/// Like [`explore_with_crash`], after other runs of the plan that have left `caveats`.
+pub fn explore_after(
+    caveats: Caveats,
+    base: &RunSpec,
+    (delays_max, may_crash): (usize, bool),
+    jobs: usize,
+    monitor: &mut impl DelaySearchCallbacks,
+) -> DelaySearchResult {
     let bound = Bound {
         delays: delays_max,
         members: if may_crash {
@@ -109,12 +142,8 @@ pub fn explore_with_crash(
         },
     };
     let mut result = DelaySearchResult {
-        passed: 0,
-        delay_points: 0,
-        stall_points: 0,
-        is_complete: false,
-        failing: None,
-        caveats: Caveats::default(),
+        caveats,
+        ..DelaySearchResult::default()
     };
     let mut schedules = vec![Schedule::new()];
     for delays in 0..=delays_max + usize::from(may_crash) {
@@ -137,36 +166,62 @@ pub fn explore_with_crash(
             .filter(|schedule| monitor.covers(decode(schedule[0]).0))
             .collect();
     }
-    if base.options.etcd.is_some() {
-        let points = stall_points(base);
-        result.stall_points = points.len();
-        let kinds = [
-            (delays_max > 0).then_some(STALL),
-            may_crash.then_some(STALL_AND_CRASH),
-        ];
-        let numbers = (0..points.len() as u64).filter(|number| monitor.covers(*number));
-        let kinds = kinds.into_iter().flatten();
-        let schedules = kinds.flat_map(|kind| {
-            numbers
-                .clone()
-                .map(move |number| vec![kind << MEMBER_SHIFT | number])
-        });
-        let round = (delays_max + usize::from(may_crash) + 1, schedules.collect());
-        let spec = |schedule: &Schedule| {
-            let (number, kind) = decode(schedule[0]);
-            let mut stall = points[usize::try_from(number).expect("it is an index")].clone();
-            stall.crash = kind == STALL_AND_CRASH;
-            spec_with_stall(base, stall)
-        };
-        if run_round(round, &spec, jobs, monitor, &mut result)
-            .1
-            .is_break()
-        {
-            return result;
-        }
-    }
-    result.is_complete = true;
+    let last_round = delays_max + usize::from(may_crash) + 1;
+    let flow = match base.options.etcd {
+        Some(_) => try_stalls(base, (last_round, bound), jobs, monitor, &mut result),
+        None if delays_max == 0 || base.plan.lists_preemption() => ControlFlow::Continue(()),
+        None => try_preemptions(base, last_round, jobs, monitor, &mut result),
+    };
+    result.is_complete = flow.is_continue();
     result
+}
+
+fn try_stalls(
+    base: &RunSpec,
+    (round, bound): (usize, Bound),
+    jobs: usize,
+    monitor: &mut impl DelaySearchCallbacks,
+    result: &mut DelaySearchResult,
+) -> ControlFlow<()> {
+    let points = stall_points(base);
+    result.stall_points = points.len();
+    let kinds = [
+        (bound.delays > 0).then_some(STALL),
+        (bound.members > 0).then_some(STALL_AND_CRASH),
+    ];
+    let numbers = (0..points.len() as u64).filter(|number| monitor.covers(number + 1));
+    let kinds = kinds.into_iter().flatten();
+    let schedules = kinds.flat_map(|kind| {
+        numbers
+            .clone()
+            .map(move |number| vec![kind << MEMBER_SHIFT | number])
+    });
+    let spec = |schedule: &Schedule| {
+        let (number, kind) = decode(schedule[0]);
+        let mut stall = points[usize::try_from(number).expect("it is an index")].clone();
+        stall.crash = kind == STALL_AND_CRASH;
+        spec_with_stall(base, stall)
+    };
+    run_round((round, schedules.collect()), &spec, jobs, monitor, result).1
+}
+
+fn try_preemptions(
+    base: &RunSpec,
+    round: usize,
+    jobs: usize,
+    monitor: &mut impl DelaySearchCallbacks,
+    result: &mut DelaySearchResult,
+) -> ControlFlow<()> {
+    let schedule = |point: u64| vec![PREEMPTION << MEMBER_SHIFT | point];
+    // There is no point 0, so this run only counts them.
+    let listing = spec(base, &schedule(0));
+    let listing = run(&listing.plan, listing.seed, &listing.options);
+    result.preemption_points = listing.notes.preemption_points;
+    let points = (1..=result.preemption_points).filter(|point| monitor.covers(*point));
+    let (round, schedules) = ((round, points.map(schedule).collect()), result.passed);
+    let (_, flow) = run_round(round, &|it| spec(base, it), jobs, monitor, result);
+    result.passed = schedules;
+    flow
 }
 
 /// Runs `schedules` until one fails. Returns those that passed, each with the number of delay points in its run.
@@ -192,7 +247,9 @@ fn run_round(
             .next()
             .expect("`run_each` yields one result per run, in order");
         result.caveats.add(&run);
-        flow = if run.verdict.kind == VerdictKind::Ok {
+        let has_passed = run.verdict.kind == VerdictKind::Ok;
+        (result.orders).extend(run.notes.order.clone().map(|order| (order, has_passed)));
+        flow = if has_passed {
             passed.push((schedule.clone(), run.notes.delay_points));
             monitor.passed(schedule, run.notes.delay_points)
         } else {
@@ -258,6 +315,7 @@ fn spec(base: &RunSpec, schedule: &Schedule) -> RunSpec {
     for (point, member) in schedule.iter().copied().map(decode) {
         match member {
             0 => plan.variation.delays.push(point),
+            PREEMPTION => plan.variation.preemption = Some(point),
             _ => plan.variation.crash = Some(ScheduledCrash::new(point, member)),
         }
     }

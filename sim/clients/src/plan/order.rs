@@ -1,0 +1,129 @@
+//! The order of the events of two racing calls, written as one letter for each event, as in `skCRcAar`.
+
+use gatehouse_judge::record::CallStage;
+use serde::{Deserialize, Serialize};
+use std::fmt::{self, Display, Formatter};
+use std::str::FromStr;
+
+/// A stage of one of two racing steps. Its letter is in lower case for the call, and in upper case for the change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct RaceEvent {
+    /// Whether the event belongs to the change, and not to the call.
+    pub is_change: bool,
+    /// For both steps, `Applied` refers to the member of the call.
+    pub stage: CallStage,
+}
+
+impl RaceEvent {
+    /// All events. The change has no `Sent`, because a member sees nothing of it before its other events.
+    const ALL: [(char, RaceEvent); 9] = [
+        ('s', RaceEvent::of_call(CallStage::Sent)),
+        ('k', RaceEvent::of_call(CallStage::Checked)),
+        ('c', RaceEvent::of_call(CallStage::Committed)),
+        ('a', RaceEvent::of_call(CallStage::Applied)),
+        ('r', RaceEvent::of_call(CallStage::Answered)),
+        ('K', RaceEvent::of_change(CallStage::Checked)),
+        ('C', RaceEvent::of_change(CallStage::Committed)),
+        ('A', RaceEvent::of_change(CallStage::Applied)),
+        ('R', RaceEvent::of_change(CallStage::Answered)),
+    ];
+
+    /// Returns that stage of the call.
+    pub const fn of_call(stage: CallStage) -> RaceEvent {
+        let is_change = false;
+        RaceEvent { is_change, stage }
+    }
+
+    /// Returns that stage of the change.
+    pub const fn of_change(stage: CallStage) -> RaceEvent {
+        let is_change = true;
+        RaceEvent { is_change, stage }
+    }
+
+    fn named(letter: char) -> Option<RaceEvent> {
+        let mut all = RaceEvent::ALL.into_iter();
+        all.find_map(|(known, event)| (known == letter).then_some(event))
+    }
+
+    /// Returns the letter of the event.
+    pub fn letter(self) -> char {
+        let mut all = RaceEvent::ALL.into_iter();
+        let letter = all.find_map(|(letter, event)| (event == self).then_some(letter));
+        letter.unwrap_or('?')
+    }
+}
+
+/// Events of a race, earliest first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct RaceOrder(Vec<RaceEvent>);
+
+impl RaceOrder {
+    /// Returns the events, earliest first.
+    pub fn events(&self) -> &[RaceEvent] {
+        &self.0
+    }
+
+    /// Whether both events occur, and `first` does so before `second`.
+    pub fn precedes(&self, first: RaceEvent, second: RaceEvent) -> bool {
+        let mut rest = self.0.iter().skip_while(|it| **it != first).skip(1);
+        rest.any(|it| *it == second)
+    }
+
+    /// Like [`RaceOrder::precedes`], for two letters such as `"kC"`.
+    pub fn has(&self, pair: &str) -> bool {
+        let mut events = pair.chars().map(RaceEvent::named);
+        let pair = events.next().flatten().zip(events.next().flatten());
+        pair.is_some_and(|(first, second)| self.precedes(first, second))
+    }
+
+    /// Returns the order of only the events that are `kept`.
+    #[must_use]
+    pub fn only(&self, kept: impl Fn(RaceEvent) -> bool) -> RaceOrder {
+        self.0.iter().copied().filter(|it| kept(*it)).collect()
+    }
+}
+
+impl FromIterator<RaceEvent> for RaceOrder {
+    fn from_iter<T: IntoIterator<Item = RaceEvent>>(events: T) -> RaceOrder {
+        RaceOrder(events.into_iter().collect())
+    }
+}
+
+impl Display for RaceOrder {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str(&String::from_iter(self.0.iter().map(|it| it.letter())))
+    }
+}
+
+impl FromStr for RaceOrder {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<RaceOrder, String> {
+        let order: Option<RaceOrder> = text.chars().map(RaceEvent::named).collect();
+        let is_valid = |order: &RaceOrder| {
+            !order.0.is_empty() && order.0.iter().all(|it| !order.precedes(*it, *it))
+        };
+        order.filter(is_valid).ok_or_else(|| {
+            format!(
+                "expected an order such as skCRcAar, in which each of the letters skcarKCAR occurs at most once, not \
+                 \"{text}\""
+            )
+        })
+    }
+}
+
+impl TryFrom<String> for RaceOrder {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<RaceOrder, String> {
+        text.parse()
+    }
+}
+
+impl From<RaceOrder> for String {
+    fn from(order: RaceOrder) -> String {
+        order.to_string()
+    }
+}

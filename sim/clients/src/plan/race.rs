@@ -1,0 +1,167 @@
+//! The two steps of a plan's `[race]`, and the orders of their events that causality and the plan's waits allow.
+
+use super::{ClientSpec, Plan, PlanStep, RaceEvent, RaceOrder};
+use gatehouse_judge::operations::{is_auth_change, is_read};
+use gatehouse_judge::record::{CallStage, Op};
+use std::collections::BTreeSet;
+
+/// A step of a client that has a label.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct LabelledStep<'p> {
+    /// The step's label.
+    pub label: &'p str,
+    /// The step's client.
+    pub client: &'p ClientSpec,
+    /// Index of the step among that client's.
+    pub position: usize,
+    /// The step itself.
+    pub step: &'p PlanStep,
+}
+
+/// What one step needs of another before it is sent, directly or through further steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Dependency {
+    /// Nothing.
+    None,
+    /// The other step has been sent.
+    Start,
+    /// The other step has returned.
+    Return,
+}
+
+/// Two racing steps: a *call*, and a *change* whose effect the call may or may not see.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Race<'p> {
+    /// The step whose check is ordered against the change.
+    pub call: LabelledStep<'p>,
+    /// The other step.
+    pub change: LabelledStep<'p>,
+    /// The call's dependency on the change.
+    pub call_needs: Dependency,
+    /// The change's dependency on the call.
+    pub change_needs: Dependency,
+}
+
+impl Plan {
+    /// Returns the step of a client that has this label.
+    pub fn labelled(&self, label: &str) -> Option<LabelledStep<'_>> {
+        self.clients.iter().find_map(|client| {
+            let mut steps = client.steps.iter().enumerate();
+            steps.find_map(|(position, step)| {
+                let label = step.when.label.as_deref().filter(|own| *own == label)?;
+                Some(LabelledStep {
+                    label,
+                    client,
+                    position,
+                    step,
+                })
+            })
+        })
+    }
+
+    /// Returns the steps `from` and `until` of `[race]`, if they are two.
+    ///
+    /// The change is the step that changes users or roles, or else logs in, or else writes. Between equals, it is the one
+    /// that the other waits for to return, or else `until`.
+    pub fn racing_steps(&self) -> Option<Race<'_>> {
+        let from = self.labelled(self.race.from.as_deref()?)?;
+        let until = self.labelled(self.race.until.as_deref()?)?;
+        let rank = |it: LabelledStep<'_>, other| {
+            let op = &it.step.op;
+            let is_awaited = self.dependency(other, it) == Dependency::Return;
+            let is_login = matches!(op, Op::Login { .. });
+            (is_auth_change(op), is_login, !is_read(op), is_awaited)
+        };
+        let (call, change) = match rank(from, until) > rank(until, from) {
+            true => (until, from),
+            false => (from, until),
+        };
+        (from.label != until.label).then(|| Race {
+            call,
+            change,
+            call_needs: self.dependency(call, change),
+            change_needs: self.dependency(change, call),
+        })
+    }
+
+    fn dependency(&self, of: LabelledStep<'_>, on: LabelledStep<'_>) -> Dependency {
+        let (mut found, mut seen, mut pending) = (Dependency::None, BTreeSet::new(), vec![of]);
+        while let Some(it) = pending.pop() {
+            if it.client.name == on.client.name && it.position > on.position {
+                return Dependency::Return;
+            }
+            let steps = it.client.steps[..=it.position].iter();
+            for (field, label) in steps.flat_map(PlanStep::waits) {
+                match (label == on.label, field) {
+                    (true, "wait_for_start") => found = Dependency::Start,
+                    (true, _) => return Dependency::Return,
+                    _ if seen.insert(label) => pending.extend(self.labelled(label)),
+                    _ => {}
+                }
+            }
+        }
+        found
+    }
+}
+
+impl<'p> Race<'p> {
+    /// Returns the step to which `event` belongs.
+    pub fn step_of(&self, event: RaceEvent) -> LabelledStep<'p> {
+        match event.is_change {
+            true => self.change,
+            false => self.call,
+        }
+    }
+
+    /// Returns the events of both steps. Only the position in the log matters for a change that has one.
+    pub fn events(&self) -> Vec<RaceEvent> {
+        use CallStage::{Answered, Applied, Checked, Committed, Sent};
+        let call: &[CallStage] = match is_read(&self.call.step.op) {
+            true => &[Sent, Checked, Answered],
+            false => &[Sent, Checked, Committed, Applied, Answered],
+        };
+        let change: &[CallStage] = match is_read(&self.change.step.op) {
+            true => &[Checked, Answered],
+            false => &[Committed, Applied, Answered],
+        };
+        let change = change.iter().copied().map(RaceEvent::of_change);
+        let call = call.iter().copied().map(RaceEvent::of_call);
+        call.chain(change).collect()
+    }
+
+    /// Returns the orders that are possible at some members. In the first, one step ends before the other begins.
+    pub fn orders(&self) -> Vec<RaceOrder> {
+        let events = self.events();
+        let mut prefixes = vec![Vec::new()];
+        for _ in &events {
+            let extensions = |prefix: &Vec<RaceEvent>| {
+                let rest = Vec::from_iter(events.iter().filter(|it| !prefix.contains(it)));
+                let is_next = |it: RaceEvent| !rest.iter().any(|other| self.causes(**other, it));
+                let next = rest.iter().filter(|it| is_next(***it));
+                Vec::from_iter(next.map(|it| [&prefix[..], &[**it]].concat()))
+            };
+            prefixes = prefixes.iter().flat_map(extensions).collect();
+        }
+        let orders = prefixes.into_iter().map(RaceOrder::from_iter);
+        // A member applies entries in the order of the log.
+        orders.filter(|it| it.has("cC") == it.has("aA")).collect()
+    }
+
+    fn causes(&self, first: RaceEvent, second: RaceEvent) -> bool {
+        use CallStage::{Answered, Applied, Sent};
+        match (first.is_change, second.is_change) {
+            (false, false) => first.stage < second.stage,
+            // The change is answered by its own member, which need not be that of the call.
+            (true, true) => first.stage < second.stage && first.stage != Applied,
+            (true, false) => self.call_needs == Dependency::Return && first.stage == Answered,
+            (false, true) => match self.change_needs {
+                Dependency::None => false,
+                Dependency::Start => first.stage == Sent,
+                Dependency::Return => true,
+            },
+        }
+    }
+}

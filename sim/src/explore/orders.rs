@@ -1,0 +1,214 @@
+//! Runs a plan once for every order of the events of its two racing steps.
+//!
+//! What counts is the order that a run's history shows, not the one that it was held to. A call that its member rejects at
+//! the check has no log entry, so several orders can turn out to be one. Orders that a correct member prevents, for example
+//! with a barrier, are run too, because a bug may allow them.
+
+use super::separation::{Precedence, separate};
+use crate::run::{Caveats, FinishedRun, ObservedOrder, RunOptions, RunSpec, run, run_each};
+use gatehouse_clients::plan::{Plan, Race, RaceOrder};
+use gatehouse_judge::verdict::VerdictKind;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// The orders of a race, by what became of them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OrderSummary {
+    /// Label of the step whose events are in lower case.
+    pub call: String,
+    /// Label of the step whose events are in upper case.
+    pub change: String,
+    /// The member of the call.
+    pub member: Option<u64>,
+    /// The meaning of each letter.
+    pub events: BTreeMap<char, String>,
+    /// Number of orders that can occur, as far as the search knows.
+    pub possible: usize,
+    /// Number of them that some run has had.
+    pub reached: usize,
+    /// The orders in which every run passed.
+    pub passed: BTreeSet<RaceOrder>,
+    /// The orders in which a run did not pass.
+    pub failed: BTreeSet<RaceOrder>,
+    /// The orders that no run has had, each with the reason.
+    pub unreached: BTreeMap<RaceOrder, String>,
+    /// The orders that cannot occur because the call waits for the change, each with the reason.
+    pub prevented: BTreeMap<RaceOrder, String>,
+    /// The precedences that all failed orders have, and no passed order has together. Empty if there are no such.
+    pub separation: Vec<Precedence>,
+    /// A sentence that says when the race fails, if it does.
+    pub conclusion: Option<String>,
+}
+
+/// Result of [`explore_orders`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct OrderSearchResult {
+    /// The orders.
+    pub summary: OrderSummary,
+    /// Whether all orders were run.
+    pub is_complete: bool,
+    /// The plan of the first run with the worst verdict, unless all passed.
+    pub failing: Option<Plan>,
+}
+
+/// Runs every order of the race of `base`, up to `jobs` in parallel, and adds the runs to `caveats`. Returns `None` if the
+/// plan has no two racing steps. `advance` gets the total number of runs after each one, and can end the search.
+pub fn explore_orders(
+    base: &RunSpec,
+    jobs: usize,
+    caveats: &mut Caveats,
+    mut advance: impl FnMut(usize) -> ControlFlow<()>,
+) -> Option<OrderSearchResult> {
+    let race = base.plan.racing_steps()?;
+    let mut orders = race.orders();
+    // The first order is possible at any members, and shows which ones the steps use.
+    let first = spec(base, &orders[0]);
+    let first = run(&first.plan, first.seed, &first.options);
+    let placement = first.notes.order.clone()?;
+    orders.retain(|order| is_possible_at(order, &placement));
+    let mut summary = OrderSummary::new(&race, &placement);
+    let (mut pending, mut worst) = (orders.iter(), None);
+    let mut add = |run: FinishedRun| {
+        let wanted = pending.next().expect("there is one run for each order");
+        caveats.add(&run);
+        let observed = run.notes.order.as_ref().expect("the run has an order");
+        summary.add(wanted, observed, run.verdict.kind == VerdictKind::Ok);
+        let rank = (severity(run.verdict.kind), observed.order == *wanted);
+        if rank.0 > 0 && worst.is_none_or(|(worst, _)| rank > worst) {
+            worst = Some((rank, wanted));
+        }
+        advance(orders.len())
+    };
+    if add(first).is_continue() {
+        run_each(
+            orders.len() - 1,
+            |it| spec(base, &orders[it + 1]),
+            jobs,
+            add,
+        );
+    }
+    let is_complete = pending.len() == 0;
+    let interrupted = pending.map(|it| (it.clone(), "the search was interrupted".to_owned()));
+    summary.unreached.extend(interrupted);
+    summary.finish();
+    Some(OrderSearchResult {
+        summary,
+        is_complete,
+        failing: worst.map(|(_, order)| Plan::clone(&spec(base, order).plan)),
+    })
+}
+
+fn severity(kind: VerdictKind) -> u8 {
+    match kind {
+        VerdictKind::Ok => 0,
+        VerdictKind::Undecided => 1,
+        VerdictKind::Violation => 3,
+        _ => 2,
+    }
+}
+
+fn spec(base: &RunSpec, order: &RaceOrder) -> RunSpec {
+    let mut plan = Plan::clone(&base.plan);
+    plan.variation.order = Some(order.clone());
+    RunSpec {
+        plan: Arc::new(plan),
+        seed: base.seed,
+        options: RunOptions {
+            brief: true,
+            ..base.options.clone()
+        },
+    }
+}
+
+fn is_possible_at(order: &RaceOrder, placement: &ObservedOrder) -> bool {
+    // The leader's event loop publishes one batch before it commits the next.
+    let overtakes = order.has("cC") && order.has("Ca") || order.has("Cc") && order.has("cA");
+    let is_leader = placement.leader.is_some() && placement.members[0] == placement.leader;
+    !(is_leader && overtakes || is_answered_early(order, placement))
+}
+
+/// Whether the member of both steps would have to answer the change before it has applied it.
+fn is_answered_early(order: &RaceOrder, placement: &ObservedOrder) -> bool {
+    placement.members[0] == placement.members[1] && order.has("RA")
+}
+
+impl OrderSummary {
+    fn new(race: &Race<'_>, placement: &ObservedOrder) -> OrderSummary {
+        let member = placement.members[0];
+        let events = race.events().into_iter().map(|event| {
+            let (label, stage) = (race.step_of(event).label, event.stage);
+            let at = member.filter(|_| "aA".contains(event.letter()));
+            let at = at.map(|it| format!(" at n{it}")).unwrap_or_default();
+            (event.letter(), format!("\"{label}\" is {stage}{at}"))
+        });
+        OrderSummary {
+            call: race.call.label.to_owned(),
+            change: race.change.label.to_owned(),
+            member,
+            events: events.collect(),
+            ..OrderSummary::default()
+        }
+    }
+
+    /// Counts the orders that `runs` on etcd have happened to have. Its history does not show the checks.
+    pub fn of_etcd(plan: &Plan, runs: &[(ObservedOrder, bool)]) -> Option<OrderSummary> {
+        let (race, (placement, _)) = (plan.racing_steps()?, runs.first()?);
+        let mut summary = OrderSummary::new(&race, placement);
+        summary.events.retain(|letter, _| !"kK".contains(*letter));
+        let mut seen = BTreeSet::<char>::from_iter("srR".chars());
+        for (observed, has_passed) in runs.iter().filter(|(it, _)| it.obstacle.is_none()) {
+            seen.extend(observed.order.events().iter().map(|it| it.letter()));
+            summary.add(&observed.order, observed, *has_passed);
+        }
+        // Some releases write no entry for a login.
+        summary.events.retain(|letter, _| seen.contains(letter));
+        let possible = race.orders().into_iter();
+        let possible = possible.filter(|it| !is_answered_early(it, placement));
+        for order in possible.map(|it| it.only(|event| seen.contains(&event.letter()))) {
+            (summary.unreached).insert(order, "no delay or stall has led to it".to_owned());
+        }
+        summary.finish();
+        // The search on etcd ends at its first failure, so it cannot tell what separates the orders.
+        (summary.separation, summary.conclusion) = (Vec::new(), None);
+        Some(summary)
+    }
+
+    fn add(&mut self, wanted: &RaceOrder, observed: &ObservedOrder, has_passed: bool) {
+        match &observed.obstacle {
+            Some(it) if it.is_prevented => {
+                drop(self.prevented.insert(wanted.clone(), it.reason.clone()))
+            }
+            Some(it) => drop(self.unreached.insert(wanted.clone(), it.reason.clone())),
+            None => drop(self.passed.insert(observed.order.clone())),
+        }
+        if !has_passed {
+            self.failed.insert(observed.order.clone());
+        }
+    }
+
+    fn finish(&mut self) {
+        let (passed, failed) = (&mut self.passed, &self.failed);
+        passed.retain(|order| !failed.contains(order));
+        (self.unreached).retain(|order, _| !passed.contains(order) && !failed.contains(order));
+        self.reached = passed.len() + failed.len();
+        self.possible = self.reached + self.unreached.len();
+        if failed.is_empty() {
+            return;
+        }
+        self.separation = separate(failed, passed);
+        let meaning = |letter: &char| self.events.get(letter).map_or("", String::as_str);
+        let clauses = (self.separation.iter())
+            .map(|[first, second]| format!("{} before {}", meaning(first), meaning(second)));
+        self.conclusion = Some(match Vec::from_iter(clauses) {
+            _ if self.passed.is_empty() => "fails in every order that was reached".to_owned(),
+            clauses if clauses.is_empty() => {
+                "fails in orders that no short condition describes".to_owned()
+            }
+            clauses => format!("fails whenever {}", clauses.join(", and ")),
+        });
+    }
+}

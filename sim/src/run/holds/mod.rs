@@ -1,0 +1,405 @@
+//! Holds calls and log entries until other events have happened, as the plan's holds and the run's order demand.
+//!
+//! Only a message or a task waits, so the real server can have every execution that results. Every hold has a time limit,
+//! below that at which its call would time out or a member would start an election. The history gets the stages that the
+//! tracked steps reach, and an annotation for each wait.
+
+mod conditions;
+mod progress;
+
+use super::recorder::{HistoryRecorder, Obstacle, parse_call_number};
+use conditions::{Condition, Milestone, Point, describe_milestone};
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use gatehouse::hold::{HoldPoint, set_hold_fn};
+use gatehouse::observer::ObservedEvent;
+use gatehouse::platform::{WatchChannelSender, watched};
+use gatehouse::window::ServerDelayPoint;
+use gatehouse_clients::environment::ClientHolds;
+use gatehouse_clients::plan::{HeldAt, LabelledStep, MemberSelector, Plan, PlanStep, TIMEOUT_MS};
+use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::record::{AnnotationKind, CallStage, HistoryEventKind};
+use progress::{Progress, StepProgress};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+/// Picks a member like [`ClientEnvironment::choose`](gatehouse_clients::environment::ClientEnvironment::choose).
+type ChooseFn = Box<dyn Fn(&MemberSelector, &mut usize, &mut Rng) -> u64 + Send + Sync>;
+
+pub(crate) struct Holds {
+    plan: Arc<Plan>,
+    seed: u64,
+    recorder: HistoryRecorder,
+    choose: ChooseFn,
+    conditions: Vec<Condition>,
+    progress: Mutex<Progress>,
+    /// The time limit of each condition that has been reached, by its position.
+    deadlines: Mutex<BTreeMap<usize, Instant>>,
+    changed: WatchChannelSender<()>,
+}
+
+impl Holds {
+    /// Starts to hold in the simulation on the current thread. Returns `None` if `plan` has neither holds nor an order.
+    pub(crate) fn install(
+        plan: &Arc<Plan>,
+        seed: u64,
+        recorder: &HistoryRecorder,
+        choose: ChooseFn,
+    ) -> Option<Arc<Holds>> {
+        let conditions = conditions::of(plan);
+        let mut progress = Progress::default();
+        for it in &conditions {
+            let awaited = it.until.iter().map(|(label, _)| label);
+            let labels = awaited.chain([&it.step, &it.member_of]);
+            (progress.steps).extend(labels.map(|label| (label.clone(), StepProgress::default())));
+            if let Some(position) = it.planned {
+                recorder.note_planned_hold(position, Some("was never reached".to_owned()));
+            }
+        }
+        if conditions.is_empty() {
+            return None;
+        }
+        if let Some(order) = &plan.variation.order {
+            recorder.note_order(order);
+        }
+        let holds = Arc::new(Holds {
+            plan: Arc::clone(plan),
+            seed,
+            recorder: recorder.clone(),
+            choose,
+            conditions,
+            progress: Mutex::new(progress),
+            deadlines: Mutex::default(),
+            changed: watched(()).0,
+        });
+        let (at_points, observer) = (Arc::downgrade(&holds), Arc::downgrade(&holds));
+        set_hold_fn(Some(Box::new(move |raft_id, point| {
+            at_points.upgrade()?.at_server(raft_id, point)
+        })));
+        recorder.set_listener(Arc::new(move |member, event| {
+            if let Some(holds) = observer.upgrade() {
+                holds.observe(member, event);
+            }
+        }));
+        Some(holds)
+    }
+
+    /// Reports that `client` sends `call`.
+    pub(crate) fn invoked(&self, client: &str, call: u64) {
+        let label = self.progress().steps.iter_mut().find_map(|(label, step)| {
+            step.sender.take_if(|sender| sender == client)?;
+            step.call = Some(call);
+            Some(label.clone())
+        });
+        if let Some(label) = label {
+            self.reach(&label, Milestone::Stage(CallStage::Sent));
+        }
+    }
+
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn step(&self, label: &str) -> LabelledStep<'_> {
+        let step = self.plan.labelled(label);
+        step.expect("the plan's check has found the label")
+    }
+
+    /// Returns the member of the step `label`. It is chosen on first use, which can be long before the step is sent.
+    fn member(&self, label: &str) -> u64 {
+        let chosen = self.progress().step(label).member;
+        chosen.unwrap_or_else(|| {
+            let it = self.step(label);
+            let selector = |step: &'_ PlanStep| {
+                let own = step.when.member.clone();
+                own.unwrap_or_else(|| it.client.member.clone())
+            };
+            let earlier = it.client.steps[..it.position].iter();
+            let turns = earlier.filter(|step| matches!(selector(step), MemberSelector::Rotate(_)));
+            let mut turn = usize::try_from(turns.map(PlanStep::times).sum::<u64>()).unwrap_or(0);
+            let mut rng = Rng::new(self.seed, RngPurpose::Windows).named(label);
+            let member = (self.choose)(&selector(it.step), &mut turn, &mut rng);
+            *self.progress().step(label).member.insert(member)
+        })
+    }
+
+    fn reach(&self, label: &str, milestone: Milestone) {
+        let is_new = self.progress().step(label).reached.insert(milestone);
+        if let (true, Milestone::Stage(stage)) = (is_new, milestone) {
+            self.record(label, stage, self.member(label));
+        }
+        self.changed.set(());
+    }
+
+    fn record(&self, label: &str, stage: CallStage, member: u64) {
+        if let Some(call) = self.progress().step(label).call {
+            let step = label.into();
+            self.recorder.event(HistoryEventKind::Stage {
+                call,
+                step,
+                stage,
+                member,
+            });
+        }
+    }
+
+    /// Returns the label of the step whose call has the `x-request-id` `id`.
+    fn label_of(&self, id: &str) -> Option<String> {
+        let call = parse_call_number(id.strip_prefix("v2-").unwrap_or(id))?;
+        self.progress().label_of(call)
+    }
+
+    fn observe(&self, member: u64, event: ObservedEvent<'_>) {
+        let (mut labels, mut stage) = (Vec::new(), CallStage::Committed);
+        match event {
+            ObservedEvent::Proposed { call, request_id }
+            | ObservedEvent::Step {
+                call, request_id, ..
+            } => {
+                if let Some(label) = self.label_of(call) {
+                    self.progress().step(&label).request_ids.push(request_id);
+                }
+            }
+            ObservedEvent::Applied {
+                command, applied, ..
+            } => {
+                let mut progress = self.progress();
+                progress.committed = progress.committed.max(applied.index);
+                for (label, step) in &mut progress.steps {
+                    let is_own =
+                        command.is_some_and(|it| step.request_ids.contains(&it.request_id));
+                    if is_own && step.reached.insert(Milestone::Stage(stage)) {
+                        step.index = Some(applied.index);
+                        labels.push(label.clone());
+                    }
+                }
+            }
+            ObservedEvent::Published { index } => {
+                let mut progress = self.progress();
+                let published = progress.published.entry(member).or_default();
+                let new = *published + 1..=index;
+                *published = index.max(*published);
+                let steps = progress.steps.iter();
+                let steps =
+                    steps.filter(|(_, step)| step.index.is_some_and(|it| new.contains(&it)));
+                (labels, stage) = (steps.map(|it| it.0.clone()).collect(), CallStage::Applied);
+            }
+            _ => {}
+        }
+        for label in labels {
+            self.record(&label, stage, member);
+            self.changed.set(());
+        }
+    }
+
+    fn at_server(
+        self: Arc<Self>,
+        raft_id: u64,
+        point: HoldPoint<'_>,
+    ) -> Option<BoxFuture<'static, ()>> {
+        let member = self.recorder.machine(raft_id);
+        Some(match point {
+            HoldPoint::Check(call) => {
+                let label = self.label_of(call)?;
+                Box::pin(async move {
+                    self.reach(&label, Milestone::AtCheck);
+                    self.pass(&label, Point::Check).await;
+                    self.reach(&label, Milestone::Stage(CallStage::Checked));
+                })
+            }
+            HoldPoint::Window { call, name } => {
+                let at = HeldAt::all().find(|at| at.name() == name)?;
+                let label = self.label_of(call)?;
+                Box::pin(async move { self.pass(&label, Point::At(at)).await })
+            }
+            HoldPoint::CommitIndex(index) => self.hold_entries(member, index, false).boxed(),
+            HoldPoint::Publication(index) => self.hold_entries(member, index, true).boxed(),
+            HoldPoint::Barrier(index) => {
+                let mut progress = self.progress();
+                let index = index.unwrap_or(progress.committed);
+                let awaited = progress.awaited.entry(member).or_default();
+                *awaited = index.max(*awaited);
+                return None;
+            }
+            _ => return None,
+        })
+    }
+
+    /// Waits for the conditions on the entries up to `index` at `member`.
+    async fn hold_entries(self: Arc<Self>, member: u64, index: u64, is_event_loop: bool) {
+        let stall = Point::At(HeldAt::Window(ServerDelayPoint::CommitToPublish));
+        for (position, it) in self.conditions.iter().enumerate() {
+            let entry = self.progress().step(&it.step).index;
+            if (it.point == Point::At(HeldAt::Publication) || it.point == stall && is_event_loop)
+                && entry.is_some_and(|entry| entry <= index)
+                && self.member(&it.member_of) == member
+            {
+                self.wait(position).await;
+            }
+        }
+    }
+
+    async fn pass(&self, label: &str, point: Point) {
+        for (position, it) in self.conditions.iter().enumerate() {
+            if it.step == label && it.point == point {
+                self.wait(position).await;
+            }
+        }
+    }
+
+    /// Returns the first milestone that `condition` still waits for.
+    fn missing<'c>(&self, condition: &'c Condition) -> Option<&'c (String, Milestone)> {
+        let (progress, mut until) = (self.progress(), condition.until.iter());
+        until.find(|(label, it)| !progress.is_past(label, *it, &condition.member_of))
+    }
+
+    async fn wait(&self, position: usize) {
+        let (condition, began) = (&self.conditions[position], Instant::now());
+        let (deadline, is_first) = {
+            let mut deadlines = self
+                .deadlines
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
+            let is_first = !deadlines.contains_key(&position);
+            let deadline = deadlines.entry(position);
+            (
+                *deadline.or_insert_with(|| self.deadline(condition)),
+                is_first,
+            )
+        };
+        let member = self.member(&condition.member_of);
+        if let Some(planned) = condition.planned.filter(|_| is_first) {
+            self.recorder.note_planned_hold(planned, None);
+        }
+        if self.missing(condition).is_none() || !is_first && began >= deadline {
+            return;
+        }
+        // The guard ends the annotation even if the call is cancelled or its member is killed.
+        let _annotation = (condition.point != Point::Send).then(|| {
+            let held_at = match condition.point {
+                Point::At(at) if at.holds_entry() => member,
+                _ => self.member(&condition.step),
+            };
+            let kind = match condition.point {
+                Point::At(HeldAt::Arrival | HeldAt::Response) => AnnotationKind::MessageHold,
+                _ => AnnotationKind::Hold,
+            };
+            (self.recorder).begin_hold(kind, held_at, condition.describe(held_at))
+        });
+        let changes = self.changed.watched();
+        let released = changes.wait_for(|()| self.missing(condition).is_none());
+        if (timeout(deadline.saturating_duration_since(began), released).await).is_err() {
+            self.ran_out(condition, member);
+        }
+    }
+
+    /// Returns the time limit of a wait that begins now.
+    fn deadline(&self, condition: &Condition) -> Instant {
+        let (plan, now) = (&self.plan, Instant::now());
+        let timeout_ms = |label| {
+            let own = self.step(label).step.when.timeout_ms;
+            own.unwrap_or(TIMEOUT_MS).min(plan.request_timeout_ms())
+        };
+        let (start, ms) = match condition.point {
+            Point::Send => (None, plan.limit_ms / 4),
+            Point::At(at) if at.holds_entry() => {
+                let shortest = timeout_ms(&condition.step).min(timeout_ms(&condition.member_of));
+                (None, plan.cluster.election_ms.min(shortest) / 2)
+            }
+            // The call's timeout does not run here.
+            Point::At(HeldAt::Arrival | HeldAt::Response) => {
+                (None, timeout_ms(&condition.step).max(TIMEOUT_MS))
+            }
+            _ => {
+                let released = self.progress().step(&condition.step).released;
+                (released, timeout_ms(&condition.step) * 3 / 4)
+            }
+        };
+        start.unwrap_or(now) + Duration::from_millis(ms)
+    }
+
+    fn ran_out(&self, condition: &Condition, member: u64) {
+        let Some(missing) = self.missing(condition) else {
+            return;
+        };
+        let reason = format!("ran out before {}", describe_milestone(missing));
+        if let Some(position) = condition.planned {
+            return self.recorder.note_planned_hold(position, Some(reason));
+        }
+        let (step, progress) = (&condition.step, self.progress());
+        let call = &progress.steps[&condition.member_of];
+        let is_awaited = progress.steps[step].index <= progress.awaited.get(&member).copied();
+        let is_prevented = condition.point == Point::At(HeldAt::Publication)
+            && missing.0 == condition.member_of
+            && call.released.is_some()
+            && !call.has_response
+            && is_awaited;
+        let reason = match is_prevented {
+            true => format!(
+                "n{member} makes \"{}\" wait until it has applied \"{step}\"",
+                missing.0
+            ),
+            false => format!("a hold of \"{step}\" {reason}"),
+        };
+        self.recorder.note_obstacle(Obstacle {
+            reason,
+            is_prevented,
+        });
+    }
+
+    async fn pass_call(&self, call: u64, at: HeldAt) {
+        let Some(label) = self.progress().label_of(call) else {
+            return;
+        };
+        if at == HeldAt::Response {
+            self.progress().step(&label).has_response = true;
+            self.changed.set(());
+        }
+        self.pass(&label, Point::At(at)).await;
+        match at {
+            HeldAt::Response => self.reach(&label, Milestone::Stage(CallStage::Answered)),
+            _ => self.progress().step(&label).released = Some(Instant::now()),
+        }
+    }
+}
+
+impl ClientHolds for Holds {
+    fn skips_pause(&self, label: &str) -> bool {
+        let (plan, progress) = (&self.plan, self.progress());
+        let race = plan.variation.order.as_ref().and(plan.racing_steps());
+        race.is_some_and(|race| {
+            let pairs = [(race.call, race.change), (race.change, race.call)];
+            let has_begun = |it: &LabelledStep<'_>| progress.steps[it.label].call.is_some();
+            (pairs.iter()).any(|(own, other)| own.label == label && has_begun(other))
+        })
+    }
+
+    fn before_sending<'h>(&'h self, label: &'h str) -> BoxFuture<'h, Option<u64>> {
+        Box::pin(async move {
+            if !self.progress().steps.contains_key(label) {
+                return None;
+            }
+            self.reach(label, Milestone::Due);
+            self.pass(label, Point::Send).await;
+            self.progress().step(label).sender = Some(self.step(label).client.name.clone());
+            Some(self.member(label))
+        })
+    }
+
+    fn skipped(&self, label: &str) {
+        if let Some(step) = self.progress().steps.get_mut(label) {
+            step.is_skipped = true;
+        }
+        self.changed.set(());
+    }
+
+    fn before_arrival(&self, call: u64) -> BoxFuture<'_, ()> {
+        self.pass_call(call, HeldAt::Arrival).boxed()
+    }
+
+    fn before_response(&self, call: u64) -> BoxFuture<'_, ()> {
+        self.pass_call(call, HeldAt::Response).boxed()
+    }
+}
