@@ -26,6 +26,9 @@ pub struct FinishedStep {
 
 /// The points at which a run can hold the calls of its clients.
 pub trait ClientHolds: Sync {
+    /// Reports that the step with this label is its client's next.
+    fn begin_step(&self, label: &str);
+
     /// Whether the step with this label is sent without its `after_ms`, because the run has chosen its time.
     fn skips_pause(&self, label: &str) -> bool;
 

@@ -131,10 +131,10 @@ fn explore_command_finds_planted_race_between_write_and_role_revocation() {
     );
 }
 
-/// Writes a plan for one member into `directory`, and returns its path. The steps `first` and `second` race.
-fn write_race(directory: &Path, first: &str, second: &str, race: &str) -> String {
+/// Writes a plan for one member into `directory`, and returns its path. It has the steps `first` and `second`, and no `[race]`.
+fn write_race(directory: &Path, first: &str, second: &str) -> String {
     let text = format!(
-        "version = 1\nname = 'p'\ncluster.members = 1\nsetup = [{{ do = 'lease-grant', lease = 1, ttl = 600 }}]\n{race}\n\
+        "version = 1\nname = 'p'\ncluster.members = 1\nsetup = [{{ do = 'lease-grant', lease = 1, ttl = 600 }}]\n\
          client = [{{ name = 'a', steps = [{{ {first}, label = 'first' }}] }},\
          {{ name = 'b', steps = [{{ {second}, wait_for_start = 'first', after_ms = 60, label = 'second' }}] }}]"
     );
@@ -143,8 +143,6 @@ fn write_race(directory: &Path, first: &str, second: &str, race: &str) -> String
     path.to_str().unwrap().to_owned()
 }
 
-const RACE: &str = "race = { from = 'first', until = 'second' }";
-
 #[test]
 fn explore_command_finds_a_bug_that_needs_a_preemption() {
     let report = tempfile::tempdir().unwrap();
@@ -152,7 +150,7 @@ fn explore_command_finds_a_bug_that_needs_a_preemption() {
         "do = 'lease-time-to-live', lease = 1",
         "do = 'lease-revoke', lease = 1",
     ];
-    let plan = write_race(report.path(), steps[0], steps[1], RACE);
+    let plan = write_race(report.path(), steps[0], steps[1]);
     let options = format!("{plan} --bug lease-time-races-revoke");
     let found = json_result(report.path(), &format!("explore {options}"), 0);
     let name = found["run"].as_str().unwrap();
@@ -165,7 +163,7 @@ fn explore_command_says_what_it_has_left_out() {
     let report = tempfile::tempdir().unwrap();
     // Only a delay makes this call time out.
     let get = "do = 'get', key = 'k', timeout_ms = 200, expect = 'ok'";
-    let plan = write_race(report.path(), get, "do = 'status'", "");
+    let plan = write_race(report.path(), get, "do = 'status'");
     let parts = [
         "tried only delays; no violation",
         "not tried: the orders of two calls, which need `from` and `until` in [race]; crashes",

@@ -353,7 +353,8 @@ fn hold_keeps_an_entry_from_the_member_of_another_step() {
     let holds = "race.holds = [{ step = 'change', at = 'publication', member_of = 'call', until = 'call' }]";
     let call = "do = 'get', key = 'k', serializable = true, wait_for = 'change', after_ms = 200, expect = 'ok'";
     for (rest, verdict) in [(holds, VerdictKind::Ok), ("", VerdictKind::Violation)] {
-        let run = run(&plan(call, REVOKE, rest).into(), 1, &RunOptions::default());
+        let change = format!("{REVOKE}, wait_for = 'in'");
+        let run = run(&plan(call, &change, rest).into(), 1, &RunOptions::default());
         assert_eq!(run.verdict.kind, verdict, "{}", run.verdict);
     }
 }

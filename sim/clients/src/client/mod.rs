@@ -106,6 +106,10 @@ impl ClientRunner {
     async fn step(&mut self, step: &PlanStep) -> Option<u64> {
         let environment = Arc::clone(&self.environment);
         let (labels, when) = (environment.labels(), &step.when);
+        let holds = environment.holds().zip(when.label.as_deref());
+        if let Some((holds, label)) = holds {
+            holds.begin_step(label);
+        }
         if let Some(label) = &when.wait_for_start {
             labels.wait_sent(label).await;
         }
@@ -119,7 +123,6 @@ impl ClientRunner {
             },
             None => None,
         };
-        let holds = environment.holds().zip(when.label.as_deref());
         if let Some(pause) = when.after_ms {
             let pause = Duration::from_millis(self.rng.between(pause.low, pause.high));
             if !holds.is_some_and(|(holds, label)| holds.skips_pause(label)) {

@@ -87,6 +87,14 @@ impl Plan {
         })
     }
 
+    /// Whether the client of `step` can finish its earlier steps before `other` is sent.
+    pub fn can_prepare(&self, step: LabelledStep<'_>, other: LabelledStep<'_>) -> bool {
+        let previous = step.position.checked_sub(1);
+        let previous = previous.map(|position| LabelledStep { position, ..step });
+        step.client.name != other.client.name
+            && previous.is_none_or(|it| self.dependency(it, other) == Dependency::None)
+    }
+
     fn dependency(&self, of: LabelledStep<'_>, on: LabelledStep<'_>) -> Dependency {
         let (mut found, mut seen, mut pending) = (Dependency::None, BTreeSet::new(), vec![of]);
         while let Some(it) = pending.pop() {

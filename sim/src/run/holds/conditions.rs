@@ -26,6 +26,8 @@ pub(super) enum Point {
 /// Progress of a step that a condition can wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Milestone {
+    /// The client has finished its earlier steps.
+    Next,
     /// Only a condition keeps the step from being sent.
     Due,
     /// Only a condition keeps the call from being checked.
@@ -67,7 +69,7 @@ impl Condition {
 
 pub(super) fn describe_milestone((label, milestone): &(String, Milestone)) -> String {
     match milestone {
-        Milestone::Due => format!("\"{label}\" is ready to be sent"),
+        Milestone::Next | Milestone::Due => format!("\"{label}\" is ready to be sent"),
         Milestone::AtCheck => format!("\"{label}\" is ready to be checked"),
         Milestone::Stage(stage) => format!("\"{label}\" is {stage}"),
     }
@@ -75,7 +77,7 @@ pub(super) fn describe_milestone((label, milestone): &(String, Milestone)) -> St
 
 pub(super) fn of(plan: &Plan) -> Vec<Condition> {
     let ordered = plan.racing_steps().zip(plan.variation.order.as_ref());
-    let mut all = ordered.map_or_else(Vec::new, |(race, order)| of_order(&race, order));
+    let mut all = ordered.map_or_else(Vec::new, |(race, order)| of_order(plan, &race, order));
     let is_ordered = |label: &str| {
         ordered.is_some_and(|(race, _)| [race.call.label, race.change.label].contains(&label))
     };
@@ -91,7 +93,7 @@ pub(super) fn of(plan: &Plan) -> Vec<Condition> {
     all
 }
 
-fn of_order(race: &Race<'_>, order: &RaceOrder) -> Vec<Condition> {
+fn of_order(plan: &Plan, race: &Race<'_>, order: &RaceOrder) -> Vec<Condition> {
     let (call, change, events) = (race.call.label, race.change.label, order.events());
     let awaited = |count: usize| {
         let earlier = events[..count].iter();
@@ -107,12 +109,17 @@ fn of_order(race: &Race<'_>, order: &RaceOrder) -> Vec<Condition> {
             planned: None,
         });
     };
-    // The holds of a call that has begun are short, so neither step begins before the other can.
-    if race.change_needs == Dependency::None {
-        add(call, Point::Send, &[(change, Milestone::Due)]);
-    }
-    if race.call_needs == Dependency::None {
-        add(change, Point::Send, &[(call, Milestone::Due)]);
+    // The holds of a call that has begun are short, so a step begins only when the other has come as far as it can.
+    for (own, other, needs) in [
+        (race.call, race.change, race.change_needs),
+        (race.change, race.call, race.call_needs),
+    ] {
+        let milestone = match needs {
+            Dependency::None => Milestone::Due,
+            _ if plan.can_prepare(other, own) => Milestone::Next,
+            _ => continue,
+        };
+        add(own.label, Point::Send, &[(other.label, milestone)]);
     }
     for (position, event) in events.iter().enumerate() {
         let (step, mut until) = (race.step_of(*event).label, awaited(position));

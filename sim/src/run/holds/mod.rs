@@ -366,6 +366,12 @@ impl Holds {
 }
 
 impl ClientHolds for Holds {
+    fn begin_step(&self, label: &str) {
+        if self.progress().steps.contains_key(label) {
+            self.reach(label, Milestone::Next);
+        }
+    }
+
     fn skips_pause(&self, label: &str) -> bool {
         let (plan, progress) = (&self.plan, self.progress());
         let race = plan.variation.order.as_ref().and(plan.racing_steps());
