@@ -237,7 +237,8 @@ pub(crate) struct PlanSelectionArgs {
     #[arg(long, value_name = "P", help = profile_help("Profile of the plan to generate if the argument is a seed"), value_parser = parse_profile, conflicts_with = "scenario")]
     pub(crate) profile: Option<FuzzProfile>,
     /// Seed with which to run a plan file [default: the first seed that the file lists]. N/EVENT:K changes the
-    /// random numbers after the event number EVENT, and N+POINT delays the message or server step number POINT
+    /// random numbers after the event number EVENT, N+POINT delays the message or server step number POINT,
+    /// N%POINT preempts a call, and N=ORDER holds the steps of [race] to an order
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<SimulationRunId>,
 }

@@ -25,6 +25,8 @@ pub struct OrderSummary {
     pub member: Option<u64>,
     /// The meaning of each letter.
     pub events: BTreeMap<char, String>,
+    /// Number of runs. Several can have the same order.
+    pub runs: usize,
     /// Number of orders that can occur, as far as the search knows.
     pub possible: usize,
     /// Number of them that some run has had.
@@ -37,7 +39,7 @@ pub struct OrderSummary {
     pub unreached: BTreeMap<RaceOrder, String>,
     /// The orders that cannot occur because the call waits for the change, each with the reason.
     pub prevented: BTreeMap<RaceOrder, String>,
-    /// The precedences that all failed orders have, and no passed order has together. Empty if there are no such.
+    /// The precedences that all failed orders have, and no passed order has together. Empty if that takes too many.
     pub separation: Vec<Precedence>,
     /// A sentence that says when the race fails, if it does.
     pub conclusion: Option<String>,
@@ -67,38 +69,41 @@ pub fn explore_orders(
     let mut orders = race.orders();
     // The first order is possible at any members, and shows which ones the steps use.
     let first = spec(base, &orders[0]);
-    let first = run(&first.plan, first.seed, &first.options);
-    let placement = first.notes.order.clone()?;
-    orders.retain(|order| is_possible_at(order, &placement));
+    let mut first = Some(run(&first.plan, first.seed, &first.options));
+    let placement = first.as_ref()?.notes.order.clone()?;
     let mut summary = OrderSummary::new(&race, &placement);
-    let (mut pending, mut worst) = (orders.iter(), None);
-    let mut add = |run: FinishedRun| {
-        let wanted = pending.next().expect("there is one run for each order");
-        caveats.add(&run);
-        let observed = run.notes.order.as_ref().expect("the run has an order");
-        summary.add(wanted, observed, run.verdict.kind == VerdictKind::Ok);
-        let rank = (severity(run.verdict.kind), observed.order == *wanted);
-        if rank.0 > 0 && worst.is_none_or(|(worst, _)| rank > worst) {
-            worst = Some((rank, wanted));
+    let (mut worst, mut is_complete) = (None, true);
+    for round in 0..2 {
+        orders.retain(|order| is_possible_at(order, &placement));
+        let (mut pending, done) = (orders.iter(), summary.runs);
+        let mut add = |run: FinishedRun| {
+            let wanted = pending.next().expect("there is one run for each order");
+            caveats.add(&run);
+            let observed = run.notes.order.as_ref().expect("the run has an order");
+            summary.add(wanted, observed, run.verdict.kind == VerdictKind::Ok);
+            let rank = (severity(run.verdict.kind), observed.order == *wanted);
+            if rank.0 > 0 && worst.as_ref().is_none_or(|(worst, _)| rank > *worst) {
+                worst = Some((rank, wanted.clone()));
+            }
+            advance(done + orders.len())
+        };
+        let rest = &orders[usize::from(round == 0)..];
+        if first.take().is_none_or(|run| add(run).is_continue()) {
+            run_each(rest.len(), |it| spec(base, &rest[it]), jobs, add);
         }
-        advance(orders.len())
-    };
-    if add(first).is_continue() {
-        run_each(
-            orders.len() - 1,
-            |it| spec(base, &orders[it + 1]),
-            jobs,
-            add,
-        );
+        is_complete = pending.len() == 0;
+        let interrupted = pending.map(|it| (it.clone(), "the search was interrupted".to_owned()));
+        summary.unreached.extend(interrupted);
+        if !is_complete {
+            break;
+        }
+        orders = summary.further_orders(&race);
     }
-    let is_complete = pending.len() == 0;
-    let interrupted = pending.map(|it| (it.clone(), "the search was interrupted".to_owned()));
-    summary.unreached.extend(interrupted);
     summary.finish();
     Some(OrderSearchResult {
         summary,
         is_complete,
-        failing: worst.map(|(_, order)| Plan::clone(&spec(base, order).plan)),
+        failing: worst.map(|(_, order)| Plan::clone(&spec(base, &order).plan)),
     })
 }
 
@@ -125,7 +130,7 @@ fn spec(base: &RunSpec, order: &RaceOrder) -> RunSpec {
 }
 
 fn is_possible_at(order: &RaceOrder, placement: &ObservedOrder) -> bool {
-    // The leader's event loop publishes one batch before it commits the next.
+    // The leader publishes one batch before it commits the next. The entries of one batch become visible together.
     let overtakes = order.has("cC") && order.has("Ca") || order.has("Cc") && order.has("cA");
     let is_leader = placement.leader.is_some() && placement.members[0] == placement.leader;
     !(is_leader && overtakes || is_answered_early(order, placement))
@@ -177,7 +182,23 @@ impl OrderSummary {
         Some(summary)
     }
 
+    /// Returns the orders that are still to be run if the member answers the call without a log entry. Such a response need
+    /// not wait for an earlier entry. Whether the member does so depends on whether its check sees the change.
+    fn further_orders(&self, race: &Race<'_>) -> Vec<RaceOrder> {
+        let reached = || self.passed.iter().chain(&self.failed);
+        let without_entry = reached().filter(|it| !it.has("sc") && it.has("kr") && it.has("CA"));
+        let cases = BTreeSet::from_iter(without_entry.map(|it| it.has("Ak")));
+        let mut orders = race.orders_of(|letter| !"ca".contains(letter));
+        let is_known = |order: &RaceOrder| {
+            let tried = self.prevented.keys().chain(self.unreached.keys());
+            reached().chain(tried).any(|it| it == order)
+        };
+        orders.retain(|it| cases.contains(&it.has("Ak")) && !is_known(it));
+        orders
+    }
+
     fn add(&mut self, wanted: &RaceOrder, observed: &ObservedOrder, has_passed: bool) {
+        self.runs += 1;
         match &observed.obstacle {
             Some(it) if it.is_prevented => {
                 drop(self.prevented.insert(wanted.clone(), it.reason.clone()))

@@ -157,7 +157,7 @@ impl ClientEnvironment for RunContext {
     fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64 {
         let call = self.recorder.invoke(client, member, token, op);
         if let Some(holds) = self.holds.get() {
-            holds.invoked(client, call);
+            holds.invoked(client, member, call);
         }
         call
     }

@@ -49,10 +49,6 @@ pub(super) fn header(
         header.omitted.extend(notes.omitted.iter().cloned());
     }
     (header.omitted).extend(faults::never_happened(plan, notes));
-    let holds = notes.ineffective_holds.iter();
-    (header.omitted).extend(holds.map(|(position, reason)| {
-        format!("the hold of {}, which {reason}", plan.race.holds[*position])
-    }));
     header
 }
 

@@ -46,6 +46,8 @@ pub use recorder::{InjectedDelay, MemberState, ObservedOrder, Obstacle, RunDiagn
 use gatehouse::planted::Bug;
 use gatehouse::platform::links;
 use gatehouse_clients::plan::Plan;
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::property::Property;
 use simulation::Simulation;
 use std::sync::Arc;
 use std::time::Instant;
@@ -88,6 +90,11 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     if record.finding.is_ok() {
         record.finding =
             expectations::check(plan, options.general, &history, &marks).unwrap_or_default();
+        let hold = step_outcomes::ineffective_hold(plan, &notes);
+        if let Some(sentence) = hold.filter(|_| !plan.variation.has_schedule()) {
+            record.finding =
+                (record.finding).or(RunFinding::undecided(Property::Coverage, sentence));
+        }
         if options.checks_steps() {
             record.finding = record
                 .finding

@@ -34,7 +34,8 @@ pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) 
                 let premise = premises.max_by_key(|other| it.awaits(other));
                 let reason = premise
                     .map(|it| format!("it rests on {}, which {}", it.name(plan), it.result()));
-                let Some(reason) = reason.or_else(|| it.delaying_fault(history)) else {
+                let reason = reason.or_else(|| it.delaying_fault(history));
+                let Some(reason) = reason.or_else(|| changed_timing(plan, notes)) else {
                     finding = finding.or(it.violation(expected, notes));
                     tested.insert(it.position);
                     // This failure is reported, so it excuses nothing.
@@ -74,6 +75,30 @@ pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) 
             }),
     );
     finding
+}
+
+/// Says why the run does not have the timing that the plan's expectations may rest on, if that is so.
+fn changed_timing(plan: &Plan, notes: &RunDiagnostics) -> Option<String> {
+    let steps = plan.clients.iter().flat_map(|client| &client.steps);
+    let pause_ms = steps
+        .filter_map(|step| Some(step.when.after_ms?.high))
+        .max();
+    // A shorter pause cannot be relied on, because one delay can outlast it.
+    let pause_ms = pause_ms.filter(|ms| *ms > plan.race.delay_ms && plan.variation.order.is_some());
+    let pause =
+        pause_ms.map(|ms| format!("it may rest on a pause of {ms} ms, which an order overrides"));
+    pause.or_else(|| ineffective_hold(plan, notes))
+}
+
+/// Describes the first hold of the plan that has not had its effect.
+pub(super) fn ineffective_hold(plan: &Plan, notes: &RunDiagnostics) -> Option<String> {
+    let (position, problem) = notes.ineffective_holds.first_key_value()?;
+    let hold = &plan.race.holds[*position];
+    Some(format!(
+        "the hold of \"{}\" at {} {problem}",
+        hold.step,
+        hold.at.name()
+    ))
 }
 
 struct StepOutcome<'r> {

@@ -163,8 +163,17 @@ impl PlanMinimiser<'_> {
     fn has_new_mistake(&self, run: &FinishedRun) -> bool {
         let failure = premises::recorded_failure(run);
         let blames = |run| premises::blames_required_call(&self.plan, run);
+        let lacks_order = |run: &FinishedRun| {
+            let order = run
+                .notes
+                .order
+                .as_ref()
+                .filter(|_| run.notes.variation.order.is_some());
+            order.is_some_and(|it| it.obstacle.is_some())
+        };
         failure.is_some() && failure != premises::recorded_failure(&self.run)
             || blames(run) && !blames(&self.run)
+            || lacks_order(run) && !lacks_order(&self.run)
     }
 
     /// Speeds up minimisation by switching to the checker's fast mode, which skips the linearizability search. The

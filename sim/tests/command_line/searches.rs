@@ -88,6 +88,10 @@ fn assert_race_is_covered(scenario: &str, bug: &str, separation: &[[char; 2]]) {
     };
     let name = found["run"].as_str().unwrap();
     assert_eq!(replay(name, 0)["property"], found["property"]);
+    if found["orders"]["runs"].as_u64() < Some(10) {
+        let again = format!("explore {}", found["history"].as_str().unwrap());
+        assert_eq!(json_result(report.path(), &again, 0)["run"], found["run"]);
+    }
     let passing = found["orders"]["passed"]
         .as_array()
         .unwrap()
@@ -166,7 +170,7 @@ fn explore_command_says_what_it_has_left_out() {
     let plan = write_race(report.path(), get, "do = 'status'");
     let parts = [
         "tried only delays; no violation",
-        "not tried: the orders of two calls, which need `from` and `until` in [race]; crashes",
+        "not tried: the orders of two calls, which need two steps as `from` and `until` in [race]; crashes",
         "elections and lost messages",
         "the `expect` of step 1 of client \"a\" (get k) was not decided in ",
     ];
@@ -195,6 +199,7 @@ fn order_that_cannot_occur_is_rejected_or_named() {
         &replay("1=skrCAR"),
         "cannot have this order; one that they can have is CARskr",
     );
+    assert_rejected(report.path(), &replay("1=skr"), "cannot have this order");
     assert_rejected(report.path(), &replay("1=ss"), "expected an order");
     let out = stdout(&simulate(report.path(), &replay("1=CRskrA")));
     assert_has(

@@ -263,18 +263,11 @@ fn order_does_not_depend_on_the_pause_of_the_second_step() {
 fn held_run(call: &str, fields: &str, after_ms: u64) -> FinishedRun {
     let change = format!("{PUT}, wait_for_start = 'call', after_ms = {after_ms}");
     let holds = format!("race.holds = [{{ step = 'call', until = 'change', {fields} }}]");
-    let run = run(
+    run(
         &plan(call, &change, &holds).into(),
         1,
         &RunOptions::default(),
-    );
-    assert_eq!(
-        run.verdict.kind,
-        VerdictKind::Ok,
-        "{fields}: {}",
-        run.verdict
-    );
-    run
+    )
 }
 
 fn time_of(run: &FinishedRun, label: &str, wanted: CallStage) -> u64 {
@@ -294,7 +287,7 @@ fn call_waits_at_every_point_until_the_other_step_is_answered() {
             _ => PUT,
         };
         let run = held_run(call, &format!("at = '{}'", at.name()), 300);
-        assert_eq!(run.history.header.omitted, [""; 0], "{}", at.name());
+        assert_eq!(run.verdict.kind, VerdictKind::Ok, "{}", run.verdict);
         let released_us = time_of(&run, "change", CallStage::Answered);
         assert!(
             released_us <= time_of(&run, "call", CallStage::Answered),
@@ -325,27 +318,103 @@ fn hold_runs_out_before_an_election_or_a_timeout_and_says_so() {
             &format!("at = '{at}'"),
             3_000,
         );
-        let note = format!(
-            "the hold of \"call\" at {at} until \"change\" is answered, which ran out before \"change\" is answered"
+        let sentence =
+            format!("the hold of \"call\" at {at} ran out before \"change\" is answered");
+        assert_eq!(
+            (run.verdict.kind, &run.verdict.sentence),
+            (VerdictKind::Undecided, &sentence)
         );
-        assert_eq!(run.history.header.omitted, [note]);
         assert!(run.notes.untested.is_empty(), "{:?}", run.notes.untested);
-        let events = run.history.events.iter().map(|event| &event.what);
-        let groups = events.flat_map(|what| match what {
-            HistoryEventKind::Messages { messages } => &messages[..],
-            _ => &[],
-        });
-        let votes = groups
-            .filter(|it| it.kind.contains("vote"))
-            .flat_map(|it| &it.sent);
-        let last_vote_ms = votes.map(|(ms, _)| *ms).max().unwrap();
-        assert!(
-            last_vote_ms * 1_000 < time_of(&run, "call", CallStage::Sent),
-            "{at}"
-        );
+        assert_no_election(&run);
     }
-    let unreached = held_run(PUT, "at = 'check-to-read'", 0);
-    assert!(unreached.history.header.omitted[0].ends_with("which was never reached"));
+    let unreached = held_run(
+        &format!("{PUT}, expect = 'denied'"),
+        "at = 'check-to-read'",
+        0,
+    );
+    assert_eq!(unreached.verdict.kind, VerdictKind::Undecided);
+    assert!(
+        unreached.verdict.sentence.ends_with("was never reached"),
+        "{}",
+        unreached.verdict
+    );
+}
+
+fn assert_no_election(run: &FinishedRun) {
+    let events = run.history.events.iter().map(|event| &event.what);
+    let groups = events.flat_map(|what| match what {
+        HistoryEventKind::Messages { messages } => &messages[..],
+        _ => &[],
+    });
+    let votes = groups
+        .filter(|it| it.kind.contains("vote"))
+        .flat_map(|it| &it.sent);
+    let last_vote_ms = votes.map(|(ms, _)| *ms).max().unwrap();
+    assert!(last_vote_ms * 1_000 < time_of(run, "call", CallStage::Sent));
+}
+
+#[test]
+fn holds_of_entries_at_one_member_share_their_time_limit() {
+    let holds = ["at = 'publication'"; 6].join(" }, { step = 'call', until = 'change', ");
+    assert_no_election(&held_run(
+        &format!("{PUT}, member = 'leader'"),
+        &holds,
+        4_000,
+    ));
+}
+
+#[test]
+fn expectation_that_rests_on_a_long_pause_fails_no_order() {
+    let call = |ms| {
+        format!(
+            "{GET}, serializable = true, wait_for = 'change', after_ms = {ms}, expect = 'denied'"
+        )
+    };
+    assert_eq!(search(plan(&call(5_000), REVOKE, ""), None).failed.len(), 0);
+    assert_eq!(
+        search(plan(&call(20), REVOKE, ""), None).separation,
+        [['k', 'A']]
+    );
+}
+
+#[test]
+fn barrier_of_another_call_does_not_rule_an_order_out() {
+    let slow = "window = [{ name = 'check-to-read', ms = 600 }]";
+    let mut plan = plan(
+        &format!("{GET}, serializable = true, wait_for = 'change'"),
+        REVOKE,
+        slow,
+    );
+    plan.clients[1].member = toml::Value::from("last-follower").try_into().unwrap();
+    let other = "name = 'other'\nmember = 'last-follower'\nsteps = [{ do = 'auth-status', wait_for = 'change' }]";
+    plan.clients.push(toml::from_str(other).unwrap());
+    let found = search(plan, None);
+    assert_eq!(
+        (
+            found.prevented.len(),
+            Vec::from_iter(names(found.unreached.keys()))
+        ),
+        (0, vec!["CRskrA".to_owned()])
+    );
+}
+
+#[test]
+fn write_that_is_rejected_without_an_entry_has_the_orders_of_a_read() {
+    // The member rejects a token that it does not know, and that is not new, from its own state.
+    let mut plan = plan(
+        &format!("{PUT}, wait_for = 'change', use_token_of = 'in'"),
+        PUT,
+        "",
+    );
+    let delete = "do = 'user-delete'\nuser = 'alice'\nwait_for = 'in'";
+    plan.clients[0]
+        .steps
+        .insert(1, toml::from_str(delete).unwrap());
+    plan.clients[0].steps[2].when.after_ms = Some(RandomRange {
+        low: 200,
+        high: 200,
+    });
+    assert_reaches(plan, "skrCAR", "Rs");
 }
 
 #[test]

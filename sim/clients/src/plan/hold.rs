@@ -3,7 +3,6 @@
 use gatehouse::window::ServerDelayPoint;
 use gatehouse_judge::record::CallStage;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// Holds the first call of the step `step` at the point `at`, until the step `until` `is` at a stage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,12 +97,5 @@ impl TryFrom<String> for HeldAt {
 impl From<HeldAt> for String {
     fn from(at: HeldAt) -> String {
         at.name().to_owned()
-    }
-}
-
-impl fmt::Display for Hold {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (step, at, until, is) = (&self.step, self.at.name(), &self.until, self.is);
-        write!(f, "\"{step}\" at {at} until \"{until}\" is {is}")
     }
 }

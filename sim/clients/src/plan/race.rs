@@ -1,7 +1,7 @@
 //! The two steps of a plan's `[race]`, and the orders of their events that causality and the plan's waits allow.
 
 use super::{ClientSpec, Plan, PlanStep, RaceEvent, RaceOrder};
-use gatehouse_judge::operations::{is_auth_change, is_read};
+use gatehouse_judge::operations::{self, is_auth_change};
 use gatehouse_judge::record::{CallStage, Op};
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ pub struct LabelledStep<'p> {
     pub step: &'p PlanStep,
 }
 
-/// What one step needs of another before it is sent, directly or through further steps.
+/// The progress of another step that a step waits for, directly or through further steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Dependency {
@@ -43,6 +43,14 @@ pub struct Race<'p> {
     pub call_needs: Dependency,
     /// The change's dependency on the call.
     pub change_needs: Dependency,
+}
+
+fn is_read(op: &Op) -> bool {
+    match op {
+        Op::V2 { ask, .. } => ask.is_read(),
+        Op::V2Extended(call) => call.ask.is_read(),
+        _ => operations::is_read(op),
+    }
 }
 
 impl Plan {
@@ -142,7 +150,13 @@ impl<'p> Race<'p> {
 
     /// Returns the orders that are possible at some members. In the first, one step ends before the other begins.
     pub fn orders(&self) -> Vec<RaceOrder> {
-        let events = self.events();
+        self.orders_of(|_| true)
+    }
+
+    /// Like [`Race::orders`], if only the events that are `kept` happen.
+    pub fn orders_of(&self, kept: impl Fn(char) -> bool) -> Vec<RaceOrder> {
+        let mut events = self.events();
+        events.retain(|it| kept(it.letter()));
         let mut prefixes = vec![Vec::new()];
         for _ in &events {
             let extensions = |prefix: &Vec<RaceEvent>| {

@@ -49,8 +49,8 @@ pub(super) struct Condition {
 }
 
 impl Condition {
-    /// Describes a wait at `member`.
-    pub(super) fn describe(&self, member: u64) -> String {
+    /// Describes a wait at `member`. Entries count as applied at `applying`.
+    pub(super) fn describe(&self, member: u64, applying: u64) -> String {
         let step = &self.step;
         let subject = match self.point {
             Point::Send => format!("\"{step}\" is not sent"),
@@ -62,15 +62,19 @@ impl Condition {
             }
             Point::At(at) => format!("\"{step}\" is held at n{member} in {}", at.name()),
         };
-        let awaited = self.until.last().map(describe_milestone);
+        let awaited = self.until.last().map(|it| describe_milestone(it, applying));
         format!("{subject} until {}", awaited.unwrap_or_default())
     }
 }
 
-pub(super) fn describe_milestone((label, milestone): &(String, Milestone)) -> String {
+pub(super) fn describe_milestone(
+    (label, milestone): &(String, Milestone),
+    applying: u64,
+) -> String {
     match milestone {
         Milestone::Next | Milestone::Due => format!("\"{label}\" is ready to be sent"),
         Milestone::AtCheck => format!("\"{label}\" is ready to be checked"),
+        Milestone::Stage(CallStage::Applied) => format!("\"{label}\" is applied at n{applying}"),
         Milestone::Stage(stage) => format!("\"{label}\" is {stage}"),
     }
 }

@@ -20,7 +20,6 @@ use gatehouse_clients::plan::{HeldAt, LabelledStep, MemberSelector, Plan, PlanSt
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::{AnnotationKind, CallStage, HistoryEventKind};
 use progress::{Progress, StepProgress};
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -35,8 +34,6 @@ pub(crate) struct Holds {
     choose: ChooseFn,
     conditions: Vec<Condition>,
     progress: Mutex<Progress>,
-    /// The time limit of each condition that has been reached, by its position.
-    deadlines: Mutex<BTreeMap<usize, Instant>>,
     changed: WatchChannelSender<()>,
 }
 
@@ -71,7 +68,6 @@ impl Holds {
             choose,
             conditions,
             progress: Mutex::new(progress),
-            deadlines: Mutex::default(),
             changed: watched(()).0,
         });
         let (at_points, observer) = (Arc::downgrade(&holds), Arc::downgrade(&holds));
@@ -86,8 +82,9 @@ impl Holds {
         Some(holds)
     }
 
-    /// Reports that `client` sends `call`.
-    pub(crate) fn invoked(&self, client: &str, call: u64) {
+    /// Reports that `client` sends `call` to `member`.
+    pub(crate) fn invoked(&self, client: &str, member: u64, call: u64) {
+        self.progress().open_calls.insert(call, member);
         let label = self.progress().steps.iter_mut().find_map(|(label, step)| {
             step.sender.take_if(|sender| sender == client)?;
             step.call = Some(call);
@@ -184,7 +181,10 @@ impl Holds {
                 let steps = progress.steps.iter();
                 let steps =
                     steps.filter(|(_, step)| step.index.is_some_and(|it| new.contains(&it)));
-                (labels, stage) = (steps.map(|it| it.0.clone()).collect(), CallStage::Applied);
+                let mut steps = Vec::from_iter(steps);
+                steps.sort_by_key(|(_, step)| step.index);
+                labels.extend(steps.into_iter().map(|(label, _)| label.clone()));
+                stage = CallStage::Applied;
             }
             _ => {}
         }
@@ -217,10 +217,7 @@ impl Holds {
             HoldPoint::CommitIndex(index) => self.hold_entries(member, index, false).boxed(),
             HoldPoint::Publication(index) => self.hold_entries(member, index, true).boxed(),
             HoldPoint::Barrier(index) => {
-                let mut progress = self.progress();
-                let index = index.unwrap_or(progress.committed);
-                let awaited = progress.awaited.entry(member).or_default();
-                *awaited = index.max(*awaited);
+                self.progress().note_barrier(member, index, &self.plan);
                 return None;
             }
             _ => return None,
@@ -257,25 +254,16 @@ impl Holds {
 
     async fn wait(&self, position: usize) {
         let (condition, began) = (&self.conditions[position], Instant::now());
-        let (deadline, is_first) = {
-            let mut deadlines = self
-                .deadlines
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
-            let is_first = !deadlines.contains_key(&position);
-            let deadline = deadlines.entry(position);
-            (
-                *deadline.or_insert_with(|| self.deadline(condition)),
-                is_first,
-            )
-        };
         let member = self.member(&condition.member_of);
-        if let Some(planned) = condition.planned.filter(|_| is_first) {
+        let known = self.progress().deadlines.get(&position).copied();
+        if let Some(planned) = condition.planned.filter(|_| known.is_none()) {
             self.recorder.note_planned_hold(planned, None);
         }
-        if self.missing(condition).is_none() || !is_first && began >= deadline {
+        if self.missing(condition).is_none() || known.is_some_and(|deadline| began >= deadline) {
             return;
         }
+        let deadline = known.unwrap_or_else(|| self.deadline(condition, member));
+        self.progress().deadlines.insert(position, deadline);
         // The guard ends the annotation even if the call is cancelled or its member is killed.
         let _annotation = (condition.point != Point::Send).then(|| {
             let held_at = match condition.point {
@@ -286,17 +274,20 @@ impl Holds {
                 Point::At(HeldAt::Arrival | HeldAt::Response) => AnnotationKind::MessageHold,
                 _ => AnnotationKind::Hold,
             };
-            (self.recorder).begin_hold(kind, held_at, condition.describe(held_at))
+            (self.recorder).begin_hold(kind, held_at, condition.describe(held_at, member))
         });
         let changes = self.changed.watched();
         let released = changes.wait_for(|()| self.missing(condition).is_none());
         if (timeout(deadline.saturating_duration_since(began), released).await).is_err() {
             self.ran_out(condition, member);
         }
+        if matches!(condition.point, Point::At(at) if at.holds_entry()) && deadline > began {
+            (self.progress().stalls.entry(member)).and_modify(|(_, end)| *end = Instant::now());
+        }
     }
 
-    /// Returns the time limit of a wait that begins now.
-    fn deadline(&self, condition: &Condition) -> Instant {
+    /// Returns the time limit of a wait that begins now. An entry would be held at `member`.
+    fn deadline(&self, condition: &Condition, member: u64) -> Instant {
         let (plan, now) = (&self.plan, Instant::now());
         let timeout_ms = |label| {
             let own = self.step(label).step.when.timeout_ms;
@@ -306,7 +297,9 @@ impl Holds {
             Point::Send => (None, plan.limit_ms / 4),
             Point::At(at) if at.holds_entry() => {
                 let shortest = timeout_ms(&condition.step).min(timeout_ms(&condition.member_of));
-                (None, plan.cluster.election_ms.min(shortest) / 2)
+                let gap = Duration::from_millis(2 * plan.cluster.heartbeat_ms);
+                let start = self.progress().stall_start(member, gap);
+                (Some(start), plan.cluster.election_ms.min(shortest) / 2)
             }
             // The call's timeout does not run here.
             Point::At(HeldAt::Arrival | HeldAt::Response) => {
@@ -324,7 +317,7 @@ impl Holds {
         let Some(missing) = self.missing(condition) else {
             return;
         };
-        let reason = format!("ran out before {}", describe_milestone(missing));
+        let reason = format!("ran out before {}", describe_milestone(missing, member));
         if let Some(position) = condition.planned {
             return self.recorder.note_planned_hold(position, Some(reason));
         }
@@ -350,6 +343,9 @@ impl Holds {
     }
 
     async fn pass_call(&self, call: u64, at: HeldAt) {
+        if at == HeldAt::Response {
+            self.progress().open_calls.remove(&call);
+        }
         let Some(label) = self.progress().label_of(call) else {
             return;
         };

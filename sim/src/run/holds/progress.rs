@@ -1,8 +1,10 @@
 //! Tracks how far the steps that holds name have come.
 
 use super::conditions::Milestone;
+use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::CallStage;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// The progress of the first call of one step.
@@ -30,9 +32,15 @@ pub(super) struct Progress {
     pub(super) steps: BTreeMap<String, StepProgress>,
     /// The highest index that each member has made visible.
     pub(super) published: BTreeMap<u64, u64>,
-    /// The highest index that a call has waited for at each member.
+    /// The member of each call that has no response yet.
+    pub(super) open_calls: BTreeMap<u64, u64>,
+    /// The highest index that a racing step has waited for at each member.
     pub(super) awaited: BTreeMap<u64, u64>,
     pub(super) committed: u64,
+    /// The time limit of each condition that has been waited for, by its position.
+    pub(super) deadlines: BTreeMap<usize, Instant>,
+    /// The start and the end of each member's latest series of held entries.
+    pub(super) stalls: BTreeMap<u64, (Instant, Instant)>,
 }
 
 impl Progress {
@@ -44,6 +52,30 @@ impl Progress {
 
     pub(super) fn step(&mut self, label: &str) -> &mut StepProgress {
         self.steps.get_mut(label).expect("the step is tracked")
+    }
+
+    /// Notes that a call waits until `member` has applied `index`, or else all that is committed. The member does not say
+    /// which call, so this counts only if just the racing steps are open there.
+    pub(super) fn note_barrier(&mut self, member: u64, index: Option<u64>, plan: &Plan) {
+        let is_racing = |call: u64| {
+            let label = self.label_of(call);
+            label.is_some() && [&plan.race.from, &plan.race.until].contains(&&label)
+        };
+        if (self.open_calls.iter()).all(|(call, at)| *at != member || is_racing(*call)) {
+            let awaited = self.awaited.entry(member).or_default();
+            *awaited = index.unwrap_or(self.committed).max(*awaited);
+        }
+    }
+
+    /// Returns the start of the series that a hold of an entry at `member` joins now. Holds with less than `gap` between them
+    /// share one time limit, because no heartbeat may pass between them.
+    pub(super) fn stall_start(&mut self, member: u64, gap: Duration) -> Instant {
+        let now = Instant::now();
+        let series = self.stalls.entry(member).or_insert((now, now));
+        if series.1 + gap < now {
+            *series = (now, now);
+        }
+        series.0
     }
 
     /// Whether the step `label` has reached `milestone`, or never will. An entry counts as applied once it is visible at

@@ -44,12 +44,14 @@ impl Plan {
         let Some(race) = self.racing_steps() else {
             return invalid(field, "[race] must name two steps, in `from` and `until`");
         };
-        let possible = race.orders();
-        let is_given = |event| order.events().contains(&event);
-        if possible.iter().any(|it| it.only(is_given) == *order) {
+        // A call can be answered without a check or a log entry.
+        let name = order.to_string();
+        let is_lacking = |group: &&str| !name.contains(|it| group.contains(it));
+        let lacking = String::from_iter(["k", "K", "ca", "CA"].into_iter().filter(is_lacking));
+        if race.orders_of(|it| !lacking.contains(it)).contains(order) {
             return Ok(());
         }
-        let (call, change, first) = (race.call.label, race.change.label, &possible[0]);
+        let (call, change, first) = (race.call.label, race.change.label, &race.orders()[0]);
         let problem = format!(
             "\"{call}\" and \"{change}\" cannot have this order; one that they can have is {first}"
         );

@@ -74,6 +74,9 @@ pub(crate) fn execute(
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
     let mut selected = select_run(&command.what, args)?;
+    // A search starts from the plan, also if it is given one of its own failures.
+    let variation = &mut Arc::make_mut(&mut selected.plan).variation;
+    (variation.order, variation.preemption) = (None, None);
     let spec = selected.spec(args, single_bug(args, "explore")?);
     check_usage(command, &spec)?;
     let mut directory = ReportDirectory::new(args.report.clone())?;
@@ -210,7 +213,9 @@ fn search(
 /// Says which orders the search does not try, if there is a reason.
 fn why_no_orders(command: &ExploreArgs, spec: &RunSpec) -> Option<&'static str> {
     match spec.plan.racing_steps() {
-        None => Some("the orders of two calls, which need `from` and `until` in [race]"),
+        None => {
+            Some("the orders of two calls, which need two steps as `from` and `until` in [race]")
+        }
         _ if spec.options.etcd.is_some() => {
             Some("the other orders, because etcd's calls cannot be held")
         }
@@ -223,7 +228,9 @@ fn why_no_orders(command: &ExploreArgs, spec: &RunSpec) -> Option<&'static str> 
 
 fn not_tried(command: &ExploreArgs, spec: &RunSpec) -> Vec<&'static str> {
     let parts = [
-        why_no_orders(command, spec),
+        why_no_orders(command, spec).or(Some(
+            "the change's own check against the call, and both entries in one batch",
+        )),
         (command.delays == 0).then_some("delays and preemption (--delays 1)"),
         (command.crashes == 0).then_some("crashes (--crashes 1)"),
         Some("elections and lost messages beyond the plan's faults"),
@@ -274,13 +281,15 @@ fn store_plan(
 }
 
 fn check_usage(command: &ExploreArgs, spec: &RunSpec) -> Result<(), CommandError> {
-    if (command.delays, command.crashes) == (0, 0) && why_no_orders(command, spec).is_some() {
-        return Err(CommandError::Usage(
-            "--delays 0 needs --crashes 1, unless there are orders to try".to_owned(),
-        ));
+    if let Some(untried) =
+        why_no_orders(command, spec).filter(|_| (command.delays, command.crashes) == (0, 0))
+    {
+        return Err(CommandError::Usage(format!(
+            "--delays 0 needs --crashes 1 here, since the search leaves out {untried}"
+        )));
     }
     if spec.plan.variation.has_schedule() {
-        let problem = "`explore` chooses the delays itself, and the order too; give it a seed and a plan without them";
+        let problem = "`explore` chooses the delays itself; give it a seed and a plan without delay points in `variation`";
         return Err(CommandError::Usage(problem.to_owned()));
     }
     Ok(())

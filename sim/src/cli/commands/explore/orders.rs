@@ -28,6 +28,14 @@ pub(super) fn print_details(out: &mut impl Write, orders: &OrderSummary) -> io::
             print_wrapped(out, format_args!("    {verb} ({}):{names}", orders.len()))?;
         }
     }
+    let same = (orders.runs).saturating_sub(orders.possible + orders.prevented.len());
+    if same > 0 {
+        let (runs, reason) = (orders.runs, "a call without a log entry has fewer events");
+        print_wrapped(
+            out,
+            format_args!("    {same} of {runs} runs repeated an order, because {reason}"),
+        )?;
+    }
     if !orders.prevented.is_empty() {
         let prevented = with_reasons(&orders.prevented);
         print_wrapped(out, format_args!("    cannot occur: {prevented}"))?;

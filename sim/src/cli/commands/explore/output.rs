@@ -33,7 +33,7 @@ pub(super) struct ExploreCommandJsonOutput<'e> {
     pub(super) preemption_points: u64,
     /// `None` if the orders were not searched.
     pub(super) orders: Option<OrderSummary>,
-    /// What the search has not tried.
+    /// The kinds of runs that the search has not tried.
     pub(super) not_tried: Vec<&'static str>,
     /// Number of runs with delays, crashes or stalls, and of the run without any.
     pub(super) schedules: usize,
