@@ -10,6 +10,8 @@ use std::cell::RefCell;
 pub enum HoldPoint<'a> {
     /// The member is about to look up the credential of this call. It has finished any barrier that comes first.
     Check(&'a str),
+    /// The member has looked up the credential of this call.
+    AfterCheck(&'a str),
     /// A call is in a delay window.
     Window {
         /// The call.

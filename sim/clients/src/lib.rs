@@ -43,6 +43,8 @@ pub mod findings;
 #[doc(hidden)]
 pub mod fuzz;
 #[doc(hidden)]
+pub mod matrix;
+#[doc(hidden)]
 pub mod reduce;
 #[doc(hidden)]
 pub mod token;

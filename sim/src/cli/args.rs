@@ -48,6 +48,8 @@ pub(crate) enum SimulatorCommand {
     },
     /// Searches for failures with random test plans, one per seed; Ctrl-C stops it and keeps the results
     Fuzz(FuzzArgs),
+    /// Runs every call against every change of access, in every state of a member; Ctrl-C stops it and keeps the results
+    Matrix(MatrixArgs),
     /// Repeats one run exactly; --verbose also prints its debug log and the proof of a failure
     Replay {
         #[command(flatten)]
@@ -176,6 +178,35 @@ pub(crate) struct FuzzArgs {
     baseline: BaselineOptions,
 }
 
+/// Arguments of the `matrix` command.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct MatrixArgs {
+    /// Runs the cells of the whole matrix that have these values, such as put lagging cut-off. Of several values of one axis,
+    /// a cell needs one [default: the slice of about 600 cells]
+    #[arg(value_name = "VALUE")]
+    pub(crate) filter: Vec<String>,
+    /// Runs the whole matrix
+    #[arg(long)]
+    pub(crate) all: bool,
+    /// Prints the names of the cells instead of running them
+    #[arg(long)]
+    pub(crate) list: bool,
+    /// Seed of every run
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub(crate) seed: u64,
+    /// Splits the cells into N equal shards and runs shard I
+    #[arg(long, value_name = "I/N", value_parser = parse_shard)]
+    pub(crate) shard: Option<SeedShard>,
+    #[command(flatten)]
+    server: SimulationOptions,
+    #[command(flatten)]
+    jobs: ParallelismOptions,
+    #[command(flatten)]
+    kept: ReportOptions,
+    #[command(flatten)]
+    output: OutputOptions,
+}
+
 /// Arguments of the `explore` command.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ExploreArgs {
@@ -299,13 +330,22 @@ impl SimulatorArgs {
                 output,
                 ..
             }) => (Some(server), None, Some(kept), output),
-            Some(SimulatorCommand::Shrink {
-                server,
-                jobs,
-                kept,
-                output,
-                ..
-            }) => (Some(server), Some(jobs), Some(kept), output),
+            Some(
+                SimulatorCommand::Shrink {
+                    server,
+                    jobs,
+                    kept,
+                    output,
+                    ..
+                }
+                | SimulatorCommand::Matrix(MatrixArgs {
+                    server,
+                    jobs,
+                    kept,
+                    output,
+                    ..
+                }),
+            ) => (Some(server), Some(jobs), Some(kept), output),
             Some(SimulatorCommand::Twice { server, output, .. }) => {
                 (Some(server), None, None, output)
             }

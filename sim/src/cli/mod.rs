@@ -23,8 +23,8 @@ use args::{ExploreArgs, SimulatorArgs, SimulatorCommand};
 use checked_args::ValidatedArgs;
 use clap::Parser as _;
 use commands::{
-    ExitStatus, bugs, check, explore, fuzz, mutant_worker, replay, report, run, scenarios, shrink,
-    twice, why,
+    ExitStatus, bugs, check, explore, fuzz, matrix, mutant_worker, replay, report, run, scenarios,
+    shrink, twice, why,
 };
 use error::CommandError;
 use gatehouse_check::closed_stdout;
@@ -135,6 +135,7 @@ fn execute(mut args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, 
         None | Some(
             SimulatorCommand::Run { .. }
                 | SimulatorCommand::Replay { .. }
+                | SimulatorCommand::Matrix(_)
                 | SimulatorCommand::Why { .. }
                 | SimulatorCommand::Explore(ExploreArgs { resume: false, .. })
         )
@@ -161,6 +162,7 @@ fn dispatch(
             run::execute(&files, &seeds, &checked, out)
         }
         Some(SimulatorCommand::Fuzz(fuzz_args)) => fuzz::execute(&fuzz_args, &checked, out),
+        Some(SimulatorCommand::Matrix(command)) => matrix::execute(&command, &checked, out),
         Some(SimulatorCommand::Replay {
             what,
             verbose,

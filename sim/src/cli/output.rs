@@ -60,6 +60,9 @@ struct RunJsonLine<'r> {
     untested: Option<&'r BTreeMap<String, String>>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     tolerated: &'r BTreeMap<ToleratedServerBehaviour, u64>,
+    /// The caller's answer in a cell of the matrix.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    answer: Option<gatehouse_sim::run::CellAnswer>,
     #[serde(skip_serializing_if = "Option::is_none")]
     cpu_ms: Option<u128>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -123,6 +126,7 @@ fn run_line<'r>(run: &'r FinishedRun, history: Option<&Path>) -> RunJsonLine<'r>
         untested: Some(&run.notes.untested)
             .filter(|it| !it.is_empty() && !is_generated(&run.scenario)),
         tolerated: &run.notes.tolerated,
+        answer: run.notes.cell_answer,
         cpu_ms: None,
         general: run.history.header.general,
     }

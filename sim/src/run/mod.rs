@@ -5,6 +5,7 @@
 
 mod batch;
 mod caveats;
+mod cell_proof;
 mod cluster;
 mod context;
 mod cpu_time;
@@ -41,7 +42,9 @@ pub use exercised::PROPERTY_SITUATIONS;
 pub use finished::FinishedRun;
 pub use header::{COMMIT, plan_hash};
 pub use options::RunOptions;
-pub use recorder::{InjectedDelay, MemberState, ObservedOrder, Obstacle, RunDiagnostics};
+pub use recorder::{
+    CellAnswer, InjectedDelay, MemberState, ObservedOrder, Obstacle, RunDiagnostics,
+};
 
 use gatehouse::planted::Bug;
 use gatehouse::platform::links;
@@ -91,7 +94,9 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         record.finding =
             expectations::check(plan, options.general, &history, &marks).unwrap_or_default();
         let hold = step_outcomes::ineffective_hold(plan, &notes);
-        if let Some(sentence) = hold.filter(|_| !plan.variation.has_schedule()) {
+        let gap = hold.or_else(|| cell_proof::gap(plan, &history, &mut notes));
+        // Like `[expect]`, holds and cells describe a run without a chosen schedule.
+        if let Some(sentence) = gap.filter(|_| !plan.variation.has_schedule()) {
             record.finding =
                 (record.finding).or(RunFinding::undecided(Property::Coverage, sentence));
         }

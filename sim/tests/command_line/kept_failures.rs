@@ -103,6 +103,7 @@ fn sigterm_keeps_the_results() {
     for (line, code, result) in [
         ("run race-login --seeds 1..9999", 5, "\nundecided: "),
         ("fuzz --profile v2 --minutes 5", 0, "summary: "),
+        ("matrix", 5, "\nundecided: interrupted after "),
         ("explore race-login --delays 3", 5, "--resume continues"),
         (
             "shrink token-lag --bug token-activation-lag",

@@ -7,6 +7,7 @@ mod batch;
 mod fuzzing;
 mod histories;
 mod kept_failures;
+mod matrix;
 mod output;
 mod plan_results;
 mod reports;
@@ -28,7 +29,11 @@ fn command(report: &Path, arguments: &[&str]) -> Command {
         .env_remove("RUST_LOG")
         .env_remove("MADSIM_TEST_SEED")
         .current_dir(root);
-    if ["run", "replay", "fuzz", "shrink", "why", "explore"].contains(&arguments[0]) {
+    if [
+        "run", "replay", "fuzz", "shrink", "why", "explore", "matrix",
+    ]
+    .contains(&arguments[0])
+    {
         command.arg("--report").arg(report);
     }
     command

@@ -6,6 +6,7 @@
 
 mod deadlines;
 mod generated_plans;
+mod matrix;
 mod orders;
 mod own_scenarios;
 mod pages;

@@ -78,6 +78,8 @@ impl Api {
         #[cfg(simulated)]
         hold::pass(self.node.member_id(), HoldPoint::Check(call.id())).await;
         let resolved = self.resolve_credential(call, view, age).await;
+        #[cfg(simulated)]
+        hold::pass(self.node.member_id(), HoldPoint::AfterCheck(call.id())).await;
         match &resolved {
             Ok(resolved) => call.audit().identify(CredentialKind::of(&resolved.caller)),
             // An Observe call is resolved twice, and keeps its user if its token becomes invalid in between.

@@ -45,6 +45,8 @@ impl Hold {
 pub enum HeldAt {
     /// On its way to the member.
     Arrival,
+    /// After the member has looked up the credential of a v3 call other than a login.
+    AfterCheck,
     /// In a delay window of the server.
     Window(ServerDelayPoint),
     /// Before the member makes the entry visible. A follower learns late that it is committed, and keeps working. The
@@ -59,7 +61,8 @@ impl HeldAt {
     pub fn all() -> impl Iterator<Item = HeldAt> {
         let windows = ServerDelayPoint::ALL.into_iter();
         let windows = windows.filter(|it| *it != ServerDelayPoint::SnapshotPartToNext);
-        std::iter::once(HeldAt::Arrival)
+        [HeldAt::Arrival, HeldAt::AfterCheck]
+            .into_iter()
             .chain(windows.map(HeldAt::Window))
             .chain([HeldAt::Publication, HeldAt::Response])
     }
@@ -68,6 +71,7 @@ impl HeldAt {
     pub fn name(self) -> &'static str {
         match self {
             HeldAt::Arrival => "arrival",
+            HeldAt::AfterCheck => "after-check",
             HeldAt::Window(window) => window.name(),
             HeldAt::Publication => "publication",
             HeldAt::Response => "response",

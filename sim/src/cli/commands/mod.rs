@@ -9,6 +9,7 @@ pub(crate) mod explore;
 pub(crate) mod fuzz;
 mod history_page;
 pub(crate) mod history_plan;
+pub(crate) mod matrix;
 pub(crate) mod mutant_worker;
 mod plan_notes;
 pub(crate) mod replay;

@@ -204,7 +204,7 @@ fn totals(report: &RunReporter<'_, impl Write>, runs: usize, auth_decisions: u64
     format!("{runs}, {failed}{decisions} checked{notes}")
 }
 
-fn verdict_word(exit: ExitStatus, has_bug: bool) -> &'static str {
+pub(super) fn verdict_word(exit: ExitStatus, has_bug: bool) -> &'static str {
     match exit {
         ExitStatus::Success if has_bug => "planted bug found",
         ExitStatus::Success => "ok",

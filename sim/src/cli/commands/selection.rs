@@ -8,6 +8,7 @@ use crate::cli::quoting::quoted;
 use crate::cli::run_name::{SimulationRunId, generated, split_profile};
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::FuzzProfile;
+use gatehouse_sim::matrix::Cell;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::run::{FinishedRun, RunSpec};
@@ -156,8 +157,18 @@ fn select(
     }
 }
 
-/// Loads a scenario, or generates the plan of a run such as `disk:17`.
+/// Loads a scenario, or generates the plan of a cell of the matrix or of a run such as `disk:17`.
 pub(super) fn load(file: &Path, args: &ValidatedArgs) -> Result<Scenario, CommandError> {
+    if let Some(cell) = file.to_str().and_then(Cell::named) {
+        if let Some(rule) = cell.why_impossible() {
+            return Err(CommandError::Usage(format!(
+                "the matrix has no cell {}: {rule}",
+                cell.name()
+            )));
+        }
+        let (file, plan) = (file.to_owned(), Arc::new(cell.plan()));
+        return Ok(Scenario { file, plan });
+    }
     let (profile, seed) = split_profile(file.to_str().unwrap_or_default());
     let Some((profile, seed)) = profile.zip(seed.parse().ok()) else {
         return Ok(scenarios::from_files(&[file.to_owned()])?.remove(0));

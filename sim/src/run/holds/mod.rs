@@ -209,6 +209,10 @@ impl Holds {
                     self.reach(&label, Milestone::Stage(CallStage::Checked));
                 })
             }
+            HoldPoint::AfterCheck(call) => {
+                let label = self.label_of(call)?;
+                Box::pin(async move { self.pass(&label, Point::At(HeldAt::AfterCheck)).await })
+            }
             HoldPoint::Window { call, name } => {
                 let at = HeldAt::all().find(|at| at.name() == name)?;
                 let label = self.label_of(call)?;

@@ -26,7 +26,7 @@ mod votes;
 pub(crate) use members::peer_url;
 pub(crate) use messages::LinkOrMemberOutage;
 pub(crate) use note_hooks::DelaySubject;
-pub use notes::{InjectedDelay, MemberState, ObservedOrder, Obstacle, RunDiagnostics};
+pub use notes::{CellAnswer, InjectedDelay, MemberState, ObservedOrder, Obstacle, RunDiagnostics};
 pub(crate) use stop_reason::MemberStopReason;
 
 use activity::MemberActivity;

@@ -29,6 +29,8 @@ pub struct RunDiagnostics {
     pub preemption_points: u64,
     /// The order of the two steps of `[race]`, if the history shows it.
     pub order: Option<ObservedOrder>,
+    /// The caller's answer, if the run proves a cell of the matrix.
+    pub cell_answer: Option<CellAnswer>,
     /// The first reason why a condition of the run's order was given up.
     pub(crate) obstacle: Option<Obstacle>,
     /// The holds that were never reached or ran out, by their position in the plan, each with the reason.
@@ -98,6 +100,19 @@ pub struct Obstacle {
     pub reason: String,
     /// Whether the call's member waited for the very entry that the order keeps from it, so that no run has this order.
     pub is_prevented: bool,
+}
+
+/// The answer that the caller of a cell of the matrix has got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum CellAnswer {
+    /// The call has succeeded.
+    Allowed,
+    /// The member has refused the call, or has ended its stream.
+    Denied,
+    /// The member could not decide.
+    Unavailable,
 }
 
 /// A delay that the simulator injected.

@@ -96,15 +96,23 @@ impl IndexedHistory<'_> {
 
     /// Returns the log entry with which a member began to execute the Lock or Election call `call`.
     pub(crate) fn first_step_entry(&self, call: &ClientCall<'_>) -> Option<&AgreedLogEntry<'_>> {
-        let (end, _) = call.returned().filter(|_| call.op.place().is_some())?;
+        self.step_entries(call).next()?
+    }
+
+    /// Returns the log entry of each step that a member may have made for `call`, or `None` for a step without one.
+    pub(crate) fn step_entries(
+        &self,
+        call: &ClientCall<'_>,
+    ) -> impl Iterator<Item = Option<&AgreedLogEntry<'_>>> {
+        let end = call.returned().filter(|_| call.op.place().is_some());
         let later = self
             .run
             .calls
             .values()
             .skip_while(|step| step.invoked() <= call.invoked());
-        let mut during = later.take_while(|step| step.invoked() < end);
-        let step = during.find(|step| step.is_step_of(call))?;
-        self.log.deciding_entry(step.number)
+        let during = later.take_while(move |step| end.is_some_and(|(end, _)| step.invoked() < end));
+        let steps = during.filter(|step| step.is_step_of(call));
+        steps.map(|step| self.log.deciding_entry(step.number))
     }
 
     /// Whether `call` only deletes its client's own key from the queue of waiters of a lock or an election. A member

@@ -59,6 +59,7 @@ impl LockQueueChecker {
             let Some((end, outcome)) = call.returned() else {
                 continue;
             };
+            check_agrees_with_log(evidence, call, findings);
             if matches!(outcome, Outcome::Ok(_)) || is_rejected_proclaim(call.op, outcome) {
                 findings.coverage.count(Rule::LockHolder, true);
                 let window = evidence.bounds.of_call(call.number);
@@ -184,6 +185,42 @@ impl LockQueueChecker {
             }
         }
     }
+}
+
+/// Checks that `call` has succeeded only if the log has accepted a write for it, which the model has then checked like any other
+/// write. A call that makes no more than that write must not be denied either.
+fn check_agrees_with_log(
+    evidence: &IndexedHistory<'_>,
+    call: &ClientCall<'_>,
+    findings: &mut CheckFindings,
+) {
+    let Some((end, outcome)) = call.returned() else {
+        return;
+    };
+    let entries = Vec::from_iter(evidence.step_entries(call).flatten());
+    let is_accepted = |entry: &&AgreedLogEntry<'_>| entry.applied.decision == "ok";
+    let is_denied = matches!(
+        error_text(outcome).and_then(Refusal::from_message),
+        Some(Refusal::PermissionDenied | Refusal::InvalidToken | Refusal::UserEmpty)
+    );
+    let problem = match (outcome, entries.iter().any(is_accepted)) {
+        (Outcome::Ok(_), false) => "succeeded, but the log has accepted no write for it",
+        (_, true)
+            if is_denied
+                && acquire_target(call.op).is_none()
+                && entries.iter().all(is_accepted) =>
+        {
+            "was denied, but the log has accepted its write"
+        }
+        _ => return,
+    };
+    let call_text = describe::headline_with_call(evidence.run, call, ViolationKind::WrongResponse);
+    findings.violation(
+        end.event,
+        Property::P19,
+        &format!("{call_text} {problem}"),
+        vec![call.number],
+    );
 }
 
 /// Returns the lock name or election name of a Lock or Campaign call, together with the call's lease id. Returns `None`

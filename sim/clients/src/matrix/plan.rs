@@ -1,0 +1,420 @@
+//! Writes the plan of a cell. Root's client `admin` makes the change, and `alice` the call. Labels tie them together:
+//!
+//! | label | step |
+//! |---|---|
+//! | `warm` | alice's last step before the change: if possible, the same call |
+//! | `begin` | the faults begin. A call that comes first has been checked, or is open |
+//! | `change` | the last step of the change |
+//! | `changed` | the faults may end |
+//! | `done` | the member is in its state, and the call begins or continues |
+//! | `call` | the call |
+
+use super::axes::ROOT_LOGIN;
+use super::calls::Kind;
+use super::{Cell, Credential, Phase, Staleness, State, Transport};
+use crate::plan::{Plan, PlanStep};
+
+/// A step that any caller can make, and that changes nothing.
+const MARKER: &str = "do='auth-status',anonymous=true";
+
+/// Longer than the members' request timeout, so that a member without a quorum answers.
+const TIMEOUT_MS: u64 = 9_000;
+
+/// Longer than the check of a password, after which a login is held.
+const HASH_MS: u64 = 300;
+
+/// Lifetime of a token in a cell in which it expires, in seconds. An unused simple token can last two lifetimes.
+const JWT_TTL_S: u64 = 3;
+const SIMPLE_TTL_MS: u64 = 1_200;
+
+/// The way in which the caller's member gets into its state.
+#[derive(Default)]
+struct Situation {
+    member: &'static str,
+    /// The faults that wait for the step `begin`, and the others.
+    first_faults: &'static [&'static str],
+    later_faults: &'static [&'static str],
+    /// Time from the first faults to the change.
+    before_ms: u64,
+    /// Root's steps after the change.
+    steps: &'static str,
+    /// Time from the step `changed` until the member is in the state.
+    after_ms: u64,
+}
+
+const HIT: &str = "{fault=1}";
+const CUT_OFF: &str = "kind='cut-off',member='follower'";
+
+#[rustfmt::skip]
+fn situation(state: State) -> Situation {
+    let plain = Situation { before_ms: 10, ..Situation::default() };
+    match state {
+        State::Leader => Situation { member: "'leader'", ..plain },
+        State::Follower => Situation { member: "'last-follower'", ..plain },
+        State::Lagging => Situation { member: HIT, first_faults: &[CUT_OFF], later_faults: &["kind='heal',wait_for='done',at_ms=200"], before_ms: 150, ..plain },
+        State::CutOff => Situation { member: HIT, first_faults: &[CUT_OFF], before_ms: 1_500, ..plain },
+        State::Deposed => Situation {
+            member: HIT,
+            first_faults: &["kind='pause',member='leader'", "kind='cut-off',member={fault=1}"],
+            later_faults: &["kind='resume',member={fault=1},wait_for='changed'", "kind='heal',wait_for='done',at_ms=300"],
+            before_ms: 2_600, ..plain
+        },
+        State::Restarted => Situation {
+            member: HIT,
+            first_faults: &["kind='crash',member='follower'"],
+            later_faults: &["kind='restart',member={fault=1},wait_for='changed'"],
+            after_ms: 60, ..plain
+        },
+        State::CaughtUp => Situation {
+            member: HIT,
+            first_faults: &[CUT_OFF],
+            later_faults: &["kind='heal',wait_for='changed'"],
+            steps: "do='put',key='z',value='0',repeat=7",
+            after_ms: 500, ..plain
+        },
+        State::Joined => Situation { member: "4", later_faults: &["kind='join',member=4,wait_for='changed'"], steps: "do='member-add',new=4", after_ms: 300, ..plain },
+    }
+}
+
+fn split(steps: &str) -> impl Iterator<Item = String> {
+    steps
+        .split(';')
+        .filter(|it| !it.is_empty())
+        .map(str::to_owned)
+}
+
+fn list(tables: &[String]) -> String {
+    format!(
+        "[{}]",
+        String::from_iter(tables.iter().map(|it| format!("{{{it}}},")))
+    )
+}
+
+/// Adds `fields` to the last of `steps`.
+fn amend(steps: &mut [String], fields: &str) {
+    if let Some(last) = steps.last_mut() {
+        *last = format!("{last},{fields}");
+    }
+}
+
+impl Cell {
+    /// Returns the cell's plan, which is valid unless the cell is [impossible](Cell::why_impossible).
+    pub fn plan(&self) -> Plan {
+        let [call, change, state, phase, ..] = self.values();
+        let text = format!(
+            "version=1\nname='{}'\nwhy='The call {call} meets the change {change} at a member that is {state}, in the phase {phase}.'\n\
+             liveness={{user='root',password='root-1'}}\n{}setup={}\nfault={}\nrace={{holds={}}}\n\
+             [[client]]\nname='admin'\nmember='leader'\nsteps={}\n[[client]]\nname='alice'\nmember={}\n{}steps={}",
+            self.name(),
+            self.settings(),
+            list(&self.setup()),
+            list(&self.faults()),
+            list(&self.holds()),
+            list(&self.admin_steps()),
+            situation(self.state).member,
+            if self.credential == Credential::Certificate {
+                "certificate='alice'\n"
+            } else {
+                ""
+            },
+            list(&self.caller_steps()),
+        );
+        toml::from_str(&text.replace("ROLE", self.call.role()))
+            .expect("the tables hold valid fields")
+    }
+
+    pub(super) fn has_json_form(&self) -> bool {
+        let is_candidate = ["Range", "Put", "Status", "MemberList"].contains(&self.call.rpc);
+        let step =
+            || toml::from_str::<PlanStep>(&self.call.step.replace(',', "\n").replace('#', "1"));
+        is_candidate && step().is_ok_and(|it| it.has_json_form())
+    }
+
+    /// Whether the member restarts or joins before the call, because no call lasts through that.
+    pub fn has_state_first(&self) -> bool {
+        self.phase != Phase::After && matches!(self.state, State::Restarted | State::Joined)
+    }
+
+    /// Whether the caller makes the same call before a loss, so that any cache is warm.
+    pub fn has_warm_up(&self) -> bool {
+        !self.change.is_gain && self.call.kind != Kind::Once
+    }
+
+    fn starts_without_auth(&self) -> bool {
+        self.change.name == "auth-enabled"
+    }
+
+    fn has_jwts(&self) -> bool {
+        matches!(self.credential, Credential::Jwt | Credential::ProviderToken)
+    }
+
+    /// Whether the change ends with a login of the caller at the leader. A grant makes earlier JWTs too old for keys.
+    fn gets_new_token(&self) -> bool {
+        match self.credential {
+            Credential::SimpleToken => ["new-token", "new-user"].contains(&self.change.name),
+            Credential::Jwt => self.change.is_gain && self.phase == Phase::After,
+            _ => false,
+        }
+    }
+
+    fn jwt_ttl_s(&self) -> u64 {
+        if self.change.name == "token-expired" {
+            JWT_TTL_S
+        } else {
+            300
+        }
+    }
+
+    fn settings(&self) -> String {
+        let (ttl_s, rotations) = (
+            self.jwt_ttl_s(),
+            u8::from(self.change.name == "key-removed"),
+        );
+        let has_key_files = rotations > 0 || self.credential == Credential::ProviderToken;
+        let has_jwts = self.has_jwts();
+        let needs_learner = self.call.step.contains("=5");
+        #[rustfmt::skip]
+        let settings = [
+            (has_jwts, format!("cluster.signed_tokens.ttl_s={ttl_s}")),
+            (has_key_files, format!("cluster.signed_tokens.key_files={{rotations={rotations},after_ms=300}}")),
+            (!has_jwts && self.change.name == "token-expired", format!("tokens.ttl_ms={SIMPLE_TTL_MS}")),
+            (self.credential == Credential::Certificate, "cluster.tls=true".to_owned()),
+            (self.staleness == Staleness::Bounded, "cluster.max_staleness_ms=100".to_owned()),
+            (needs_learner || self.state == State::Joined, format!("cluster.spares={}", 1 + u8::from(needs_learner))),
+            (self.state == State::CaughtUp, "cluster.snapshot_count=4".to_owned()),
+            // Otherwise the entries would wait on the connection, and make the snapshot unnecessary.
+            (self.state == State::CaughtUp, "tuning.inflight_appends=1".to_owned()),
+            // The member then starts from its store, and not from its log.
+            (self.state == State::Restarted, "tuning.journal_records=1".to_owned()),
+        ];
+        String::from_iter(
+            settings
+                .into_iter()
+                .filter(|it| it.0)
+                .map(|(_, line)| line + "\n"),
+        )
+    }
+
+    fn setup(&self) -> Vec<String> {
+        let (change, role) = (self.change.name, self.call.role());
+        #[rustfmt::skip]
+        let steps = [
+            (true, "do='user-add',user='root',password='root-1';do='grant-role',user='root',role='root';do='put',key='a/k',value='0'"),
+            (true, "do='role-add',role='app';do='grant-permission',role='app',grant={kind='readwrite',key='a/',range_end='a0'}"),
+            (role.contains(':'), "do='role-add',role='ROLE'"),
+            (change != "new-user", "do='user-add',user='alice',password='alice-1'"),
+            (!["new-user", "role-granted", "auth-enabled"].contains(&change), "do='grant-role',user='alice',role='ROLE'"),
+            (!self.starts_without_auth(), "do='auth-enable'"),
+        ];
+        steps
+            .into_iter()
+            .filter(|it| it.0)
+            .flat_map(|(_, steps)| split(steps))
+            .collect()
+    }
+
+    fn faults(&self) -> Vec<String> {
+        let situation = situation(self.state);
+        if self.has_state_first() {
+            return vec![match self.state {
+                State::Joined => "kind='join',member=4,wait_for='prepared'".to_owned(),
+                _ => "kind='crash',member='follower',wait_for='prepared',for_ms=50".to_owned(),
+            }];
+        }
+        // Only a member that is cut off spends the wait for an expiry in its state.
+        let at_ms = if self.state == State::CutOff {
+            0
+        } else {
+            self.change.wait_ms
+        };
+        let first = situation
+            .first_faults
+            .iter()
+            .map(|it| format!("{it},wait_for='begin',at_ms={at_ms}"));
+        let mut faults =
+            Vec::from_iter(first.chain(situation.later_faults.iter().map(|it| (*it).to_owned())));
+        match (self.state, self.phase) {
+            (State::CutOff, Phase::Open) => {
+                faults.push("kind='heal',wait_for='done',at_ms=300".to_owned())
+            }
+            // The call is repeated when the member has stored the change, and has restarted once more.
+            (State::Restarted, _) => faults.push(
+                "kind='crash',member={fault=1},wait_for='call',at_ms=400,for_ms=50".to_owned(),
+            ),
+            _ => {}
+        }
+        faults
+    }
+
+    fn holds(&self) -> Vec<String> {
+        let begin = |stage| format!("step='begin',at='arrival',until='call',is='{stage}'");
+        match (self.phase, self.call.kind) {
+            (Phase::After, _) => Vec::new(),
+            (Phase::Held, _) => vec![
+                begin("checked"),
+                format!("step='call',at='{}',until='done'", self.call.hold_point()),
+            ],
+            (_, Kind::Waiter(_)) => vec![begin("committed")],
+            _ => vec![begin("answered")],
+        }
+    }
+
+    /// Returns the time from the step `begin` to the change.
+    fn pause_ms(&self) -> u64 {
+        let is_hashing = self.call.kind == Kind::Login && self.phase == Phase::Held;
+        let state_ms = (situation(self.state).before_ms).max(if is_hashing { HASH_MS } else { 0 });
+        let change_ms = self.change.wait_ms;
+        if self.state == State::CutOff {
+            state_ms.max(change_ms)
+        } else {
+            state_ms + change_ms
+        }
+    }
+
+    fn admin_steps(&self) -> Vec<String> {
+        let (situation, is_first) = (situation(self.state), self.has_state_first());
+        let mut steps = vec![format!(
+            "{},label='root'",
+            if self.starts_without_auth() {
+                MARKER
+            } else {
+                ROOT_LOGIN
+            }
+        )];
+        steps.push(match self.phase {
+            Phase::After => format!("{MARKER},wait_for='warm',label='begin'"),
+            _ => format!("{MARKER},wait_for_start='call',label='begin'"),
+        });
+        // The one entry that waits on the connection must not be the change.
+        let filler = if self.starts_without_auth() {
+            "do='put',key='z',value='0'"
+        } else {
+            ROOT_LOGIN
+        };
+        let mut change = Vec::from_iter((self.state == State::CaughtUp).then(|| filler.to_owned()));
+        change.extend(split(self.change.steps));
+        change.extend(
+            self.gets_new_token()
+                .then(|| "do='login',user='alice',password='alice-1',session='alice'".to_owned()),
+        );
+        amend(&mut change[..1], &format!("after_ms={}", self.pause_ms()));
+        amend(&mut change, "label='change'");
+        steps.extend(change);
+        let later = Vec::from_iter(split(if is_first { "" } else { situation.steps }));
+        let release = match self.call.kind {
+            Kind::Stream(step) | Kind::Waiter(step) if self.phase == Phase::Open => {
+                Some(step.to_owned())
+            }
+            _ => None,
+        };
+        // The change may have ended root's token too.
+        let is_ended = self.has_jwts() || self.change.name.starts_with("auth-");
+        let needs_login = is_ended && (release.is_some() || !later.is_empty());
+        steps.extend(needs_login.then(|| ROOT_LOGIN.to_owned()));
+        steps.extend(later);
+        steps.push(format!("{MARKER},label='changed'"));
+        steps.push(format!(
+            "{MARKER},after_ms={},label='done'",
+            if is_first { 0 } else { situation.after_ms }
+        ));
+        steps.extend(release);
+        steps
+    }
+
+    /// Returns the steps that alice's client makes as root, because a resignation needs the response to its campaign.
+    fn preparation(&self) -> Vec<String> {
+        let numbers: &[&str] = if self.has_warm_up() {
+            &["1", "2"]
+        } else {
+            &["2"]
+        };
+        let texts = numbers
+            .iter()
+            .map(|number| self.call.preparation.replace('#', number));
+        let mut steps = Vec::from_iter(texts.flat_map(|text| Vec::from_iter(split(&text))));
+        if self.phase == Phase::Open && matches!(self.call.kind, Kind::Waiter(_)) {
+            steps.extend(split(
+                "do='lease-grant',lease=3,ttl=600;do='lock',name='a/2',lease=3",
+            ));
+        }
+        if self.has_state_first() {
+            steps.extend(split(situation(self.state).steps));
+        }
+        let token = if self.starts_without_auth() {
+            "wait_for='root'"
+        } else {
+            "use_token_of='root'"
+        };
+        steps
+            .iter()
+            .map(|it| format!("{it},{token},member='leader'"))
+            .collect()
+    }
+
+    fn caller_steps(&self) -> Vec<String> {
+        let mut steps = self.preparation();
+        steps.push(match self.credential {
+            Credential::ProviderToken => format!(
+                "{MARKER},issue={{user='alice',provider=true,ttl_s={}}}",
+                self.jwt_ttl_s()
+            ),
+            Credential::Certificate => "do='health',probe='livez'".to_owned(),
+            _ if self.starts_without_auth() || self.gets_new_token() => MARKER.to_owned(),
+            _ => "do='login',user='alice',password='alice-1'".to_owned(),
+        });
+        amend(
+            &mut steps,
+            "member='leader',wait_for='root',label='prepared'",
+        );
+        steps.push(if self.has_warm_up() {
+            self.call_step('1', 10)
+        } else {
+            "do='health',probe='livez'".to_owned()
+        });
+        amend(
+            &mut steps,
+            match (self.has_state_first(), self.state) {
+                (true, _) => "label='warm',after_ms=400",
+                (false, State::Joined) => "label='warm',member='leader'",
+                _ => "label='warm'",
+            },
+        );
+        let listening_ms = match self.phase {
+            Phase::Open => self.pause_ms() + situation(self.state).after_ms + 1_500,
+            _ => 300,
+        };
+        let mut call = self.call_step('2', listening_ms);
+        call += if self.gets_new_token() && self.call.kind != Kind::Login {
+            ",use_token_of='change'"
+        } else {
+            ""
+        };
+        steps.push(format!(
+            "{call},label='call'{}",
+            if self.phase == Phase::After {
+                ",wait_for='done'"
+            } else {
+                ""
+            }
+        ));
+        if (self.state, self.phase) == (State::Restarted, Phase::After) {
+            steps.push(format!("{call},after_ms=550"));
+        }
+        steps
+    }
+
+    fn call_step(&self, number: char, listening_ms: u64) -> String {
+        let mut step = format!(
+            "{},timeout_ms={TIMEOUT_MS}",
+            self.call.step.replace('#', &number.to_string())
+        );
+        if let Kind::Stream(_) = self.call.kind {
+            step += &format!(",for_ms={listening_ms}");
+        }
+        step + if self.transport == Transport::Json {
+            ",json=true"
+        } else {
+            ""
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! The slice: a few cells of the matrix in which all important combinations occur.
+
+use super::{Cell, Phase, Staleness, State, all};
+use crate::rng::{Rng, RngPurpose};
+use std::collections::BTreeSet;
+
+/// Returns the combinations that `cell` covers. The slice has each combination that some cell covers.
+fn combinations(cell: &Cell) -> Vec<[&'static str; 3]> {
+    let [call, change, state, phase, credential, ..] = cell.values();
+    let mut covered = vec![[change, state, credential]];
+    // A member that is behind shows most if it lacks a revocation, and has no bound that makes it wait.
+    let is_telling = match cell.state {
+        State::Leader | State::Follower | State::Joined => true,
+        State::Lagging if cell.staleness == Staleness::Bounded => false,
+        _ => cell.phase == Phase::After && cell.revokes_access(),
+    };
+    covered.extend(is_telling.then_some([call, state, ""]));
+    covered.extend(cell.revokes_access().then_some([call, phase, ""]));
+    covered.extend((cell.phase == Phase::Open).then_some([call, phase, change]));
+    covered
+}
+
+/// Returns the slice, in the order of the whole matrix. In it, every call meets every state and every phase, every triple of
+/// change, state and credential occurs, and every stream or waiting call is open across every loss.
+pub fn slice() -> Vec<Cell> {
+    let mut cells = Vec::from_iter(all().into_iter().enumerate());
+    // In the order of the tables, the first calls would get all the triples.
+    let mut rng = Rng::new(0, RngPurpose::Plan(0));
+    cells.sort_by_cached_key(|_| rng.draw());
+    let (mut covered, mut chosen) = (BTreeSet::new(), Vec::new());
+    for least in (1..=4).rev() {
+        for (position, cell) in &cells {
+            let own = combinations(cell);
+            if own.iter().filter(|it| !covered.contains(*it)).count() >= least {
+                covered.extend(own);
+                chosen.push((*position, *cell));
+            }
+        }
+    }
+    chosen.sort_by_key(|(position, _)| *position);
+    chosen.into_iter().map(|(_, cell)| cell).collect()
+}

@@ -1,0 +1,199 @@
+//! The `matrix` command: runs cells of the matrix, and says what the failing ones have in common.
+
+mod common;
+mod page;
+mod results;
+
+use super::history_page::write_page;
+use super::reporter::describe_run;
+use super::selection::single_bug;
+use super::{CommandError, ExitStatus};
+use crate::cli::args::MatrixArgs;
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::interrupt::InterruptFlag;
+use crate::cli::options::OutputFormat;
+use crate::cli::output::{json_run, print_wrapped};
+use crate::cli::progress::ProgressDisplay;
+use crate::cli::report_directory::{ReportDirectory, write_plan};
+use crate::cli::run_log;
+use gatehouse_check::file_error::with_path;
+use gatehouse_clients::matrix::{self, AXES, Cell};
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::report::CheckedRun;
+use gatehouse_sim::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
+use results::{CellResult, Results};
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+
+/// Number of unproved cells that are named.
+const UNPROVED_SHOWN_MAX: usize = 10;
+
+/// Number of failing cells that are stored with a page. One bug can fail thousands.
+const STORED_MAX: usize = 50;
+
+pub(crate) fn execute(
+    command: &MatrixArgs,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<ExitStatus, CommandError> {
+    let cells = select(command)?;
+    if command.list {
+        (cells.iter()).try_for_each(|cell| writeln!(out, "{}", cell.name()))?;
+        return Ok(ExitStatus::Success);
+    }
+    let options = args.options(single_bug(args, "matrix")?);
+    let spec = |cell: &Cell, brief| RunSpec {
+        plan: cell.plan().into(),
+        seed: command.seed,
+        options: RunOptions {
+            brief,
+            ..options.clone()
+        },
+    };
+    let mut results = Results {
+        planned: cells.len(),
+        cells: Vec::new(),
+        bug: options.bug.map(|bug| (bug.slug(), false)),
+    };
+    run_cells(&cells, &spec, &mut results, args, out)?;
+    let (exit, verdict) = (results.exit_status(), results.verdict(command.seed));
+    let shard = command.shard.map(|it| format!("-{it}")).unwrap_or_default();
+    let page = args.report.join(format!("matrix{shard}.html"));
+    let has_passed = exit == ExitStatus::Success && results.example().is_none();
+    std::fs::write(&page, page::html(&results, has_passed, &verdict)).map_err(with_path(&page))?;
+    if args.format == OutputFormat::Json {
+        return Ok(exit);
+    }
+    if let Some((example, common)) = results.example().zip(results.common()) {
+        let (run, history) = store(&spec(&example.cell, false), args)?;
+        print_wrapped(out, common)?;
+        let replay = format!("{} --seed {}", run.scenario, run.seed);
+        describe_run(out, &run, &replay, history.as_deref(), args, false)?;
+    }
+    let passed = results.cells.iter().filter(|it| !it.has_failed());
+    let unproved = passed.filter_map(|it| Some((it.cell, it.answer.as_ref().err()?)));
+    for (cell, reason) in unproved.take(UNPROVED_SHOWN_MAX) {
+        print_wrapped(out, format_args!("{}: {reason}", cell.name()))?;
+    }
+    writeln!(out, "page: {}\n{verdict}", page.display())?;
+    Ok(exit)
+}
+
+/// Runs `cells` until they are done or the command is interrupted. `spec` returns the run of a cell, brief or not.
+fn run_cells(
+    cells: &[Cell],
+    spec: &(impl Fn(&Cell, bool) -> RunSpec + Sync),
+    results: &mut Results,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<(), CommandError> {
+    ReportDirectory::new(args.report.clone())?;
+    // A stored failure counts for `report` until its run has passed.
+    let logged = run_log::read(&args.report)?.runs.into_iter();
+    let failed_before = BTreeSet::from_iter(
+        logged
+            .filter(|it| it.verdict != VerdictKind::Ok)
+            .map(|it| it.scenario),
+    );
+    let (interrupt, jobs) = (
+        InterruptFlag::install()?,
+        u32::try_from(args.jobs).unwrap_or(1),
+    );
+    let mut progress = ProgressDisplay::new(cells.len(), None, jobs, args.log.is_some());
+    let (mut failed, mut written) = (0, Ok(()));
+    let mut add = |run: FinishedRun| -> Result<(), CommandError> {
+        let mut result = CellResult::of(cells[results.cells.len()], &run);
+        let mut history = None;
+        failed += usize::from(result.has_failed());
+        if result.has_failed() && failed <= STORED_MAX || failed_before.contains(&run.scenario) {
+            history = store(&spec(&result.cell, false), args)?.1;
+        }
+        let page = history.as_ref().map(|it| it.with_extension("html"));
+        result.page = page.and_then(|it| Some(it.file_name()?.to_str()?.to_owned()));
+        results.cells.push(result);
+        if let Some((_, is_found)) = &mut results.bug {
+            *is_found |= run.found_bug();
+        }
+        progress.advance(|| format!("; {failed} failed"));
+        if args.format == OutputFormat::Json {
+            json_run(out, &run, history.as_deref())?;
+        }
+        Ok(())
+    };
+    run_each(
+        cells.len(),
+        |it| spec(&cells[it], true),
+        args.jobs,
+        |run| {
+            written = add(run);
+            match written.is_err() || interrupt.is_set() {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        },
+    );
+    progress.clear();
+    written
+}
+
+/// Makes a run with its raft messages and the checker's full explanation, and stores it with its plan and its page.
+fn store(
+    spec: &RunSpec,
+    args: &ValidatedArgs,
+) -> Result<(FinishedRun, Option<PathBuf>), CommandError> {
+    let run = run(&spec.plan, spec.seed, &spec.options);
+    let history = ReportDirectory::new(args.report.clone())?.store_if_needed(&run)?;
+    if let Some(history) = &history {
+        write_plan(history, &spec.plan)?;
+        write_page(
+            history,
+            &run.history,
+            &CheckedRun::new(run.finding(), None),
+            args,
+        )?;
+    }
+    Ok((run, history))
+}
+
+fn select(command: &MatrixArgs) -> Result<Vec<Cell>, CommandError> {
+    let values = matrix::values();
+    if let Some(unknown) = command
+        .filter
+        .iter()
+        .find(|it| !values.concat().contains(&it.as_str()))
+    {
+        let axes = AXES
+            .iter()
+            .zip(&values)
+            .map(|(axis, all)| format!("\n  {axis}: {}", all.join(" ")));
+        let problem = format!(
+            "no axis of the matrix has the value \"{unknown}\"; the values are:{}",
+            String::from_iter(axes)
+        );
+        return Err(CommandError::Usage(problem));
+    }
+    let is_given = |value: &&str| command.filter.iter().any(|it| it == value);
+    let is_filtered = values.map(|all| all.iter().any(is_given));
+    let mut cells = match command.all || !command.filter.is_empty() {
+        true => matrix::all(),
+        false => matrix::slice(),
+    };
+    cells.retain(|cell| {
+        cell.values()
+            .iter()
+            .zip(is_filtered)
+            .all(|(value, is_filtered)| !is_filtered || is_given(value))
+    });
+    if cells.is_empty() {
+        return Err(CommandError::Usage(format!(
+            "no cell has the values {}",
+            command.filter.join(" ")
+        )));
+    }
+    let shard = (1..)
+        .zip(cells)
+        .filter(|(number, _)| command.shard.is_none_or(|it| it.contains(*number)));
+    Ok(shard.map(|(_, cell)| cell).collect())
+}

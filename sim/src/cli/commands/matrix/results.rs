@@ -1,0 +1,114 @@
+//! The results of the cells that have run, and their verdict.
+
+use super::common;
+use crate::cli::commands::ExitStatus;
+use crate::cli::commands::run::verdict_word;
+use gatehouse_clients::matrix::Cell;
+use gatehouse_clients::plural::counted;
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::run::{CellAnswer, FinishedRun};
+
+/// Share of the cells that may prove nothing, as for generated plans.
+const UNPROVED_PERCENT_MAX: usize = 1;
+
+pub(super) struct CellResult {
+    pub(super) cell: Cell,
+    /// The status of its verdict. A cell that has broken no rule but proves nothing has succeeded.
+    pub(super) status: ExitStatus,
+    /// The caller's answer, or else the reason why the cell is not proved.
+    pub(super) answer: Result<CellAnswer, String>,
+    /// File name of the run's page, if there is one.
+    pub(super) page: Option<String>,
+}
+
+impl CellResult {
+    pub(super) fn of(cell: Cell, run: &FinishedRun) -> CellResult {
+        let verdict = &run.verdict;
+        let status = match (verdict.kind, verdict.property.as_deref()) {
+            (VerdictKind::Undecided, Some("coverage")) => ExitStatus::Success,
+            (kind, _) => ExitStatus::of(kind),
+        };
+        CellResult {
+            cell,
+            status,
+            answer: (run.notes.cell_answer).ok_or_else(|| verdict.sentence.clone()),
+            page: None,
+        }
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.status != ExitStatus::Success
+    }
+
+    pub(super) fn word(&self) -> &'static str {
+        match self.answer {
+            _ if self.has_failed() => "failed",
+            Err(_) => "unproved",
+            Ok(CellAnswer::Allowed) => "allowed",
+            Ok(CellAnswer::Denied) => "denied",
+            Ok(_) => "unavailable",
+        }
+    }
+}
+
+pub(super) struct Results {
+    pub(super) planned: usize,
+    pub(super) cells: Vec<CellResult>,
+    /// The planted bug, and whether a cell has found it.
+    pub(super) bug: Option<(&'static str, bool)>,
+}
+
+impl Results {
+    pub(super) fn count(&self, word: &str) -> usize {
+        self.cells.iter().filter(|it| it.word() == word).count()
+    }
+
+    fn worst(&self) -> ExitStatus {
+        let statuses = self.cells.iter().map(|it| it.status);
+        statuses.fold(ExitStatus::Success, ExitStatus::worse)
+    }
+
+    /// Returns the first cell with the worst failure.
+    pub(super) fn example(&self) -> Option<&CellResult> {
+        let worst = self.worst();
+        (self.cells.iter()).find(|it| it.has_failed() && it.status == worst)
+    }
+
+    /// Says what the failing cells have in common, if there are any.
+    pub(super) fn common(&self) -> Option<String> {
+        let cells = self.cells.iter().map(|it| (it.cell, it.has_failed()));
+        self.example()
+            .map(|_| common::describe(&Vec::from_iter(cells)))
+    }
+
+    pub(super) fn exit_status(&self) -> ExitStatus {
+        let is_complete = self.cells.len() == self.planned;
+        let is_proved = self.count("unproved") * 100 <= self.planned * UNPROVED_PERCENT_MAX;
+        match self.bug {
+            Some((_, true)) => ExitStatus::Success,
+            Some(_) if is_complete => ExitStatus::Violation,
+            _ if is_complete && is_proved => self.worst(),
+            _ => self.worst().worse(ExitStatus::Undecided),
+        }
+    }
+
+    pub(super) fn verdict(&self, seed: u64) -> String {
+        let cells = match self.cells.len() {
+            done if done < self.planned => {
+                format!("interrupted after {done} of {} cells", self.planned)
+            }
+            done => counted(done as u64, "cell"),
+        };
+        let word = match self.bug {
+            Some((bug, true)) => format!("found the planted bug {bug}"),
+            Some((bug, false)) => format!("no cell found the planted bug {bug}"),
+            None => verdict_word(self.exit_status(), false).to_owned(),
+        };
+        let [failed, unproved, denied, allowed, unavailable] =
+            ["failed", "unproved", "denied", "allowed", "unavailable"].map(|it| self.count(it));
+        format!(
+            "{word}: {cells} with seed {seed}; {failed} failed, {unproved} not proved; the caller was denied in {denied}, \
+             allowed in {allowed}, and got Unavailable in {unavailable}"
+        )
+    }
+}

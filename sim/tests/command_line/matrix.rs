@@ -1,0 +1,103 @@
+//! Command-line tests for `matrix`, and for the names of its cells.
+
+use super::reports::{assert_has, run_line};
+use super::{assert_rejected, json_lines, stdout};
+
+const CELLS: &str = "matrix put get role-deleted lagging follower after";
+
+#[test]
+fn failure_says_what_its_cells_have_in_common_and_repeats_from_its_name() {
+    let report = tempfile::tempdir().unwrap();
+    let output = run_line(
+        report.path(),
+        &format!("{CELLS} --bug stale-member-check/a"),
+    );
+    let text = stdout(&output);
+    assert_eq!(output.status.code(), Some(0), "{text}");
+    let first =
+        "1 of 4 cells fail. They have in common: call put; change role-deleted; state lagging;";
+    assert!(text.starts_with(first), "{text}");
+    assert_has(
+        &text,
+        &[
+            "the race:",
+            "\nfound the planted bug stale-member-check/a: 4 cells with seed 1; 1 failed",
+        ],
+    );
+    let again = text
+        .split_once("replay ")
+        .unwrap()
+        .1
+        .split(" --verbose")
+        .next()
+        .unwrap();
+    for command in ["replay", "run"] {
+        assert_has(
+            &stdout(&run_line(report.path(), &format!("{command} {again}"))),
+            &["violation P2"],
+        );
+    }
+    let page = std::fs::read_to_string(report.path().join("matrix.html")).unwrap();
+    let link = page
+        .split_once("\"page\":\"")
+        .unwrap()
+        .1
+        .split('"')
+        .next()
+        .unwrap();
+    assert_has(
+        &std::fs::read_to_string(report.path().join(link)).unwrap(),
+        &["P2"],
+    );
+}
+
+#[test]
+fn exit_code_agrees_with_the_last_line() {
+    let report = tempfile::tempdir().unwrap();
+    for (options, code, last) in [
+        (
+            "",
+            0,
+            "ok: 4 cells with seed 1; 0 failed, 0 not proved; the caller was denied in 4,",
+        ),
+        (
+            " --shard 2/2 --bug lock-key-stays",
+            1,
+            "no cell found the planted bug lock-key-stays: 2 cells",
+        ),
+    ] {
+        let output = run_line(report.path(), &format!("{CELLS}{options}"));
+        assert_eq!(output.status.code(), Some(code));
+        assert!(
+            stdout(&output).lines().last().unwrap().starts_with(last),
+            "{}",
+            stdout(&output)
+        );
+    }
+    let lines = json_lines(&run_line(
+        report.path(),
+        &format!("{CELLS} --shard 1/4 --format json"),
+    ));
+    assert_eq!((lines.len(), &lines[0]["answer"]), (1, &"denied".into()));
+}
+
+#[test]
+fn unknown_value_and_impossible_cell_are_rejected() {
+    let report = tempfile::tempdir().unwrap();
+    assert_rejected(
+        report.path(),
+        &["matrix", "laging"],
+        "state: leader follower lagging",
+    );
+    assert_rejected(
+        report.path(),
+        &["matrix", "put", "open"],
+        "no cell has the values put open",
+    );
+    let cell = "put--role-revoked--leader--open--jwt--grpc--bounded";
+    assert_rejected(
+        report.path(),
+        &["replay", cell],
+        "the call does not stay open",
+    );
+}
