@@ -11,8 +11,9 @@
 
 use super::data_dir::{STORE_FILE, create_private, move_store_files, rename_durably};
 use super::error::ProgramError;
-use super::etcd_files::{DATABASE, LockedEtcdDataFiles, MEMBER_DIR, wal_dir_of};
+use super::etcd_files::{DATABASE, LockedEtcdDataFiles, MEMBER_DIR, list_wal, wal_dir_of};
 use super::restore::build_store;
+use super::second_store;
 use crate::args::ServerSettings;
 use gatehouse::node;
 use gatehouse::storage::{EtcdDataDirOrigin, EtcdMembership, WalReplayOptions};
@@ -57,18 +58,11 @@ pub(super) fn convert_if_needed(settings: &ServerSettings) -> Result<(), Program
             backup.display()
         )),
         (true, false) => convert(settings),
-        (true, true) if data_dir.join(BACKUP_DIR).exists() => refuse(format!(
-            "it was converted from etcd before, but holds etcd's `member` directory again. To serve etcd's data, move \
-             the files member.* and {BACKUP_DIR} away. To serve Gatehouse's data, move `member` away"
-        )),
-        (true, true) => {
-            tracing::warn!(
-                "{} holds the data of an etcd member, which is ignored because the data directory also has a store \
-                 of Gatehouse",
-                member.display()
-            );
-            Ok(())
+        (true, true) if data_dir.join(BACKUP_DIR).exists() => {
+            let own_files = format!("member.* {BACKUP_DIR}");
+            Err(unusable(second_store::refusal(data_dir, &own_files)))
         }
+        (true, true) => second_store::reject_if_new(data_dir).map_err(unusable),
         (false, _) if staging.is_dir() && backup.is_dir() => {
             tracing::info!("finishing the interrupted conversion of etcd's data directory");
             finish(data_dir).map_err(unusable)
@@ -77,14 +71,20 @@ pub(super) fn convert_if_needed(settings: &ServerSettings) -> Result<(), Program
             "it was converted from etcd, but {STORE_FILE} is missing. Restore a backup, or empty the directory to \
              start without data"
         )),
-        (false, _) => {
-            if settings.etcd_wal_dir.is_some() {
+        (false, _) => match &settings.etcd_wal_dir {
+            Some(wal_dir) if !has_store && list_wal(wal_dir).is_ok() => refuse(format!(
+                "it holds no data, but --wal-dir {} holds the write-ahead log of an etcd member. Correct --data-dir, \
+                 or remove --wal-dir to start without data",
+                wal_dir.display()
+            )),
+            Some(_) => {
                 tracing::warn!(
                     "--wal-dir has no effect: the write-ahead log is always in --data-dir"
                 );
+                Ok(())
             }
-            Ok(())
-        }
+            None => Ok(()),
+        },
     }
 }
 

@@ -107,7 +107,8 @@ pub(super) fn member_dir_of_database(file: &Path) -> Option<PathBuf> {
     wal_files.is_ok().then(|| member_dir.to_owned())
 }
 
-fn list_wal(wal_dir: &Path) -> io::Result<Vec<PathBuf>> {
+/// Returns the files in `wal_dir`, or an error if none of them is a segment of etcd's write-ahead log.
+pub(super) fn list_wal(wal_dir: &Path) -> io::Result<Vec<PathBuf>> {
     let files = wal_dir.read_dir()?.map(|entry| Ok(entry?.path()));
     let files = files.collect::<io::Result<Vec<_>>>()?;
     if !files

@@ -18,6 +18,7 @@ mod restore;
 mod root_password;
 mod runtime;
 mod save;
+mod second_store;
 mod self_signed;
 mod signals;
 mod status;
@@ -233,6 +234,7 @@ fn serve(
         );
     }
     create_private(&settings.data_dir).map_err(unusable)?;
+    second_store::record_start(&settings.data_dir).map_err(unusable)?;
     let new_password = root_password::pending(&settings.data_dir).map_err(unusable)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()

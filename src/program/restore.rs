@@ -6,6 +6,7 @@ use super::error::ProgramError;
 use super::etcd_files::{self, DATABASE, LockedEtcdDataFiles, MEMBER_DIR};
 use super::output::print_line;
 use super::runtime::run_to_completion;
+use super::second_store::LAST_START_FILE;
 use crate::args::commands::backup::{RestoreArgs, RestoreSettings};
 use crate::args::usage::usage_error;
 use gatehouse::node;
@@ -102,7 +103,8 @@ pub(super) fn open_backup(file: &Path, verify: bool) -> Result<BackupFile<File>,
 }
 
 /// Checks that `data_dir` is either empty or absent, and returns an error otherwise. Returns true if it is an empty
-/// directory, and false if it does not exist. The entry `lost+found`, which a new file system has, is ignored.
+/// directory, and false if it does not exist. Two entries are ignored: `lost+found`, which a new file system has,
+/// and [`LAST_START_FILE`], which a failed start leaves.
 fn exists_empty(data_dir: &Path) -> io::Result<bool> {
     let entries = match data_dir.read_dir() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -115,7 +117,7 @@ fn exists_empty(data_dir: &Path) -> io::Result<bool> {
     };
     for entry in entries {
         let name = entry?.file_name();
-        if name != "lost+found" {
+        if name != "lost+found" && name != LAST_START_FILE {
             let name = name.display();
             return Err(io::Error::other(format!(
                 "the directory exists already and is not empty: it contains `{name}`"

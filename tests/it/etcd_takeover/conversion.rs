@@ -10,8 +10,9 @@ use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseMember, free_port, gatehouse, run_to_exit};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::SystemTime;
 
 /// Starts etcd, puts the key `k`, and kills etcd. The put is then only in etcd's write-ahead log, because etcd is
 /// configured to delay the commit to its database file.
@@ -88,10 +89,83 @@ fn interrupted_conversion_of_etcd_data_directory_completes_on_restart() {
     fs::rename(state.join("away"), state.join("member.redb")).unwrap();
     fs::remove_file(state.join("member")).unwrap();
     fs::rename(state.join("etcd-backup/member"), state.join("member")).unwrap();
-    assert_failed(
-        &run_to_exit(member.command()),
-        "holds etcd's `member` directory again",
-    );
+    choose_store(member, ETCD);
+    assert_eq!(served_value(member).as_deref(), Some("later"));
+}
+
+/// Positions of the two commands in the message about a data directory with two stores.
+const ETCD: usize = 0;
+const GATEHOUSE: usize = 1;
+
+/// Asserts that `member` refuses to start with two stores, and runs the command that it gives for `choice`.
+fn choose_store(member: &GatehouseMember, choice: usize) {
+    let before = names_in(&member.data_dir);
+    let refusal = run_to_exit(member.command());
+    assert_failed(&refusal, "it holds two stores");
+    assert_eq!(names_in(&member.data_dir), before);
+    let message = String::from_utf8(refusal.stderr).unwrap();
+    let mut commands = message.split('`').filter(|it| it.starts_with("cd "));
+    let mut shell = Command::new("sh");
+    shell.args(["-c", commands.nth(choice).unwrap()]);
+    assert!(run_to_exit(shell).status.success(), "{message}");
+}
+
+/// Returns the `member` directory of an etcd that has the key `k`. Gatehouse has then run in the data directory of
+/// `member`, without that key.
+fn prepare_two_stores(member: &mut GatehouseMember) -> PathBuf {
+    kill_etcd_after_a_put(member);
+    let restored = member.data_dir.join("member");
+    member.data_dir.set_file_name("the operator's $data");
+    assert_eq!(served_value(member), None);
+    restored
+}
+
+#[test]
+fn restored_member_directory_beside_the_store_needs_a_choice() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let mut cluster = prepare(1, &[]);
+    let member = &mut cluster.members[0];
+    let restored = prepare_two_stores(member);
+    let beside = member.data_dir.join("member");
+    // The store is written after the directory has appeared.
+    start_gatehouse(member);
+    copy_directory(&restored, &beside);
+    block_on(GrpcTestClient::anonymous(&member.address()).set("k", "own")).unwrap();
+    member.kill();
+    choose_store(member, GATEHOUSE);
+    assert_eq!(served_value(member).as_deref(), Some("own"));
+    fs::rename(&restored, &beside).unwrap();
+    choose_store(member, ETCD);
+    assert_eq!(served_value(member).as_deref(), Some("acknowledged"));
+}
+
+/// Releases up to 0.7.0 wrote no `member.last-start`.
+#[test]
+fn member_directory_that_an_earlier_release_ignored_is_ignored_until_it_changes() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let mut cluster = prepare(1, &[]);
+    let member = &mut cluster.members[0];
+    let restored = prepare_two_stores(member);
+    let [beside, last_start] = ["member", "member.last-start"].map(|it| member.data_dir.join(it));
+    fs::remove_file(&last_start).unwrap();
+    fs::rename(&restored, &beside).unwrap();
+    assert_failed(&run_to_exit(member.command()), "it holds two stores");
+
+    let journal = File::open(member.data_dir.join("member.journal")).unwrap();
+    journal.set_modified(SystemTime::now()).unwrap();
+    for copy in ["first", "second"] {
+        let original = member.data_dir.clone();
+        member.data_dir.set_file_name(copy);
+        copy_directory(&original, &member.data_dir);
+        assert_eq!(served_value(member), None);
+    }
+    assert!(member.log().contains("member is ignored"));
+    fs::write(member.data_dir.join("member/snap/db"), "changed").unwrap();
+    assert_failed(&run_to_exit(member.command()), "it holds two stores");
 }
 
 #[test]
@@ -133,6 +207,9 @@ fn missing_or_damaged_etcd_wal_is_reported() {
     member
         .flags
         .push(format!("--wal-dir={}", wal_dir.display()));
+    member.data_dir = directory.join("not mounted");
+    assert_failed(&run_to_exit(member.command()), "it holds no data");
+    member.data_dir.clone_from(&old);
     let segment = wal_dir.join("0000000000000000-0000000000000000.wal");
     let file = File::options()
         .read(true)
