@@ -479,6 +479,8 @@ bugs! {
     LoneUserRejectedH = "lone-user-rejected/h" [P35],
     /// Enabling auth cancels an anonymous watch, which a client with a password then does not resume.
     AuthEnableCancelsWatch = "auth-enable-cancels-watch" [P35],
+    /// A password change cancels the user's watches, which a client that can log in again then does not resume.
+    InvalidTokenCancelsWatch = "invalid-token-cancels-watch" [P13],
     /// A full token table rejects the logins of root.
     RootLockedOut = "root-locked-out" [P1],
     /// A waiting Lock or Campaign call does not watch the key ahead of its own, and misses its turn.

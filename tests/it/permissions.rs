@@ -106,6 +106,30 @@ fn password_change_invalidates_old_password() {
 }
 
 #[test]
+fn etcdctl_resumes_a_watch_only_if_it_can_log_in_again() {
+    let cluster = cluster();
+    let (root, alice) = set_up_auth(&cluster.addresses());
+    let put = |value: &str| root.run(&format!("put foo {value}")).assert_stdout("OK\n");
+    let set_password = |password: &str| {
+        root.run_with_input("user passwd alice --interactive=false", password)
+            .assert_stdout("Password updated\n");
+    };
+    put("before");
+    let mut watch = alice.run_in_background("watch foo --rev=1");
+    watch.assert_next_output("PUT\nfoo\nbefore\n");
+    set_password("alicepw\n");
+    put("same");
+    watch.assert_next_output("PUT\nfoo\nsame\n");
+    root.run("auth disable").assert_contains("Disabled");
+    root.run("auth enable").assert_contains("Enabled");
+    put("enabled");
+    watch.assert_next_output("PUT\nfoo\nenabled\n");
+    set_password("newpw\n");
+    put("secret");
+    assert_eq!(watch.wait_for_exit().stdout, "");
+}
+
+#[test]
 fn user_and_role_commands_print_same_output_as_etcd() {
     let cluster = cluster();
     let (root, alice) = set_up_auth(&cluster.addresses());

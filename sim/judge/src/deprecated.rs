@@ -599,6 +599,7 @@ fn freeze(history: &record::History) -> Result<History, (usize, serde_json::Erro
 fn freeze_header(header: &record::Header) -> serde_json::Result<Header> {
     convert(&record::Header {
         leader_restarts_leases: false,
+        resumes_after_login: false,
         limits: None,
         versions: Vec::new(),
         omitted: Vec::new(),

@@ -39,6 +39,7 @@ pub(super) fn header(
     header.tokens = plan.token_rules();
     header.signed = plan.signed_rules();
     header.leader_restarts_leases = true;
+    header.resumes_after_login = etcd.is_none();
     header.versions.clone_from(&plan.cluster.versions);
     header.retention = plan.cluster.retention;
     header.etcd = etcd.map(Etcd::description);

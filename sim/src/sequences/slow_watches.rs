@@ -22,6 +22,9 @@ use tonic::Streaming;
 
 const USER: &str = "watcher";
 
+/// The error that ends the stream after a password change.
+const NEEDS_LOGIN: &str = "the watch's token is no longer valid; open it again with a new token";
+
 /// The user's roles, each with the range that it may read. Only the wide one is ever revoked.
 const WIDE_ROLE: (&str, &str, &str) = ("wide", LARGE_KEY, "h");
 const NARROW_ROLE: (&str, &str, &str) = ("narrow", "a", "d");
@@ -61,6 +64,8 @@ struct SlowStream {
     stalled_at: i64,
     has_wide_role: bool,
     has_valid_token: bool,
+    /// Whether a watch has reached the revision at which the token became invalid.
+    needs_login: bool,
 }
 
 pub(super) async fn run(
@@ -83,6 +88,7 @@ pub(super) async fn run(
         open: BTreeMap::new(),
         has_wide_role: true,
         has_valid_token: true,
+        needs_login: false,
     };
     it.stall(rng).await?;
     let ids = Vec::from_iter(it.open.keys().copied());
@@ -91,9 +97,13 @@ pub(super) async fn run(
         it.random_step(cluster, rng).await?;
     }
     cluster.step("read the slow stream");
-    let responses = it.read_until_progress().await?;
+    let (responses, has_failed) = it.read_until_progress().await?;
     it.check_turns(&responses)?;
     it.check_responses(responses)?;
+    expect("whether the stream has failed", has_failed, it.needs_login)?;
+    if has_failed {
+        return Ok(());
+    }
     cluster.step("write every key after the watches have caught up");
     it.write(KEYS.map(|key| TxnOp::RequestPut(put(key, 1))))
         .await?;
@@ -216,7 +226,7 @@ impl SlowStream {
                 .await?;
                 self.has_valid_token = false;
                 for watch in self.open.values_mut() {
-                    watch.loss.get_or_insert((newest, "invalid auth token"));
+                    watch.loss.get_or_insert((newest, NEEDS_LOGIN));
                 }
             }
             8 | 9 => {
@@ -243,12 +253,15 @@ impl SlowStream {
         Ok(())
     }
 
-    /// Reads up to the response to the progress request, which must follow everything else that is due.
-    async fn read_until_progress(&mut self) -> Checked<Vec<pb::WatchResponse>> {
+    /// Reads up to the response to the progress request, which must follow everything else that is due. Also returns
+    /// whether the stream has failed with [`NEEDS_LOGIN`] instead.
+    async fn read_until_progress(&mut self) -> Checked<(Vec<pb::WatchResponse>, bool)> {
         let mut responses = Vec::new();
         while responses.len() < 10_000 {
-            let next = next_message(&mut self.responses).await?;
-            let next = next.ok_or("the watch stream has ended")?;
+            let next = match next_message(&mut self.responses).await {
+                Err(error) if error == NEEDS_LOGIN => return Ok((responses, true)),
+                next => next?.ok_or("the watch stream has ended")?,
+            };
             if next.watch_id == NO_WATCH && !next.created {
                 let revision = next.header.unwrap_or_default().revision;
                 expect(
@@ -256,7 +269,7 @@ impl SlowStream {
                     revision,
                     self.model.revision,
                 )?;
-                return Ok(responses);
+                return Ok((responses, false));
             }
             responses.push(next);
         }
@@ -308,6 +321,10 @@ impl SlowStream {
                 Some(missed) if missed < compacted => {
                     events.retain(|event| revision_of(event) < missed);
                     Some(SentItem::End(compacted, String::new()))
+                }
+                _ if watch.loss.is_some_and(|(_, why)| why == NEEDS_LOGIN) => {
+                    self.needs_login = true;
+                    None
                 }
                 _ => watch.loss.map(|(_, why)| SentItem::End(0, why.to_owned())),
             };

@@ -254,17 +254,19 @@ fn watch_is_cancelled_when_its_user_loses_access() {
         assert_eq!(ended.cancel_reason, DENIED);
         bob_watcher.assert_no_response().await;
         assert_eq!(root_watcher.changes(2).await, ["k1=1", "k1=2/1"]);
-        // A password change cancels the watches that were opened with the old password.
+        // A password change ends the streams that were opened with the old password.
         let token = cluster.client(2).login("alice", "alicepw").await.unwrap();
         let mut alice_watcher =
             WatchStreamClient::open(&cluster.client(2).with("token", &token)).await;
         alice_watcher.create(prefix("k", "l")).await;
         root.change_password("alice", "new").await.unwrap();
-        let ended = alice_watcher.next().await;
-        assert_eq!(
-            ended.cancel_reason,
-            "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token"
-        );
+        // Without this notification, the client would resume the watch with the last put.
+        let progress = alice_watcher.next().await;
+        assert!(progress.events.is_empty() && !progress.canceled);
+        let text =
+            "etcdserver: the watch's token is no longer valid; open it again with a new token";
+        let end = alice_watcher.responses.message().await;
+        assert_eq!(error_code_and_text(&end), Some((14, text)));
         // A deleted user gets a permission error, because logging in again would not help.
         let token = cluster.client(2).login("alice", "new").await.unwrap();
         let mut alice_watcher =

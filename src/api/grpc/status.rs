@@ -80,6 +80,10 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
             Code::Unavailable,
             "etcdserver: the watch's token has expired; open it again with a new token",
         )),
+        ApiError::WatchTokenInvalidated => Some((
+            Code::Unavailable,
+            "etcdserver: the watch's token is no longer valid; open it again with a new token",
+        )),
         ApiError::WatchInterrupted => Some((
             Code::Unavailable,
             "etcdserver: watch interrupted by a snapshot with auth changes; open it again",

@@ -107,6 +107,10 @@ pub(crate) enum ApiError {
     /// watch again.
     #[error("authentication was enabled; log in and open the watch again")]
     WatchNeedsLogin,
+    /// A password change, or switching auth off and on, has invalidated the token of a watch stream. The client is
+    /// expected to log in and to open the watch again.
+    #[error("the watch's token is no longer valid; open it again with a new token")]
+    WatchTokenInvalidated,
     /// The member no longer trusts the key that signed the JWT of a watch stream. The client is expected to open the
     /// watch again with a new token.
     #[error("the key that signed the watch's token was removed; open it again with a new token")]

@@ -131,19 +131,20 @@ test('election', async () => {
   await observer.cancel();
 });
 
-test('the client logs in again after a password change', async () => {
+test('after a password change, the client logs in again for a call but not for a watch', async () => {
   const watcher = await alice.watch().key('app/new').create();
   const ended = once(watcher, 'error');
   await cluster.client('root').user('alice').setPassword('alicepw');
-  await alice.put('app/new').value('1');
   if (cluster.isEtcd) {
     // etcd keeps the watch open after a password change.
     await watcher.cancel();
-    return;
+  } else {
+    const [error] = await ended;
+    const text = 'Watcher canceled: rpc error: code = Unauthenticated desc = etcdserver: invalid auth token';
+    expectError(EtcdInvalidAuthTokenError, text)(error);
   }
-  const [error] = await ended;
-  const text = 'Watcher canceled: rpc error: code = Unauthenticated desc = etcdserver: invalid auth token';
-  expectError(EtcdInvalidAuthTokenError, text)(error);
+  await alice.put('app/new').value('1');
+  await (await alice.watch().key('app/new').create()).cancel();
 });
 
 test('the client fails over when a member is killed', async () => {

@@ -177,16 +177,15 @@ async fn collect_events(responses: &mut ResponseReader, options: WatchOptions, r
         let response = match responses.message().await {
             Ok(Some(response)) => response,
             Ok(None) => return,
-            // Gatehouse ends an anonymous watch together with its stream. The checks are those of a cancellation.
-            Err(status)
-                if status
-                    .message()
-                    .ends_with("log in and open the watch again") =>
-            {
-                watched.ended = Some(format!("etcdserver: {}", Refusal::UserEmpty.text()).into());
+            Err(status) => {
+                match cause_of_new_login(&status) {
+                    Some(cause) => {
+                        watched.ended = Some(format!("etcdserver: {}", cause.text()).into())
+                    }
+                    None => reply.names.extend(auth_error(&status)),
+                }
                 return;
             }
-            Err(status) => return reply.names.extend(auth_error(&status)),
         };
         if response.created || DUPLICATE_WATCH_IDS.contains(&response.watch_id) {
             continue;
@@ -216,6 +215,21 @@ async fn collect_events(responses: &mut ResponseReader, options: WatchOptions, r
             });
             return;
         }
+    }
+}
+
+/// Gatehouse ends a watch together with its stream if a new login can cure the cause. The checks are those of a
+/// cancellation for that cause.
+fn cause_of_new_login(status: &Status) -> Option<Refusal> {
+    let text = status.message();
+    match status.code() {
+        Code::Unavailable if text.ends_with("log in and open the watch again") => {
+            Some(Refusal::UserEmpty)
+        }
+        Code::Unavailable if text.contains("the watch's token is no longer valid") => {
+            Some(Refusal::InvalidToken)
+        }
+        _ => None,
     }
 }
 

@@ -142,6 +142,10 @@ pub struct Header {
     /// for a cluster with lease checkpoints, and in histories of releases before 0.5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leader_restarts_leases: bool,
+    /// Whether a watch whose token becomes invalid must fail with its stream, so that its client resumes it. Releases up
+    /// to 0.7 cancelled it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub resumes_after_login: bool,
     /// Server versions with which the first members began, such as `0.2.0`. All others had the newest version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<String>,

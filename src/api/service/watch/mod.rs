@@ -71,9 +71,12 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     next_progress: Instant,
     /// The stream ends when the client's JWT no longer meets these conditions.
     token_validity: TokenValidity,
-    /// Whether a watch has ended because auth was enabled. The stream then ends too, once its other watches have
-    /// delivered their earlier events.
-    needs_login: bool,
+    /// The error that ends the stream, if a watch has ended for a reason that a new login can cure. The other watches
+    /// first deliver their earlier events.
+    needs_login: Option<ApiError>,
+    /// Whether a watch was rejected for the stream's token. The stream then ends once it is idle, because some clients
+    /// would go on using it after a new login.
+    has_invalid_token: bool,
     /// The failure of a watch that the member could not decide on. It ends the stream, so that the client tries again.
     unavailable: Option<CallFailure>,
 }
@@ -114,7 +117,8 @@ where
             progress_wanted: false,
             next_progress,
             token_validity: TokenValidity::default(),
-            needs_login: false,
+            needs_login: None,
+            has_invalid_token: false,
             unavailable: None,
         }
     }
@@ -132,6 +136,7 @@ where
     /// - The member no longer trusts the key that signed the stream's JWT.
     /// - The stream's JWT is from an identity provider and has expired.
     /// - The stream is anonymous, and auth has been enabled.
+    /// - The stream's token has been invalidated, for example by a password change.
     /// - The member needs a quorum to create a watch, and has none.
     pub(in crate::api) async fn next(
         &mut self,
@@ -142,7 +147,7 @@ where
                 return Err(failure);
             }
             let call = (self.begin_call)(&self.api);
-            if self.watches.is_empty() && !self.needs_login {
+            if self.watches.is_empty() && self.needs_login.is_none() {
                 return self.api.finish(&call, Err(error));
             }
             // Only the records of the watches name the user and the keys.
@@ -176,8 +181,11 @@ where
             if let Some(failure) = &self.unavailable {
                 return Err(failure.error.clone());
             }
-            if self.needs_login && self.lagging.is_empty() && self.stream.progress().is_some() {
-                return Err(ApiError::WatchNeedsLogin);
+            if let Some(error) = &self.needs_login
+                && self.lagging.is_empty()
+                && self.stream.progress().is_some()
+            {
+                return Err(error.clone());
             }
             if self.is_half_closed && self.watches.is_empty() {
                 return Ok(None);
@@ -207,6 +215,7 @@ where
                 // A write to other keys can reach a watch's start revision, and does not wake the stream.
                 let retries_progress =
                     self.progress_wanted && !planted(Bug::ProgressRequestForgotten);
+                let is_useless = self.has_invalid_token && self.watches.is_empty();
                 tokio::select! {
                     biased;
                     message = self.requests.next() => match message {
@@ -219,6 +228,9 @@ where
                         self.notify_idle_watches();
                     }
                     () = sleep(self.api.node.config().heartbeat), if retries_progress => {}
+                    () = sleep(self.api.node.config().election), if is_useless => {
+                        self.needs_login = Some(ApiError::WatchTokenInvalidated);
+                    }
                 }
             }
         }
@@ -274,6 +286,8 @@ where
             Some(RequestUnion::CreateRequest(create)) => {
                 let call = (self.begin_call)(&self.api);
                 let opened = self.create(&call, create).await;
+                self.has_invalid_token =
+                    matches!(opened, Err(ApiError::Refused(ApplyError::InvalidAuthToken)));
                 let response = match self.api.finish(&call, opened) {
                     Ok(response) => response,
                     Err(failure) if failure.error.is_unavailable() => {
@@ -496,21 +510,20 @@ where
         let ended = self.watches.get_mut(&id).and_then(|watch| {
             let (last, reason) = watch.pending_cancellation.take()?;
             let needs_progress =
-                reason == ApplyError::UserEmpty && watch.needs_progress(last, view);
+                stream_error(&reason).is_some() && watch.needs_progress(last, view);
             Some((last, reason, watch.audit.clone(), needs_progress))
         });
         if let Some((last, reason, audit, needs_progress)) = ended {
             self.end(id);
-            let is_anonymous = reason == ApplyError::UserEmpty;
+            let needs_login = stream_error(&reason);
             let failure = CallFailure {
                 error: reason.into(),
                 request_id: String::new(),
             };
             audit.decided_in(&view.state);
             self.api.audit_end(&audit, Some(&failure.error));
-            // etcd's clients give up a cancelled watch. If the stream fails instead, they log in and resume it.
-            if is_anonymous && !planted(Bug::AuthEnableCancelsWatch) {
-                self.needs_login = true;
+            if needs_login.is_some() {
+                self.needs_login = needs_login;
                 if needs_progress {
                     let header = self.api.header(last, view.term);
                     self.ready.push_back(responses::progress(header, id));
@@ -562,5 +575,19 @@ where
         for id in idle {
             self.send_progress(id);
         }
+    }
+}
+
+/// Returns the error that ends the whole stream, if a new login can cure the `reason` for which a watch has ended. etcd's
+/// clients give up a cancelled watch. If the stream fails instead, they log in and resume it.
+fn stream_error(reason: &ApplyError) -> Option<ApiError> {
+    match reason {
+        ApplyError::UserEmpty if !planted(Bug::AuthEnableCancelsWatch) => {
+            Some(ApiError::WatchNeedsLogin)
+        }
+        ApplyError::InvalidAuthToken if !planted(Bug::InvalidTokenCancelsWatch) => {
+            Some(ApiError::WatchTokenInvalidated)
+        }
+        _ => None,
     }
 }

@@ -4,7 +4,12 @@ package main
 
 import "go.etcd.io/etcd/clientv3"
 
-type config = clientv3.Config
+type (
+	client = clientv3.Client
+	config = clientv3.Config
+)
+
+const logsInForStreams = false
 
 var (
 	newClient = clientv3.New

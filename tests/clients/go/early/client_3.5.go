@@ -4,7 +4,12 @@ package main
 
 import clientv3 "go.etcd.io/etcd/client/v3"
 
-type config = clientv3.Config
+type (
+	client = clientv3.Client
+	config = clientv3.Config
+)
+
+const logsInForStreams = true
 
 var (
 	newClient = clientv3.New

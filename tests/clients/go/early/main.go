@@ -26,10 +26,36 @@ func main() {
 	for _, endpoints := range [][]string{urls, {address}, {urls[0], address}} {
 		useEveryService(ctx, endpoints)
 	}
+	watchAcrossAuthChanges(ctx, urls)
+}
+
+func logIn(endpoints []string, user string) *client {
+	return must(newClient(config{Endpoints: endpoints, Username: user, Password: "password", DialTimeout: timeout}))
+}
+
+// A client that does not log in for a new stream loses its watch at the first change.
+func watchAcrossAuthChanges(ctx context.Context, endpoints []string) {
+	root := logIn(endpoints, "root")
+	must(root.UserAdd(ctx, "alice", "password"))
+	must(root.UserGrantRole(ctx, "alice", "root"))
+	watch := logIn(endpoints, "alice").Watch(ctx, "watched", withRev(must(root.Put(ctx, "watched", "open")).Header.Revision))
+	<-watch
+	putAndExpect := func(value string, isDelivered bool) {
+		must(logIn(endpoints, "root").Put(ctx, "watched", value))
+		events := (<-watch).Events
+		expect("event after "+value, len(events) > 0 && string(events[0].Kv.Value) == value, isDelivered)
+	}
+	must(root.UserChangePassword(ctx, "alice", "password"))
+	putAndExpect("the same password", logsInForStreams)
+	must(root.AuthDisable(ctx))
+	must(must(newClient(config{Endpoints: endpoints})).AuthEnable(ctx))
+	putAndExpect("auth off and on", logsInForStreams)
+	must(logIn(endpoints, "root").UserChangePassword(ctx, "alice", "new"))
+	putAndExpect("a new password", false)
 }
 
 func useEveryService(ctx context.Context, endpoints []string) {
-	client := must(newClient(config{Endpoints: endpoints, Username: "root", Password: "password", DialTimeout: timeout}))
+	client := logIn(endpoints, "root")
 	defer client.Close()
 	lease := must(client.Grant(ctx, 60)).ID
 	expect("renewed TTL", must(client.KeepAliveOnce(ctx, lease)).TTL, 60)

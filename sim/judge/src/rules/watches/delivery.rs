@@ -180,12 +180,11 @@ impl WatchChecker {
                 };
                 let stream = || {
                     let responses = streams.get(&call.number).filter(|_| is_complete)?;
-                    Some((
-                        Property::P11,
-                        check_stream(pass, call, &states, responses)?,
-                        None,
-                        None,
-                    ))
+                    let (property, sentence) =
+                        check_resumable(pass, call, responses).or_else(|| {
+                            Some((Property::P11, check_stream(pass, call, &states, responses)?))
+                        })?;
+                    Some((property, sentence, None, None))
                 };
                 end.or_else(changes)
                     .or_else(missed)
@@ -348,20 +347,6 @@ fn check_stream(
     {
         return Some(problem);
     }
-    // The client opens an anonymous watch again after auth is enabled. Without a response, it starts at the creation's revision.
-    let created = call.reply()?.revision;
-    if call.stream_error().and_then(Refusal::from_message) == Some(Refusal::UserEmpty)
-        && watch.start_revision == 0
-        && responses.iter().all(|it| it.created || it.watch_id > 0)
-        && let Some(earlier) = events::expected(keys, &watch, created)
-            .first()
-            .filter(|it| it.revision == created)
-    {
-        return Some(format!(
-            "ended without a progress notification, so its client would resume it with {}",
-            words::change(earlier)
-        ));
-    }
     // A watch that waits for a future revision gets no response.
     if is_due
         && watch.options.progress
@@ -379,6 +364,38 @@ fn check_stream(
         (!old_compactions::precedes(pass.evidence, first, call))
             .then(|| format!("had a twin with the ID {} that {wrong}", created.watch_id))
     })
+}
+
+/// Checks that the client can resume a watch that has ended for a reason which a new login can cure.
+fn check_resumable(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    responses: &[WatchResponse],
+) -> Option<(Property, String)> {
+    let is_cured = |cause: &Refusal| match cause {
+        Refusal::InvalidToken => pass.evidence.history.header.resumes_after_login,
+        cause => *cause == Refusal::UserEmpty,
+    };
+    let cause = Refusal::from_message(call.stream_error()?).filter(is_cured)?;
+    let mut own = responses
+        .iter()
+        .filter(|it| !it.created && it.watch_id <= 0);
+    if cause == Refusal::InvalidToken && own.clone().any(|it| it.canceled) {
+        let problem =
+            "was cancelled for its invalid token, so its client would not log in and resume it";
+        return Some((Property::P13, problem.to_owned()));
+    }
+    // Without a response, the client resumes the watch at the revision of its creation.
+    let (watch, created) = (call.op.as_watch()?, call.reply()?.revision);
+    if watch.start_revision != 0 || own.next().is_some() {
+        return None;
+    }
+    let changes = events::expected(pass.model.keys(), &watch, created);
+    let earlier = words::change(changes.first().filter(|it| it.revision == created)?);
+    let problem = format!(
+        "ended without a progress notification, so its client would resume it with {earlier}"
+    );
+    Some((Property::P11, problem))
 }
 
 /// The violated property, the problem, the call that revoked the access, and the revision of the wrong event.

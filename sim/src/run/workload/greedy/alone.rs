@@ -60,8 +60,8 @@ impl GreedyRun {
         served.await.map(drop)
     }
 
-    /// `docs/auth.md`: a watch "without a user fails together with its stream (`Unavailable`) when authentication
-    /// is enabled", and its client "resumes it without a gap".
+    /// `docs/auth.md`: the stream of "a watch without a user" fails with `Unavailable` "when authentication is enabled",
+    /// and its client "resumes the watch without a gap".
     async fn enable_auth_under_watch(&self, session: &Session) -> Result<(), Status> {
         let mut anonymous = open_watches(session, "quiet", 1).await?;
         let mut resume_at = session.put("other", 1).await?;
