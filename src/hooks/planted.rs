@@ -497,6 +497,8 @@ bugs! {
     WastedWorkA = "wasted-work/a" [P33],
     /// A member syncs its journal for every batch of raft's work, even for a heartbeat.
     WastedWorkB = "wasted-work/b" [P33],
+    /// Each of the writes that reach the quota together proposes an alarm of its own.
+    RepeatedAlarm = "repeated-alarm" [P33],
     /// A lease checkpoint overwrites a renewal that precedes it in the log. After a restart, the lease expires early.
     LeaseCheckpointA = "lease-checkpoint/a" [P34],
     /// A restarted member ignores the lease checkpoints that it replays from its log, and so extends the leases.

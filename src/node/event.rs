@@ -78,14 +78,6 @@ pub(super) enum EventLoopInput {
     /// Asks the event loop to truncate the raft log up to this index. The entries up to the index have been applied,
     /// and they are older than the retention period. Truncating them lets the store reuse their space.
     TruncateLog(u64),
-    /// A client asks to be notified when a compaction is physically complete. A compaction is complete once all key
-    /// versions that it made obsolete have been removed from the store.
-    AwaitCompaction {
-        /// Revision of the compaction that the client is waiting for.
-        revision: i64,
-        /// Channel that is notified once the obsolete key versions have been removed from the store.
-        caller: oneshot::Sender<()>,
-    },
     /// A client requests a backup. The channel receives the current state and a matching snapshot of the store.
     Backup(oneshot::Sender<(State, StoreSnapshot)>),
     /// Asks the event loop for a consistency check. The check compares the in-memory state with the state that a

@@ -170,9 +170,9 @@ impl RunningMember {
         }
         let first = first_view(&state, raft.raft.term, &storage)?;
         let (view, views) = watched(Arc::clone(&first));
-        let (defragments, defragmenting) = watched(false);
-        let common =
-            SharedNodeState::new(&config, own, first, boot_nonce, &clock, defragmenting, tls);
+        let (defragments, swept_revision) = (watched(false).0, watched(0).0);
+        let progress = (defragments.watched(), swept_revision.watched());
+        let common = SharedNodeState::new(&config, own, first, boot_nonce, &clock, progress, tls);
         let mut peers =
             PeerTransport::new(&config, peer_tls.clone(), events.clone(), &clock, &common);
         peers.connect_at_start(&config, &state);
@@ -211,6 +211,7 @@ impl RunningMember {
             status,
             metrics: Arc::clone(&common.metrics),
             is_defragmenting: defragments,
+            swept_revision,
             sole_index: Arc::clone(&common.single_member_read_index),
             forwarded: Vec::new(),
             leader_term: None,

@@ -31,6 +31,8 @@ pub(super) struct SharedNodeState {
     /// Gatehouse version of this member.
     pub(super) version: Version,
     pub(super) is_defragmenting: WatchChannelReceiver<bool>,
+    /// Revision of the latest compaction whose obsolete versions have left the store.
+    pub(super) swept_revision: WatchChannelReceiver<i64>,
     /// Read index for a cluster that has only one member. Linearizable reads use it instead of making a ReadIndex
     /// request.
     ///
@@ -48,7 +50,7 @@ impl SharedNodeState {
         first: Arc<ReadView>,
         boot_nonce: u64,
         clock: &Clock,
-        defragments: WatchChannelReceiver<bool>,
+        (defragments, swept_revision): (WatchChannelReceiver<bool>, WatchChannelReceiver<i64>),
         peer_tls: Option<&ClientTls>,
     ) -> SharedNodeState {
         let state = &first.state;
@@ -69,6 +71,7 @@ impl SharedNodeState {
             metrics: Arc::default(),
             version,
             is_defragmenting: defragments,
+            swept_revision,
             single_member_read_index: Arc::default(),
         }
     }

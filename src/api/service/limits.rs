@@ -56,6 +56,8 @@ pub(super) struct ClientLimits {
     writes: Arc<Semaphore>,
     writes_by_owner: OwnerSemaphores<Owner>,
     proposed_bytes: OwnerSemaphores<Owner>,
+    /// Held by the call that proposes the alarm NOSPACE.
+    pub(super) quota_alarm: Semaphore,
     pub(super) renewals: Semaphore,
     pub(super) renewals_by_owner: OwnerSemaphores<Owner>,
     pub(super) watch_bytes: Arc<SharedLimit<Owner>>,
@@ -76,6 +78,7 @@ impl ClientLimits {
             writes: Arc::new(Semaphore::new(scaled(WRITES_MAX))),
             writes_by_owner: OwnerSemaphores::new(scaled(WRITES_PER_OWNER_MAX)),
             proposed_bytes: OwnerSemaphores::new(scaled(PROPOSED_BYTES_PER_OWNER_MAX)),
+            quota_alarm: Semaphore::new(1),
             renewals: Semaphore::new(scaled(RENEWALS_MAX)),
             renewals_by_owner: OwnerSemaphores::new(scaled(RENEWALS_PER_OWNER_MAX)),
             watch_bytes: SharedLimit::with_reserve(WATCH_BYTES_MAX),

@@ -17,7 +17,6 @@ use futures_util::future::{BoxFuture, FutureExt as _, pending};
 use log_age::RaftLogAgeTracker;
 use schedule::CompactionSchedule;
 use std::time::Duration;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 /// Shortest sleep that the compaction task makes. The task sleeps repeatedly until the member's clock reaches a target
@@ -142,15 +141,9 @@ impl Node {
     /// Waits until the compaction to `revision` is physically complete on this member. It is complete once all key
     /// versions that it made obsolete have been removed from the store.
     pub(crate) async fn await_compaction(&self, revision: i64) -> Result<(), NodeError> {
-        loop {
-            let (caller, done) = oneshot::channel();
-            match self.submit(EventLoopInput::AwaitCompaction { revision, caller }) {
-                Ok(()) => return done.await.map_err(|_| NodeError::Stopped),
-                // The compaction has already been applied, so retry instead of rejecting the call.
-                Err(NodeError::TooManyRequests) => sleep(self.config().heartbeat).await,
-                Err(error) => return Err(error),
-            }
-        }
+        let swept = &self.shared().swept_revision;
+        let swept = swept.wait_for(|swept| *swept >= revision).await;
+        swept.map(drop).ok_or(NodeError::Stopped)
     }
 }
 

@@ -8,7 +8,6 @@
 use crate::state::{CompactionSweep, KvRevision, State, StoreWrite};
 use crate::tuning;
 use std::collections::BTreeSet;
-use tokio::sync::oneshot;
 
 /// Removes the key versions that a compaction has made obsolete. The work is split into small steps that run in the
 /// background.
@@ -25,9 +24,6 @@ pub(in crate::node) struct CompactedVersionRemover {
     /// Number of rows that applied log entries have written to the store, and that no step of the background
     /// compaction has made up for yet.
     written: usize,
-    /// Callers that are waiting until a compaction has physically removed the old key versions from the store. Each
-    /// item holds the revision of that compaction and the channel that notifies the caller.
-    waiters: Vec<(i64, oneshot::Sender<()>)>,
 }
 
 /// Result of one step of the background compaction. It describes the changes that the event loop must write to the
@@ -53,7 +49,7 @@ impl CompactedVersionRemover {
     }
 
     pub(in crate::node) fn is_idle(&self) -> bool {
-        self.sweep.is_none() && self.pending_removals.is_empty() && self.waiters.is_empty()
+        self.sweep.is_none() && self.pending_removals.is_empty()
     }
 
     pub(in crate::node) fn is_running(&self) -> bool {
@@ -62,12 +58,6 @@ impl CompactedVersionRemover {
 
     /// Asserts what holds between two iterations of the event loop.
     pub(in crate::node) fn assert_consistent(&self, state: &State) {
-        assert!(
-            self.waiters
-                .iter()
-                .all(|(revision, _)| *revision > self.completed),
-            "nobody may wait for a compaction that is complete"
-        );
         assert!(
             self.has_work(state)
                 || !self.is_running()
@@ -92,10 +82,7 @@ impl CompactedVersionRemover {
     /// Restarts the background removal of compacted key versions from the beginning. Call it after installing a raft
     /// snapshot, because the snapshot replaces both the key index and the store.
     pub(in crate::node) fn reset(&mut self) {
-        *self = CompactedVersionRemover {
-            waiters: std::mem::take(&mut self.waiters),
-            ..CompactedVersionRemover::default()
-        };
+        *self = CompactedVersionRemover::default();
     }
 
     /// Performs one step of the background compaction. The step removes a limited number of obsolete key versions from
@@ -147,20 +134,9 @@ impl CompactedVersionRemover {
         }
     }
 
-    /// Registers the channel `caller`, which is notified when the compaction to `revision` is complete.
-    pub(in crate::node) fn add_waiter(&mut self, revision: i64, caller: oneshot::Sender<()>) {
-        self.waiters.push((revision, caller));
-    }
-
-    /// Notifies each caller that waits for a compaction which is now complete. Compactions delete old key versions in
-    /// steps. Call this method only after the deletions of the latest step have been written to the store.
-    pub(in crate::node) fn notify_waiters(&mut self) {
-        let completed = self.completed;
-        let is_due = |(revision, _): &mut (i64, _)| *revision <= completed;
-        for (_, caller) in self.waiters.extract_if(.., is_due) {
-            // The caller may have been dropped.
-            let _ = caller.send(());
-        }
+    /// Returns the revision of the latest compaction that is physically complete.
+    pub(in crate::node) fn completed(&self) -> i64 {
+        self.completed
     }
 }
 

@@ -63,6 +63,7 @@ pub(super) struct EventLoop {
     pub(super) status: watch::Sender<NodeStatus>,
     pub(super) metrics: Arc<MemberMetrics>,
     pub(super) is_defragmenting: WatchChannelSender<bool>,
+    pub(super) swept_revision: WatchChannelSender<i64>,
     /// This member's applied index if it is the leader and the sole member of its cluster, and 0 otherwise. If the
     /// value is not 0, linearizable reads use it instead of sending a ReadIndex request.
     pub(super) sole_index: Arc<AtomicU64>,
@@ -265,9 +266,6 @@ impl EventLoop {
             }
             EventLoopInput::Defragment(caller) => self.deferred.defragmentation.request(caller),
             EventLoopInput::TruncateLog(index) => self.deferred.truncate_up_to = Some(index),
-            EventLoopInput::AwaitCompaction { revision, caller } => {
-                self.deferred.sweeper.add_waiter(revision, caller);
-            }
             EventLoopInput::Backup(caller) => {
                 let snapshot = self.applier.storage.snapshot()?;
                 // The caller may have been dropped.

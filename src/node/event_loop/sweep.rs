@@ -27,7 +27,10 @@ impl EventLoop {
                 self.publish(AppliedBatchResults::republish()).await?;
             }
         }
-        self.deferred.sweeper.notify_waiters();
+        let completed = self.deferred.sweeper.completed();
+        if self.swept_revision.watched().get() != completed {
+            self.swept_revision.set(completed);
+        }
         Ok(())
     }
 }

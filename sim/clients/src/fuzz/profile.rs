@@ -114,6 +114,8 @@ impl FuzzProfile {
             | Bug::AuditSkipsStreamEnd => FuzzProfile::Jwt,
             // Every auth change wakes a waiting call, which hides the first bug. The second needs a key sequence.
             Bug::LockMissesItsTurn | Bug::ProgressRequestForgotten => FuzzProfile::Default,
+            // Only this profile fills the store often.
+            Bug::RepeatedAlarm => FuzzProfile::Default,
             // The first needs the backup sequence, which only this profile runs.
             Bug::RestoreReusesRevisions
             | Bug::V2DecidedByReceiver

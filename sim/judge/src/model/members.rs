@@ -64,6 +64,10 @@ impl Membership {
         }
     }
 
+    pub(super) fn has_alarm(&self, member: u64) -> bool {
+        self.no_space.contains(&member)
+    }
+
     /// Returns an error if a NOSPACE alarm is active and the call may write new data.
     pub(super) fn check_space(&self, op: &Op) -> Result<(), Refusal> {
         let has_space = self.no_space.is_empty() && self.no_space_before_join.is_empty();

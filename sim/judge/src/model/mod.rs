@@ -112,6 +112,11 @@ impl ReferenceModel {
         &self.keys
     }
 
+    /// Whether the alarm NOSPACE is raised for `member`.
+    pub(crate) fn has_alarm(&self, member: u64) -> bool {
+        self.members.has_alarm(member)
+    }
+
     /// Returns the current key-value revision, which is 1 for an empty store.
     pub(crate) fn kv_revision(&self) -> i64 {
         self.keys.revision()

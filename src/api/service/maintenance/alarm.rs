@@ -16,7 +16,7 @@ use crate::state::{
 use crate::wire::{alarm_from_pb, alarm_to_pb};
 use tokio::time::Instant;
 
-/// Maximum number of alarms that one rejected write proposes.
+/// Maximum number of alarms that one rejected write proposes or waits for.
 const ALARM_ATTEMPTS_MAX: usize = 3;
 
 impl Api {
@@ -106,7 +106,8 @@ impl Api {
     /// Rejects `op` and raises the NOSPACE alarm, if `op` still exceeds the quota once this member has caught up.
     ///
     /// The alarm stops the writes of all users. It is therefore raised only if `caller` has the permission for `op`. The
-    /// leader rejects it if its log has a later revocation or compaction, and the check then starts again.
+    /// leader rejects it if its log has a later revocation or compaction, and the check then starts again. One call at a
+    /// time proposes the alarm, and the others wait for its outcome.
     ///
     /// # Errors
     /// Returns [`ApplyError::NoSpace`] if the write is rejected, or the errors of a barrier.
@@ -117,6 +118,7 @@ impl Api {
         op: &Op,
     ) -> Result<(), ApiError> {
         let (id, deadline) = (self.node.member_id(), call.deadline());
+        let is_raised = || member_has_alarm(&self.node.view().state, id, Alarm::NoSpace);
         for _ in 0..ALARM_ATTEMPTS_MAX {
             let state = self.swept_state(deadline).await?;
             if !self.exceeds_quota(op) {
@@ -124,6 +126,17 @@ impl Api {
             }
             if member_has_alarm(&state, id, Alarm::NoSpace) || state.permit(caller, op).is_err() {
                 break;
+            }
+            let turn = self.limits.quota_alarm.try_acquire();
+            if !planted(Bug::RepeatedAlarm) {
+                if turn.is_err() {
+                    drop(timeout_at(deadline, self.limits.quota_alarm.acquire()).await);
+                }
+                if is_raised() || Instant::now() >= deadline {
+                    break;
+                } else if turn.is_err() {
+                    continue;
+                }
             }
             let bytes = self.node.status().kv_bytes;
             tracing::warn!(

@@ -17,6 +17,7 @@ const CONNECTED_MS: u64 = 5_200;
 const COMMIT_MS: u64 = 300;
 
 const FILLING_PUTS: u64 = 12;
+const PUTS_PER_BURST: u64 = 4;
 
 impl Generator {
     /// Returns the machine that a call such as MoveLeader names: usually a member that serves.
@@ -210,10 +211,13 @@ impl Generator {
         };
         let value = "x".repeat(usize::try_from(quota_bytes / (FILLING_PUTS - 2)).unwrap_or(0));
         let member = self.member();
-        self.send_step(
-            repeated(plain_put("large", &value), FILLING_PUTS, 10),
-            member,
-        );
+        let mut filling = repeated(plain_put("large", &value), FILLING_PUTS, 10);
+        if self.target == Target::Gatehouse && self.rng.chance(0.7) {
+            // Several puts find the store full together.
+            filling.when.repeat = Some(FILLING_PUTS / PUTS_PER_BURST + 1);
+            filling.when.in_flight = Some(PUTS_PER_BURST);
+        }
+        self.send_step(filling, member);
         for _ in 0..2 {
             self.script.pause(self.rng.logarithmic(1, COMMIT_MS));
             self.inner_episodes();
