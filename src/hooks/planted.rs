@@ -562,6 +562,8 @@ bugs! {
     StaleAlarmB = "stale-alarm/b" [P2],
     /// Two restores of one backup get the same auth revisions, and so accept each other's JWTs.
     RestoreReusesRevisions = "restore-reuses-revisions" [P34],
+    /// A restored cluster serves calls before its first command has raised the auth revision.
+    RestoreServesEarly = "restore-serves-early" [P34],
     /// The leader appends the proposals of a member that has been removed.
     RemovedMemberProposes = "removed-member-proposes" [P38],
     /// After auth is enabled, the client of a quiet watch resumes it with an event from before its creation.

@@ -6,7 +6,7 @@ use super::lease_correction::DeadlineCorrector;
 use super::proposal::send_state::ProposalSendState;
 use super::proposal::{Proposal, ProposalOutcome, WritePermits};
 use super::shared::SharedNodeState;
-use super::startup::StartupCatchUpTracker;
+use super::startup::{StartupCatchUpTracker, has_final_auth_revision};
 use super::versions::{needs_newer_cluster, required_cluster_version};
 use super::{NodeStatus, OpenWatches, ReadView};
 use crate::config::{Config, REQUEST_BYTES_MAX};
@@ -246,7 +246,9 @@ impl Node {
         } else {
             began
         });
-        self.inner.startup.finish();
+        if has_final_auth_revision(&view) {
+            self.inner.startup.finish();
+        }
         Ok(view)
     }
 
@@ -307,6 +309,10 @@ impl Node {
             view = replayed => view.ok_or(NodeError::Stopped)?,
             view = self.barrier(deadline) => view?,
         };
+        let revised = timeout_at(deadline, self.wait_for_view(has_final_auth_revision)).await;
+        revised
+            .ok_or(NodeError::Timeout)?
+            .ok_or(NodeError::Stopped)?;
         startup.finish();
         Ok(())
     }
@@ -446,7 +452,7 @@ impl Node {
         let is_known = view.state.member(id).is_some_and(|known| {
             (&known.name, &known.client_urls) == (&own.name, &own.client_urls)
         });
-        // A restored cluster should have its final auth revision before clients read it.
+        // A restored cluster serves no client until it has applied a command.
         if !is_known || view.state.is_newly_restored() {
             let command = Command {
                 request_id: self.next_request_id(),

@@ -7,6 +7,8 @@
 //! - It has applied the whole log that it started with. It cannot have applied more than that before the restart,
 //!   because only entries that are synced to disk are applied.
 //! - It has completed a ReadIndex and applied up to it. This is the only option for a member that has never caught up.
+//!
+//! A restored cluster must also have applied its first command, which invalidates the JWTs of earlier clusters.
 
 use super::ReadView;
 use crate::config::Config;
@@ -49,8 +51,16 @@ impl StartupCatchUpTracker {
     /// Two conditions must hold in `view`, a snapshot of the member's state. First, the member has applied every entry
     /// that was in its log at startup. Second, the member has caught up with the cluster at least once in the past.
     pub(super) fn has_replayed(&self, view: &ReadView, config: &Config) -> bool {
-        self.log_end > 0 && view.applied_index() >= self.log_end && has_published(view, config)
+        self.log_end > 0
+            && view.applied_index() >= self.log_end
+            && has_published(view, config)
+            && has_final_auth_revision(view)
     }
+}
+
+/// Whether the state is not that of a restored cluster before its first command (see `state/incarnation.rs`).
+pub(super) fn has_final_auth_revision(view: &ReadView) -> bool {
+    !view.state.is_newly_restored() || planted(Bug::RestoreServesEarly)
 }
 
 /// Whether this member's name and client URLs appear in the replicated state.

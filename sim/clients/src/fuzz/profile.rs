@@ -116,11 +116,11 @@ impl FuzzProfile {
             Bug::LockMissesItsTurn | Bug::ProgressRequestForgotten => FuzzProfile::Default,
             // Only this profile fills the store often.
             Bug::RepeatedAlarm => FuzzProfile::Default,
-            // The first needs the backup sequence, which only this profile runs.
-            Bug::RestoreReusesRevisions
-            | Bug::V2DecidedByReceiver
-            | Bug::V2WatchSkipsHistory
-            | Bug::AuditSkipsV2WatchEnd => FuzzProfile::V2,
+            // Only this profile runs the backup sequence.
+            Bug::RestoreReusesRevisions | Bug::RestoreServesEarly => FuzzProfile::V2,
+            Bug::V2DecidedByReceiver | Bug::V2WatchSkipsHistory | Bug::AuditSkipsV2WatchEnd => {
+                FuzzProfile::V2
+            }
             Bug::AnonymousWritesProposed
             | Bug::RenewalsUnlimited
             | Bug::WatchScanBlocks
