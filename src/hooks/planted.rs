@@ -481,6 +481,8 @@ bugs! {
     AuthEnableCancelsWatch = "auth-enable-cancels-watch" [P35],
     /// A password change cancels the user's watches, which a client that can log in again then does not resume.
     InvalidTokenCancelsWatch = "invalid-token-cancels-watch" [P13],
+    /// Concurrent grants are each checked without the others, and take a role far beyond its limit.
+    ConcurrentGrantsUnlimited = "concurrent-grants-unlimited" [P34],
     /// A full token table rejects the logins of root.
     RootLockedOut = "root-locked-out" [P1],
     /// A waiting Lock or Campaign call does not watch the key ahead of its own, and misses its turn.

@@ -20,6 +20,7 @@ mod jwt_model;
 mod key_model;
 mod keys;
 mod learners;
+mod limits;
 mod peers;
 mod random;
 mod restarts;
@@ -76,6 +77,7 @@ pub(super) fn simulate(
             ExtraCheck::SpaceSequence => space::run(cluster, rng, &plan).await,
             ExtraCheck::PeerSequence => peer_sequence(cluster, rng, &log).await,
             ExtraCheck::BackupSequence => backups::run(cluster, rng).await,
+            ExtraCheck::LimitSequence => limits::run(cluster, rng).await,
             _ => unreachable!("the check is not a sequence"),
         };
         cluster.finish(checked).await.map_err(|mut finding| {

@@ -12,6 +12,7 @@ use crate::credential::passwords::PlainPassword;
 use crate::node::{NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
+use crate::platform::scaled;
 use crate::state::{
     ApplyError, ApplyResponse as Applied, Caller, KeyAndRangeEnd, Op, PasswordHash, Permission,
     RoleName, State, UserAdd, UserName,
@@ -24,7 +25,7 @@ use tokio::time::Instant;
 
 /// Maximum size of a role's permissions, and of the names of a user's roles. Each may be stored in one row, which a snapshot
 /// sends in one message, and peers accept messages of up to 132 MiB (68 MiB before release 0.7.0). The rest is for
-/// concurrent grants, which the check does not see.
+/// the grants that the members have proposed and not applied yet.
 const GRANTED_BYTES_MAX: usize = 32 << 20;
 
 impl Api {
@@ -354,7 +355,7 @@ impl Api {
         deadline: Instant,
     ) -> Result<Option<Arc<ReadView>>, NodeError> {
         let is_too_large =
-            |view: &Arc<ReadView>| bytes_after(&view.state) > Some(GRANTED_BYTES_MAX);
+            |view: &Arc<ReadView>| bytes_after(&view.state) > Some(scaled(GRANTED_BYTES_MAX));
         if !is_too_large(&self.node.view()) {
             return Ok(None);
         }

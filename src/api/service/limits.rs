@@ -32,6 +32,9 @@ const WAITING_CALL_BYTES: usize = 8 << 10;
 const PROPOSED_BYTES_PER_OWNER_MAX: usize = 8 << 20;
 const SMALL_WRITE_BYTES_MAX: usize = 1 << 10;
 
+/// Size of all permitted grants that are on their way through the log. The check of a role's size does not see them.
+const PROPOSED_GRANT_BYTES_MAX: usize = 256 << 10;
+
 /// Lease renewals in flight, for the member and for one owner. Further renewals wait.
 const RENEWALS_MAX: usize = 4096;
 const RENEWALS_PER_OWNER_MAX: usize = 2048;
@@ -56,6 +59,7 @@ pub(super) struct ClientLimits {
     writes: Arc<Semaphore>,
     writes_by_owner: OwnerSemaphores<Owner>,
     proposed_bytes: OwnerSemaphores<Owner>,
+    proposed_grant_bytes: Arc<Semaphore>,
     /// Held by the call that proposes the alarm NOSPACE.
     pub(super) quota_alarm: Semaphore,
     pub(super) renewals: Semaphore,
@@ -78,6 +82,7 @@ impl ClientLimits {
             writes: Arc::new(Semaphore::new(scaled(WRITES_MAX))),
             writes_by_owner: OwnerSemaphores::new(scaled(WRITES_PER_OWNER_MAX)),
             proposed_bytes: OwnerSemaphores::new(scaled(PROPOSED_BYTES_PER_OWNER_MAX)),
+            proposed_grant_bytes: Arc::new(Semaphore::new(scaled(PROPOSED_GRANT_BYTES_MAX))),
             quota_alarm: Semaphore::new(1),
             renewals: Semaphore::new(scaled(RENEWALS_MAX)),
             renewals_by_owner: OwnerSemaphores::new(scaled(RENEWALS_PER_OWNER_MAX)),
@@ -110,21 +115,29 @@ impl ClientLimits {
         }
     }
 
-    /// Waits until `owner` may propose a write of `bytes`.
+    /// Waits until `owner` may propose a write of `bytes`. Only a grant that its caller may make counts as one, so that
+    /// other users cannot hold up an administrator.
     pub(super) async fn admit_write(
         &self,
         owner: Owner,
         bytes: usize,
+        is_grant: bool,
         deadline: Instant,
     ) -> Result<WritePermits, NodeError> {
         let take = |semaphore, count| self.take(semaphore, count, (&owner, bytes), deadline);
         let mut room = None;
-        if bytes > SMALL_WRITE_BYTES_MAX && !planted(Bug::LargeWritesShareOneQueue) {
+        if is_grant && !planted(Bug::ConcurrentGrantsUnlimited) {
+            let bytes = bytes.min(scaled(PROPOSED_GRANT_BYTES_MAX));
+            room = Some(take(Arc::clone(&self.proposed_grant_bytes), bytes).await?);
+        } else if bytes > SMALL_WRITE_BYTES_MAX && !planted(Bug::LargeWritesShareOneQueue) {
             let bytes = bytes.min(scaled(PROPOSED_BYTES_PER_OWNER_MAX));
             room = Some(take(self.proposed_bytes.of(owner.clone()), bytes).await?);
         }
         let own = take(self.writes_by_owner.of(owner.clone()), 1).await?;
-        Ok((room, [own, take(Arc::clone(&self.writes), 1).await?]))
+        Ok((
+            room.map(Arc::new),
+            [own, take(Arc::clone(&self.writes), 1).await?],
+        ))
     }
 
     /// Takes `count` permits for a request of `bytes`. While the request waits, it counts towards the limit on memory.

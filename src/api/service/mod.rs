@@ -32,7 +32,7 @@ use crate::audit::{AuditLog, AuditedRequestResources};
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
 use crate::metrics::{HealthCheckMetrics, RpcMetrics};
-use crate::node::{Node, ReadView};
+use crate::node::{Node, ReadView, WritePermits};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, any_planted, planted};
@@ -216,20 +216,9 @@ impl Api {
         if lacks_identity && !planted(Bug::AnonymousWritesProposed) {
             self.reject_without_identity(call, &caller, &op).await?;
         }
-        let (owner, bytes) = (call.owner(), call.request_bytes);
-        let permits = match op {
-            // Renewals have limits of their own. A rejection would end the stream, with all its leases.
-            Op::LeaseRenew(_) => None,
-            _ => Some(
-                self.limits
-                    .admit_write(owner, bytes, call.deadline())
-                    .await?,
-            ),
-        };
-        if matches!(op, Op::RoleGrantPermission(..) | Op::UserGrantRole(..)) {
-            // This follows the wait for the permits, so that it sees the caller's earlier grants.
-            Box::pin(self.check_grant_size(call, &caller, &op)).await?;
-        }
+        let permits = self.admit_op(call, &caller, &op).await?;
+        // The proposal releases its permits before the next grant can see its effect.
+        let _room = permits.as_ref().map(|(room, _)| room.clone());
         window::pass_in_call(
             ServerDelayPoint::TokenResolvedToProposed,
             self.node.member_id(),
@@ -257,6 +246,31 @@ impl Api {
             }
             result => Ok((header, result?)),
         }
+    }
+
+    /// Waits until the limits on writes have room for `op`, and checks the size of a grant.
+    async fn admit_op(
+        &self,
+        call: &CallContext,
+        caller: &Caller,
+        op: &Op,
+    ) -> Result<Option<WritePermits>, ApiError> {
+        // Renewals have limits of their own. A rejection would end the stream, with all its leases.
+        if let Op::LeaseRenew(_) = op {
+            return Ok(None);
+        }
+        let is_grant = matches!(op, Op::RoleGrantPermission(..) | Op::UserGrantRole(..));
+        let is_permitted_grant = is_grant && self.node.view().state.permit(caller, op).is_ok();
+        let (owner, bytes) = (call.owner(), call.request_bytes);
+        let permits = self
+            .limits
+            .admit_write(owner, bytes, is_permitted_grant, call.deadline())
+            .await?;
+        if is_grant {
+            // This follows the wait for the permits, so that it sees the earlier grants.
+            Box::pin(self.check_grant_size(call, caller, op)).await?;
+        }
+        Ok(Some(permits))
     }
 
     /// Rejects a write without a log entry if its caller has no valid identity, so that such a client cannot load the

@@ -82,7 +82,7 @@ pub(in crate::node) struct Proposal {
 }
 
 /// A client's share of the limits on writes. The proposal holds it, so that a cancelled write still counts.
-pub(crate) type WritePermits = (Option<OwnedSemaphorePermit>, [OwnedSemaphorePermit; 2]);
+pub(crate) type WritePermits = (Option<Arc<OwnedSemaphorePermit>>, [OwnedSemaphorePermit; 2]);
 
 /// A proposal that is ready to be sent. A leader appends it to its own log, and a follower forwards it to the leader.
 pub(in crate::node) struct OutgoingProposal {

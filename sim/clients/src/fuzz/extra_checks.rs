@@ -51,6 +51,7 @@ pub(super) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
             ExtraCheck::RestartSequence,
             ExtraCheck::SpaceSequence,
             ExtraCheck::AlarmSequence,
+            ExtraCheck::LimitSequence,
         ],
         FuzzProfile::Auth => &[ExtraCheck::AlarmSequence, ExtraCheck::RestartSequence],
         _ => &[

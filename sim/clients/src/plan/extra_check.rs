@@ -36,6 +36,8 @@ pub enum ExtraCheck {
     PeerSequence,
     /// Generated backups are restored or rejected, and members from different backups are detected (P34).
     BackupSequence,
+    /// The limits on the size of a role and on staleness hold (P34).
+    LimitSequence,
 }
 
 impl ExtraCheck {

@@ -338,6 +338,7 @@ impl Api {
                 return Err(V2Rejection::Denied.into());
             }
         }
+        let is_grant = self.v2_is_permitted_change(&command);
         let mut proposal = Command {
             request_id: 0,
             caller: Caller::ANONYMOUS,
@@ -348,8 +349,10 @@ impl Api {
         let owner = Owner::new(user, context.connection);
         let permits = self
             .limits
-            .admit_write(owner, bytes, context.deadline)
+            .admit_write(owner, bytes, is_grant, context.deadline)
             .await?;
+        // The proposal releases its permits before the next grant can see its effect.
+        let _room = permits.0.clone();
         if let Op::V2(command) = &proposal.op {
             self.v2_check_grant_size(context, command).await?;
         }

@@ -7,6 +7,11 @@ use crate::state::State;
 use crate::state::v2::{Command as V2Command, Op as V2Op};
 
 impl Api {
+    /// Whether `command` changes a user or a role, and the local state allows that.
+    pub(super) fn v2_is_permitted_change(&self, V2Command { caller, op }: &V2Command) -> bool {
+        matches!(op, V2Op::Change(_)) && self.node.view().state.v2().check_admin(caller).is_ok()
+    }
+
     /// Like [`Api::check_grant_size`], for the v2 API. With `--v2-auth=receiver`, the log entry holds the whole role or
     /// user, so the limit on entries applies instead.
     pub(super) async fn v2_check_grant_size(
