@@ -53,13 +53,14 @@ impl MirrorError {
     }
 }
 
-/// Whether a new login may cure the error `text` of a call that had a token, or had none.
-pub(super) fn is_cured_by_login(text: &str, had_token: bool) -> bool {
-    let causes = match had_token {
-        true => ["invalid auth token", STALE_TOKEN],
-        // Authentication has been enabled since the login.
-        false => ["user name is empty", "permission denied"],
-    };
+/// Whether a new login may cure the error `text`. Some releases of etcd report an expired token as a missing permission.
+pub(super) fn is_auth_error(text: &str) -> bool {
+    let causes = [
+        "invalid auth token",
+        STALE_TOKEN,
+        "user name is empty",
+        "permission denied",
+    ];
     causes.iter().any(|cause| text.contains(cause))
 }
 

@@ -17,6 +17,8 @@ mod error;
 mod follow;
 mod lease_observation;
 mod leases;
+#[cfg(all(test, simulated))]
+mod login_tests;
 mod pace;
 mod pages;
 mod position;

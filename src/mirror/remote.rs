@@ -1,6 +1,6 @@
 //! The mirror's gRPC client for the source or the destination cluster.
 
-use super::error::{MirrorError, is_cured_by_login, strip_control_chars};
+use super::error::{MirrorError, is_auth_error, strip_control_chars};
 use super::lease_observation::LeaseObservation;
 use super::settings::{ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials};
 use crate::pb::{etcdserverpb as pb, mvccpb};
@@ -125,8 +125,8 @@ impl ClusterClient {
         }
     }
 
-    fn needs_login(&self, text: &str, had_token: bool) -> bool {
-        self.credentials.is_some() && is_cured_by_login(text, had_token)
+    fn needs_login(&self, status: &Status) -> bool {
+        self.credentials.is_some() && is_auth_error(status.message())
     }
 
     fn channel(&self) -> Channel {
@@ -211,9 +211,15 @@ impl ClusterClient {
 
     async fn status(&self) -> Option<pb::StatusResponse> {
         let response = self.call_member(pb::StatusRequest {}, |channel, request| async move {
-            MaintenanceClient::new(channel).status(request).await
+            // etcd may allow this call only to root, so a denial is no reason to log in.
+            match MaintenanceClient::new(channel).status(request).await {
+                Err(status) if status.message().contains("permission denied") => {
+                    Ok(Response::new(None))
+                }
+                response => response.map(|it| it.map(Some)),
+            }
         });
-        response.await.ok()
+        response.await.ok()?
     }
 
     pub(super) async fn txn(&self, txn: pb::TxnRequest) -> Result<pb::TxnResponse, MirrorError> {
@@ -276,29 +282,37 @@ impl ClusterClient {
         &self,
         create: pb::WatchCreateRequest,
     ) -> Result<OpenWatch<'_>, MirrorError> {
+        let opened = self.with_login(|token| async {
+            let opened = tokio::time::timeout(CALL_TIMEOUT, self.open_watch(create.clone(), token));
+            let timed_out = |_| Err(Status::deadline_exceeded("timed out opening the watch"));
+            opened.await.unwrap_or_else(timed_out)
+        });
+        opened.await.map_err(|status| self.classify_error(&status))
+    }
+
+    /// Opens a watch stream, and waits until the member has accepted the watch.
+    async fn open_watch(
+        &self,
+        create: pb::WatchCreateRequest,
+        token: Option<AsciiMetadataValue>,
+    ) -> Result<OpenWatch<'_>, Status> {
         let (requests, receiver) = mpsc::channel(1);
         // This cannot fail, because the channel is empty and has a receiver.
         let _ = requests.try_send(pb::WatchRequest {
             request_union: Some(RequestUnion::CreateRequest(create)),
         });
-        let token = self.token(&self.latest_login(None)).await;
-        let token = token.map_err(|status| self.classify_error(&status))?;
-        let has_token = token.is_some();
         let mut request = with_token(Request::new(ReceiverStream::new(receiver)), token);
         let yes = AsciiMetadataValue::from_static("true");
         request.metadata_mut().insert("hasleader", yes);
         let client = WatchClient::new(self.channel());
         // A single response can be huge, because one transaction may delete a million keys.
         let mut client = client.max_decoding_message_size(usize::MAX);
-        let opened = tokio::time::timeout(CALL_TIMEOUT, client.watch(request)).await;
-        let opened = opened
-            .unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out opening the watch")));
-        let opened = opened.map_err(|status| self.classify_watch_error(&status, has_token))?;
+        let mut responses = client.watch(request).await?.into_inner();
         Ok(OpenWatch {
             remote: self,
-            has_token,
             requests,
-            responses: opened.into_inner(),
+            first: Some(next_response(&mut responses).await?),
+            responses,
         })
     }
 
@@ -318,15 +332,6 @@ impl ClusterClient {
         })
     }
 
-    /// Like [`Self::classify_error`], for a watch. The next attempt logs in again, and opens a new watch.
-    fn classify_watch_error(&self, status: &Status, had_token: bool) -> MirrorError {
-        match self.needs_login(status.message(), had_token) {
-            true => MirrorError::Transient(self.with_endpoint(status.message())),
-            false => self.classify_error(status),
-        }
-    }
-
-    /// Makes a call. If its token is rejected, the call has had no effect, and is repeated after a new login.
     async fn call_member<M: Clone, R, F>(
         &self,
         message: M,
@@ -335,16 +340,29 @@ impl ClusterClient {
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
+        let response = self.with_login(|token| {
+            let send = |request| call(self.channel(), with_token(request, token));
+            with_deadline(CALL_TIMEOUT, message.clone(), send)
+        });
+        response.await.map(Response::into_inner)
+    }
+
+    /// Makes a call with the current token. After an auth error, the call has had no effect, and is repeated after a new
+    /// login.
+    async fn with_login<R, F>(
+        &self,
+        call: impl Fn(Option<AsciiMetadataValue>) -> F,
+    ) -> Result<R, Status>
+    where
+        F: Future<Output = Result<R, Status>>,
+    {
         let (mut login, mut logins_left) = (self.latest_login(None), LOGINS_PER_CALL_MAX);
         loop {
-            let token = self.token(&login).await?;
-            let has_token = token.is_some();
-            let send = |request| call(self.channel(), with_token(request, token));
-            match with_deadline(CALL_TIMEOUT, message.clone(), send).await {
-                Err(status) if logins_left > 0 && self.needs_login(status.message(), has_token) => {
+            match call(self.token(&login).await?).await {
+                Err(status) if logins_left > 0 && self.needs_login(&status) => {
                     (login, logins_left) = (self.latest_login(Some(&login)), logins_left - 1);
                 }
-                response => return response.map(Response::into_inner),
+                response => return response,
             }
         }
     }
@@ -360,8 +378,9 @@ fn with_token<M>(mut request: Request<M>, token: Option<AsciiMetadataValue>) -> 
 /// A stream with one watch. Unread responses wait in the cluster, under the flow control of HTTP/2.
 pub(super) struct OpenWatch<'a> {
     remote: &'a ClusterClient,
-    has_token: bool,
     requests: mpsc::Sender<pb::WatchRequest>,
+    /// The response to the creation, until it is read.
+    first: Option<pb::WatchResponse>,
     responses: Streaming<pb::WatchResponse>,
 }
 
@@ -373,30 +392,34 @@ impl OpenWatch<'_> {
         });
     }
 
-    /// Returns the next response. Dropping the future loses no response. A response that cancels the watch is an
-    /// error, unless the cause is a compaction.
+    /// Returns the next response. Dropping the future loses no response.
     pub(super) async fn next(&mut self) -> Result<pb::WatchResponse, MirrorError> {
-        let response = self.responses.message().await;
-        let classify = |status| self.remote.classify_watch_error(&status, self.has_token);
-        let response = response.map_err(classify)?;
-        let reason = match &response {
-            None => "the watch stream was closed",
-            Some(response) => match response.cancel_reason.as_str() {
-                // etcd 3.4 sends no reason.
-                "" => "the server cancelled the watch without giving a reason",
-                reason => reason,
-            },
-        };
-        if response
-            .as_ref()
-            .is_none_or(|response| response.canceled && response.compact_revision == 0)
-        {
-            return Err(classify(match reason.contains("permission denied") {
-                true => Status::permission_denied(reason),
-                false => Status::unavailable(reason),
-            }));
+        if let Some(first) = self.first.take() {
+            return Ok(first);
         }
-        Ok(response.unwrap_or_default())
+        let (remote, response) = (self.remote, next_response(&mut self.responses).await);
+        response.map_err(|status| match remote.needs_login(&status) {
+            // The next attempt logs in again.
+            true => MirrorError::Transient(remote.with_endpoint(status.message())),
+            false => remote.classify_error(&status),
+        })
+    }
+}
+
+/// A response that cancels the watch is an error, unless the cause is a compaction.
+async fn next_response(
+    responses: &mut Streaming<pb::WatchResponse>,
+) -> Result<pb::WatchResponse, Status> {
+    let response = responses.message().await?;
+    let response = response.ok_or_else(|| Status::unavailable("the watch stream was closed"))?;
+    match response.cancel_reason.as_str() {
+        _ if !response.canceled || response.compact_revision != 0 => Ok(response),
+        // etcd 3.4 sends no reason.
+        "" => Err(Status::unavailable(
+            "the server cancelled the watch without giving a reason",
+        )),
+        reason if reason.contains("permission denied") => Err(Status::permission_denied(reason)),
+        reason => Err(Status::unavailable(reason)),
     }
 }
 
