@@ -576,6 +576,8 @@ bugs! {
     MaxStalenessB = "max-staleness/b" [P37],
     /// `--max-staleness` does not apply to the v2 API.
     MaxStalenessC = "max-staleness/c" [P37],
+    /// `--max-staleness` does not count the time for which the machine was suspended.
+    SuspendNotCounted = "suspend-not-counted" [P34],
 }
 
 impl Bug {

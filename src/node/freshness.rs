@@ -2,6 +2,7 @@
 //! that barrier began.
 
 use super::barriers::ReadIndexBatcher;
+use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use tokio::sync::oneshot;
 /// The start of the member's last successful barrier.
 pub(super) struct LastBarrier {
     clock: Clock,
-    /// Nanoseconds on the monotonic clock, or 0 if no barrier has succeeded.
+    /// [`LastBarrier::now`] in nanoseconds, or 0 if no barrier has succeeded.
     began: AtomicU64,
 }
 
@@ -18,6 +19,14 @@ impl LastBarrier {
     pub(super) fn new(clock: Clock) -> LastBarrier {
         let began = AtomicU64::new(0);
         LastBarrier { clock, began }
+    }
+
+    /// Returns the time to record for a barrier that begins now. The cluster goes on while this machine is suspended.
+    pub(super) fn now(&self) -> Duration {
+        match planted(Bug::SuspendNotCounted) {
+            true => self.clock.mono(),
+            false => self.clock.boot_time(),
+        }
     }
 
     /// Records a barrier whose view has been published.
@@ -29,12 +38,7 @@ impl LastBarrier {
     /// Whether a view that is loaded after this call is less than `age` out of date.
     pub(super) fn is_within(&self, age: Duration) -> bool {
         let began = self.began.load(Ordering::Acquire);
-        began != 0
-            && self
-                .clock
-                .mono()
-                .saturating_sub(Duration::from_nanos(began))
-                < age
+        began != 0 && self.now().saturating_sub(Duration::from_nanos(began)) < age
     }
 }
 

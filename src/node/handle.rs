@@ -233,16 +233,12 @@ impl Node {
     /// Returns the errors of [`Node::read_index`], or [`NodeError::WaitTimeout`] if the commit index is not applied in
     /// time.
     pub async fn barrier(&self, deadline: Instant) -> Result<Arc<ReadView>, NodeError> {
-        let SharedNodeState {
-            clock,
-            last_barrier,
-            ..
-        } = self.shared();
-        let began = clock.mono();
+        let last_barrier = &self.shared().last_barrier;
+        let began = last_barrier.now();
         let index = self.read_index(deadline).await?;
         let view = self.wait_applied(index, deadline).await?;
         last_barrier.record(if planted(Bug::MaxStalenessB) {
-            clock.mono()
+            last_barrier.now()
         } else {
             began
         });

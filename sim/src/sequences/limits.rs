@@ -8,7 +8,9 @@ use futures_util::future::join_all;
 use gatehouse::pb::{authpb, etcdserverpb as pb};
 use gatehouse::platform::scale_limits;
 use gatehouse_clients::rng::Rng;
+use std::time::Duration;
 
+const STALENESS_MAX: Duration = Duration::from_secs(60);
 const LIMIT_DIVISOR: usize = 256;
 const ROLE_BYTES_MAX: usize = (32 << 20) / LIMIT_DIVISOR;
 
@@ -22,12 +24,28 @@ pub(super) async fn run(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked
 async fn run_with_low_limits(cluster: &mut SequenceCluster, rng: &mut Rng) -> Checked {
     for _ in 0..3 {
         let member = cluster.add(3, 500);
+        member.extras.max_staleness = Some(STALENESS_MAX);
         member.spawn();
     }
     for member in &mut cluster.members {
         member.wait_until_ready().await?;
     }
-    grant_concurrently(cluster, rng).await
+    grant_concurrently(cluster, rng).await?;
+    read_after_suspend(cluster).await
+}
+
+/// `docs/auth.md`: the clock of `--max-staleness` "runs while the process is paused or the machine is suspended".
+async fn read_after_suspend(cluster: &mut SequenceCluster) -> Checked {
+    cluster.step("cut the power of n2 and n3, and read at n1 before and after a suspend");
+    let session = cluster.members[0].connect();
+    session.read_all(false).await?;
+    cluster.members[1..].iter_mut().for_each(|it| it.crash());
+    session.read_all(true).await?;
+    cluster.members[0]
+        .machine
+        .clock()
+        .add_suspend(STALENESS_MAX);
+    expect_errors(session.read_all(true).await, &["no leader", "timed out"]).map(drop)
 }
 
 /// `docs/differences.md`: "Concurrent grants can exceed that limit by one grant, or by 256 KiB, for each member."

@@ -133,7 +133,7 @@ impl TokenLifetimeManager {
             .ages
             .confirm(&self.shared.last_barrier, state.meta().applied_index);
         self.applied(state);
-        self.renew_barrier(now, state, barriers);
+        self.renew_barrier(state, barriers);
         let report = self.report(now, state);
         report.into_iter().chain(self.expire(now, state))
     }
@@ -144,7 +144,7 @@ impl TokenLifetimeManager {
 
     /// Passes a barrier four times in a lifetime. The first use of a token at this member then needs none of its own, and
     /// succeeds for a while after the quorum is lost.
-    fn renew_barrier(&mut self, now: Duration, state: &State, barriers: &mut ReadIndexBatcher) {
+    fn renew_barrier(&mut self, state: &State, barriers: &mut ReadIndexBatcher) {
         let last = &self.shared.last_barrier;
         self.barrier
             .take_if(|it| it.poll(state.meta().applied_index, last) || self.leader == 0);
@@ -153,7 +153,7 @@ impl TokenLifetimeManager {
             && state.has_simple_tokens()
             && !last.is_within(self.lifetime / 4)
         {
-            self.barrier = Some(BackgroundBarrier::begin(now, barriers));
+            self.barrier = Some(BackgroundBarrier::begin(last.now(), barriers));
         }
     }
 

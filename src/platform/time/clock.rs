@@ -56,6 +56,21 @@ impl Clock {
         }
     }
 
+    /// Returns a monotonic time with an unspecified start. Unlike [`Clock::mono`], it counts a suspend of the machine.
+    pub(crate) fn boot_time(&self) -> Duration {
+        match &self.start {
+            #[cfg(not(simulated))]
+            ClockSource::System(_) => {
+                let now = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+                Duration::try_from(now).expect("the time since the boot is not negative")
+            }
+            #[cfg(simulated)]
+            ClockSource::System(_) => self.mono(),
+            #[cfg(simulated)]
+            ClockSource::Simulated { clock, .. } => self.mono() + clock.suspended(),
+        }
+    }
+
     /// Returns the wall-clock time in whole seconds since the Unix epoch, or 0 if the clock is set before 1970.
     pub fn unix_seconds(&self) -> u64 {
         let since = self.wall().duration_since(SystemTime::UNIX_EPOCH);

@@ -18,6 +18,7 @@ struct SimClockState {
     anchor: Option<ClockDriftBaseline>,
     offset_ms: i64,
     drift_ppm: i64,
+    suspended: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -70,6 +71,16 @@ impl SimClock {
             Err(behind) => -micros(behind.duration()),
         };
         (ahead, self.state().drift_ppm)
+    }
+
+    /// Records that the machine has just resumed from a suspend of `duration`, which its monotonic clock has not counted.
+    #[doc(hidden)]
+    pub fn add_suspend(&self, duration: Duration) {
+        self.state().suspended += duration;
+    }
+
+    pub(super) fn suspended(&self) -> Duration {
+        self.state().suspended
     }
 
     /// Returns the time that has elapsed on this clock since its first use.
