@@ -61,6 +61,26 @@ fn caller_without_token_is_identified_by_common_name_of_its_certificate() {
 }
 
 #[test]
+fn denied_certificate_of_an_unknown_user_is_named_once_in_the_log() {
+    let cluster = start_tls_cluster(1, Path::new(&format!("{TLS_DIR}/member.crt")));
+    let (root, _) = set_up_auth_with(&etcdctl_with_cert(&cluster, "nameless"));
+    let alice = etcdctl_with_cert(&cluster, "alice");
+    let warnings_after_denials = || {
+        for line in ["get other", "put other 1", "user list"] {
+            assert_eq!(alice.run(line).code, 1);
+        }
+        let log = cluster.members[0].log();
+        let lines = log
+            .lines()
+            .filter(|it| it.contains("no user has the common name"));
+        Vec::from_iter(lines.map(|it| it.contains("WARN") && it.contains("alice")))
+    };
+    assert_eq!(warnings_after_denials(), [false; 0]);
+    root.run("user delete alice").assert_contains("deleted");
+    assert_eq!(warnings_after_denials(), [true]);
+}
+
+#[test]
 fn certificate_without_common_name_passes_only_the_health_probe() {
     let cluster = start_tls_cluster(1, Path::new(&format!("{TLS_DIR}/member.crt")));
     let nameless = etcdctl_with_cert(&cluster, "nameless");

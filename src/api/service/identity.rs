@@ -174,6 +174,21 @@ impl Api {
         ResolvedCaller { caller, view }
     }
 
+    /// Logs the CN of the call's certificate, if the call was denied and no user has that name.
+    pub(super) fn warn_about_unknown_certificate(&self, call: &CallContext, error: &ApiError) {
+        use ApplyError::{PermissionDenied, UserNotFound};
+        if matches!(error, ApiError::Refused(PermissionDenied | UserNotFound))
+            && call.token().is_none()
+            && let Some(user) = call.user_name()
+            && let state = &self.node.view().state
+            && state.auth_enabled()
+            && state.login_record(user).is_none()
+        {
+            let reason = "no user has the common name of the client's certificate";
+            self.warn_about_denial(call.rpc(), user.as_str(), reason);
+        }
+    }
+
     /// Identifies the caller from the `claims` of a JWT. The JWT's signature must already have been verified.
     ///
     /// A JWT from a login contains the auth revision at which it was issued. If that revision is newer than this

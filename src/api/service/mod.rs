@@ -36,7 +36,9 @@ use crate::node::{Node, ReadView, WritePermits};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, any_planted, planted};
-use crate::platform::{BackgroundPool, Clock, TrafficCounters, WatchChannelReceiver};
+use crate::platform::{
+    BackgroundPool, Clock, TrafficCounters, WarningRateLimiter, WatchChannelReceiver,
+};
 use crate::state::{ApplyError, ApplyResponse, Caller, Command, Op};
 use crate::window::{self, ServerDelayPoint};
 use call::{CallContext, CallFailure, CallMetadata};
@@ -45,6 +47,7 @@ use limits::ClientLimits;
 use planted_identity_slot::SharedCallerForPlantedBugs;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The components that a member needs to verify credentials: a password hasher, the JWT keys and a clock.
 pub(crate) struct CredentialVerifiers {
@@ -94,6 +97,7 @@ pub(super) struct Api {
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     closing: WatchChannelReceiver<bool>,
     audit: AuditLog,
+    denial_warnings: WarningRateLimiter,
     /// Storage for one caller identity, shared by all calls. It is used only by the variants of the planted bug
     /// `shared-identity-slot`, which make a call run as the wrong user.
     planted_identity_slot: SharedCallerForPlantedBugs,
@@ -126,6 +130,7 @@ impl Api {
             verified: monitoring.verified,
             closing: monitoring.closing,
             audit: monitoring.audit,
+            denial_warnings: WarningRateLimiter::default(),
             planted_identity_slot: SharedCallerForPlantedBugs::default(),
         };
         if cfg!(simulated) {
@@ -179,9 +184,18 @@ impl Api {
     ) -> Result<R, CallFailure> {
         if let Err(error) = &result {
             self.warn_about_inactive_role(call, error);
+            self.warn_about_unknown_certificate(call, error);
         }
         self.audit_end(call.audit(), result.as_ref().err());
         call.finish(result, || self.node.next_request_id())
+    }
+
+    /// Logs why a call of `user` was denied. A client can repeat the call at will, so the rate is limited.
+    fn warn_about_denial(&self, rpc: &str, user: &str, reason: &str) {
+        let key = format!("{user} {reason}");
+        if let Some(suppressed) = self.denial_warnings.admit(key, Instant::now()) {
+            tracing::warn!(rpc, user, suppressed, "call denied: {reason}");
+        }
     }
 
     /// Proposes `op` on behalf of the caller and waits until this member has applied it.

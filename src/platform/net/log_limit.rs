@@ -13,7 +13,7 @@ const WARNINGS_MAX: usize = 20;
 /// Rate limiter for logging warnings. In each minute, it allows the same warning only once, and at most
 /// [`WARNINGS_MAX`] different warnings.
 #[derive(Debug, Default)]
-pub(super) struct WarningRateLimiter(Mutex<RateLimitWindow>);
+pub(crate) struct WarningRateLimiter(Mutex<RateLimitWindow>);
 
 #[derive(Debug, Default)]
 struct RateLimitWindow {
@@ -25,7 +25,7 @@ struct RateLimitWindow {
 impl WarningRateLimiter {
     /// Decides whether the warning identified by `key` may be logged at the time `now`. Returns `None` if it must be
     /// suppressed. Otherwise returns the number of warnings that were suppressed since a warning was last logged.
-    pub(super) fn admit(&self, key: String, now: Instant) -> Option<u64> {
+    pub(crate) fn admit(&self, key: String, now: Instant) -> Option<u64> {
         let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if window.start.is_none_or(|start| now >= start + WINDOW) {
             window.start = Some(now);

@@ -34,6 +34,7 @@ pub use io::RedundantFlushSkippingStream;
 pub use keepalive::Keepalive;
 pub(crate) use listener::bind_unix;
 pub use listener::{Listener, bind};
+pub(crate) use log_limit::WarningRateLimiter;
 pub use protocol_errors::protocol_error_layer;
 pub use response_body::ResponseBody;
 pub use router::RequestRouter;

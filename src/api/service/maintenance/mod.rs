@@ -123,8 +123,7 @@ impl Api {
         {
             let state = &self.node.view().state;
             if state.is_inactive(role) && state.holds_role_named(user, role) {
-                let (rpc, user) = (call.rpc(), user.as_str());
-                tracing::warn!(rpc, user, "call denied: {}", role.inactive_warning());
+                self.warn_about_denial(call.rpc(), user.as_str(), &role.inactive_warning());
             }
         }
     }
