@@ -7,6 +7,7 @@ use gatehouse_judge::jepsen::{AuthReport, AuthViolation, JepsenHistory};
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::Verdict;
+use humantime::format_duration;
 use std::io::{self, Write};
 
 pub(crate) struct JepsenResult {
@@ -37,15 +38,21 @@ impl JepsenResult {
                 verdict,
                 headline,
                 expected,
+                bound,
+                delay,
                 ..
             } = violation;
             let property = verdict.property.as_deref().unwrap_or_default();
             let call = verdict
                 .sentence
                 .trim_start_matches(&format!("{headline}: "));
-            let text = format!(
+            let mut text = format!(
                 "violation {property}: {headline}\n    expected: {expected}\n    observed: {call}"
             );
+            text.extend(
+                delay.map(|it| format!("\n    delay:    at least {}", delay_text::duration(it))),
+            );
+            text.extend(bound.map(|it| format!("\n    bound:    {}", format_duration(it))));
             (abbreviated(&text), verdict)
         });
         summaries.collect()
@@ -57,15 +64,17 @@ impl JepsenResult {
             counts,
             warnings,
             times,
+            resolution,
             ..
         }) = &self.auth
         else {
             return Vec::new();
         };
-        let times = times.as_ref().map_or_else(
+        let mut times = times.as_ref().map_or_else(
             || "no times".to_owned(),
             |unit| format!("times read as {unit}"),
         );
+        times.extend(resolution.map(|it| format!(", in steps of {}", format_duration(it))));
         let counts = format!(
             "calls: {} allowed, {} denied, {} unknown, {} ignored, {} changes; {times}",
             counts.allowed, counts.denied, counts.unknown, counts.ignored, counts.changes

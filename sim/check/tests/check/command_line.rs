@@ -32,7 +32,7 @@ fn stale_decision_passes_only_within_the_bound_and_is_drawn() {
     ];
     let lines = calls.map(|(f, ms, end)| {
         [r#""invoke""#, end].map(|kind| {
-            format!(r#"{{"process": 0, "type": {kind}, "f": "{f}", "time": {ms}000000, {value}}}"#)
+            format!(r#"{{"process": 0, "type": {kind}, "f": "{f}", "time": {ms}000001, {value}}}"#)
         })
     });
     let text = "\u{feff}".to_owned() + &lines.concat().join("\r\n");

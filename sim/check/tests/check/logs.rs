@@ -13,10 +13,10 @@ read,a,,k,5.0,5.5,TRUE,,n1
 read,a,,k,7.0,7.5,false,,n1
 ";
 
-const RANGE: &str = "still allowed after 1.5 s, denied after 4.0 s";
+const RANGE: &str = "still allowed after 1.4 s, denied after 4.1 s";
 
 #[track_caller]
-fn check(files: &[(&str, &[u8])], arguments: &str, code: i32, expected: &str) {
+pub(crate) fn check(files: &[(&str, &[u8])], arguments: &str, code: i32, expected: &str) {
     let folder = tempfile::tempdir().unwrap();
     for (name, bytes) in files {
         fs::write(folder.path().join(name), bytes).unwrap();
@@ -77,6 +77,78 @@ fn concatenated_logs_are_ordered_by_times_in_any_notation() {
 }
 
 #[test]
+fn dates_of_common_loggers_are_read_with_their_zones() {
+    let text = logs(|ms| format!("\"2026-05-01T12:00:0{}.{:03}Z\"", ms / 1000, ms % 1000)).concat();
+    for (date, code, expected) in [
+        ("2026-05-01 14:00:05 +0200 CEST m=+0.000012", 1, RANGE),
+        ("2026-05-01 09:00:05.000 -0300 -03", 1, RANGE),
+        ("2026-05-01 14:00:05.000 +02:00", 1, RANGE),
+        ("2026-05-01 12:00:05,000 UTC", 1, RANGE),
+        ("2026/05/01 12:00:05.000000 UTC", 1, RANGE),
+        ("[01/May/2026:14:00:05 +0200]", 1, RANGE),
+        ("01 May 2026 12:00:05.000 Z", 1, RANGE),
+        ("Fri, 01 May 2026 12:00:05 GMT", 1, RANGE),
+        ("Fri May 01 2026 14:00:05 GMT+0200 (CEST)", 1, RANGE),
+        ("2026/05/01 12:00:05", 2, "h:7:1: the times mix"),
+        ("2026-05-01 14:00:05 CEST", 2, "h:7:1: a time must be"),
+        ("2026-05-01 12:00:05 UTC +2", 2, "h:7:1: a time must be"),
+        ("2026-05-01 02:00:05 PM", 2, "h:7:1: a time must be"),
+        ("05/01/2026 12:00:05", 2, "h:7:1: a time must be"),
+    ] {
+        let text = text.replace("2026-05-01T12:00:05.000Z", date);
+        check(&[("h", text.as_bytes())], "check h", code, expected);
+    }
+}
+
+#[test]
+fn concatenated_files_may_each_have_a_byte_order_mark_and_a_header() {
+    let (first, rest) = TABLE.split_at(TABLE.find("read,a,,k").unwrap());
+    let second = "F,User,Action,Resource,Start,End,Allowed,Node,Error\n".to_owned()
+        + &rest.replace(",,n1", ",n1,");
+    let [admin, reader] = logs(|ms| format!("{ms}000000"));
+    for (first, second, code, expected) in [
+        (first, &second, 1, "on n1: 1 tested, 1 late"),
+        (
+            first.trim_end(),
+            &second,
+            2,
+            "h:4:1: the row holds a byte order mark",
+        ),
+        (&admin, &reader, 1, RANGE),
+        (admin.trim_end(), &reader, 1, RANGE),
+    ] {
+        let text = format!("\u{feff}{first}\u{feff}{second}");
+        check(&[("h", text.as_bytes())], "check h", code, expected);
+    }
+}
+
+#[test]
+fn word_for_an_empty_cell_is_a_name_only_where_the_call_needs_one() {
+    let table = "f,user,role,action,resource,value,start,end,allowed,error,node
+grant,a,?,read,k,?,1.0,1.5,?,?,?
+read,a,?,?,k,?,2.0,2.5,true,?,?
+revoke,a,?,read,k,?,3.0,3.5,?,?,?
+read,a,?,?,k,?,4.0,4.5,?,?,?
+read,a,?,?,k,?,5.0,?,true,?,?
+read,a,?,?,k,?,7.0,7.5,false,?,?";
+    let expected = "1 allowed, 1 denied, 2 unknown";
+    for word in [
+        "NULL", "null", "\\N", "NA", "#N/A", "NaN", "None", "<nil>", "-",
+    ] {
+        check(
+            &[("h", table.replace('?', word).as_bytes())],
+            "check h",
+            0,
+            expected,
+        );
+        let named = table.replace('?', "").replace(",a,", &format!(",{word},"));
+        check(&[("h", named.as_bytes())], "check h", 0, expected);
+    }
+    let text = table.replace("?,2.0", "NA,2.0").replace('?', "");
+    check(&[("h", text.as_bytes())], "check h", 1, "returned \"NA\"");
+}
+
+#[test]
 fn unit_that_cannot_be_detected_is_asked_for() {
     let text = logs(|ms| ms.to_string()).concat();
     let files = [("h", text.as_bytes())];
@@ -114,7 +186,7 @@ fn merged_files_are_checked_within_the_tolerance_of_their_clocks() {
         (
             "check --merge --clock-tolerance 100ms a b",
             1,
-            "still allowed after 1.4 s, denied after 4.1 s",
+            "still allowed after 1.3 s, denied after 4.2 s",
         ),
         (
             "check --merge --clock-tolerance 2s a b",
@@ -139,6 +211,14 @@ fn table_is_read_as_programs_and_spreadsheets_save_it() {
         TABLE.into(),
         format!("\u{feff}Calls\r\n{german};;\r\n").into(),
         TABLE.replace(',', "\t").into(),
+        TABLE.replace(',', ", ").into(),
+        String::from_iter(
+            TABLE
+                .lines()
+                .map(|it| format!("\"{}\"\n", it.replace(',', "\", \""))),
+        )
+        .replace("\"k\"", "\"k\"\", \"\"l\"")
+        .into(),
         gzip(TABLE),
     ] {
         check(
@@ -167,7 +247,8 @@ fn flaws_of_a_log_are_named() {
         ),
         ("TRUE,", "false,timeout", 0, "1 denied, 1 unknown"),
         ("TRUE,", ",", 0, "1 denied, 1 unknown"),
-        ("5.0,5.5", "3.5,5.5", 0, ": ok"),
+        ("5.0,5.5", "3.4,5.5", 0, ": ok"),
+        ("5.0,5.5", "3.5,5.5", 5, "the times are too coarse"),
         (
             "5.0,5.5",
             "8.0,8.5",
@@ -200,7 +281,7 @@ fn flaws_of_a_log_are_named() {
         (TABLE, "f,start,end", 5, "as auth, 0 calls: undecided"),
         ("5.0,5.5", "1.8e9,1.8e12", 2, "h:5:1: the times seem to mix"),
         (".", ".0e-20", 2, "h:1:1: all times are equal"),
-        (".5", ".0", 1, "all times are whole seconds"),
+        (".5", ".0", 1, "seconds, in steps of 1s"),
         (".5", ".000001", 1, "the unit of the times is uncertain"),
         ("f,user", "f,name", 2, "`grant` needs exactly one of `user`"),
         ("revoke", "grant", 1, "denied on n1 (line 6)"),
@@ -251,7 +332,7 @@ fn equal_times_order_only_a_process_whose_calls_never_overlap() {
         .replace("3.5,,,", "5.0,,,n1");
     check(&[("h", table.as_bytes())], "check h", 1, "P2");
     let table = table.replace("2.5", "4.0");
-    check(&[("h", table.as_bytes())], "check h", 0, ": ok");
+    check(&[("h", table.as_bytes())], "check h", 5, "too coarse");
 }
 
 #[test]

@@ -5,7 +5,9 @@
 mod all_orders;
 mod command_line;
 mod delays;
+mod evidence;
 mod logs;
+mod rounding;
 mod store;
 mod verdicts;
 mod workload;

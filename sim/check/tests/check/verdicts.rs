@@ -69,6 +69,28 @@ fn stale_read_may_return_only_what_was_written_before_the_revocation() {
 }
 
 #[test]
+fn token_is_called_invalid_only_if_it_was_invalidated_after_its_login() {
+    let (delete, create) = (
+        "delete-user {:user a}",
+        "create-user {:user a :password p1}",
+    );
+    let cases: &[(&[&str], &str)] = &[
+        (&[GRANT, delete, create, LOGIN, USE], "P2"),
+        (&[CHANGE, GRANT, REVOKE, PASSWORD, LOGIN, USE], "P2"),
+        (&[GRANT, PASSWORD, CHANGE, LOGIN, USE], "P5"),
+        (&[PASSWORD, LOGIN, CHANGE, GRANT, USE], "P6"),
+        (&[PASSWORD, LOGIN, "logout {:token t}", GRANT, USE], "P6"),
+    ];
+    for (calls, expected) in cases {
+        assert_eq!(
+            outline(calls, Some(Duration::MAX))[..2],
+            **expected,
+            "{calls:?}"
+        );
+    }
+}
+
+#[test]
 fn each_kind_of_violation_is_reported_once_and_the_worst_first() {
     let deny = "grant {:everyone true :any-action true :resource k1 :deny true}";
     let event = "event {:user a :resource k1 :value 1}";

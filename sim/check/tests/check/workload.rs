@@ -187,7 +187,7 @@ fn random_request(shape: Shape, id: usize, tokens: &[String], rng: &mut Rng) -> 
     }
 }
 
-fn request(f: &'static str, arguments: &str) -> Request {
+pub(crate) fn request(f: &'static str, arguments: &str) -> Request {
     let words = Vec::from_iter(arguments.split(' ').map(str::to_owned));
     let arguments = words
         .chunks(2)

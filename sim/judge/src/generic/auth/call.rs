@@ -48,7 +48,7 @@ pub(crate) enum AuthOperation {
     Access(Caller, Permission, AccessKind),
 }
 
-#[derive(Clone, PartialEq, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Credentials {
     pub(crate) user: Text,
     pub(crate) password: Option<Text>,
@@ -138,6 +138,11 @@ impl AuthOperation {
 
     pub(super) fn is_login(&self) -> bool {
         matches!(self, Self::Login { .. })
+    }
+
+    /// Whether a level lets this call be decided before its request.
+    pub(super) fn may_be_stale(&self) -> bool {
+        self.is_access() || self.is_login()
     }
 
     /// Whether the purpose of this call is to take a permission away.

@@ -21,6 +21,8 @@ const SELECTED_PATHS_MAX: usize = 256;
 pub(super) struct Problem<'h> {
     pub(super) model: &'h Auth,
     pub(super) history: &'h History<Auth>,
+    /// The history with the recorded intervals.
+    pub(super) recorded: &'h History<Auth>,
     pub(super) variables: Vec<Variable<'h>>,
     pub(super) requirements: Vec<Requirements>,
     intervals: Vec<Interval>,
@@ -52,7 +54,7 @@ impl<'h> Problem<'h> {
     pub(super) fn new(
         model: &'h Auth,
         history: &'h History<Auth>,
-        recorded: &History<Auth>,
+        recorded: &'h History<Auth>,
     ) -> Option<Self> {
         let mut conditions = Conditions::new(model, history);
         let requirements = history.calls.iter().map(|call| Requirements {
@@ -69,13 +71,14 @@ impl<'h> Problem<'h> {
         let mut problem = Problem {
             model,
             history,
+            recorded,
             variables: Vec::new(),
             requirements: requirements.collect(),
             intervals: history.calls.iter().map(RecordedCall::interval).collect(),
             writes: Vec::new(),
         };
         for group in conditions.access_groups() {
-            problem.add_accesses(&group, &mut conditions, recorded)?;
+            problem.add_accesses(&group, &mut conditions)?;
         }
         (problem.variables, problem.writes) = (conditions.variables.names, conditions.writes);
         Some(problem)
@@ -94,6 +97,11 @@ impl<'h> Problem<'h> {
         checks_values: bool,
         is_valid: &dyn Fn(&[usize]) -> bool,
     ) -> ConstraintOutcome {
+        let (intervals, constraints) = self.constraints(checks_values);
+        self.search_constraints(intervals, &constraints, is_valid)
+    }
+
+    pub(super) fn constraints(&self, checks_values: bool) -> (Vec<Interval>, Vec<Constraint>) {
         let constraints = self.requirements.iter().enumerate().map(|(id, needs)| {
             let value = if checks_values { &needs.value } else { &None };
             let parts = [&needs.credential, &needs.permission, value];
@@ -106,21 +114,23 @@ impl<'h> Problem<'h> {
             let writes = self.writes[id].clone();
             Constraint { condition, writes }
         });
-        let (intervals, constraints) = (self.intervals.clone(), Vec::from_iter(constraints));
-        search_constraints(
-            intervals,
-            &constraints,
-            self.variables.len(),
-            BUDGET,
-            is_valid,
-        )
+        (self.intervals.clone(), constraints.collect())
+    }
+
+    pub(super) fn search_constraints(
+        &self,
+        intervals: Vec<Interval>,
+        constraints: &[Constraint],
+        is_valid: &dyn Fn(&[usize]) -> bool,
+    ) -> ConstraintOutcome {
+        let variables = self.variables.len();
+        search_constraints(intervals, constraints, variables, BUDGET, is_valid)
     }
 
     fn add_accesses(
         &mut self,
         group: &AccessGroup<'h>,
         conditions: &mut Conditions<'h>,
-        recorded: &History<Auth>,
     ) -> Option<()> {
         let paths = conditions.paths(group)?;
         let last = conditions.last_moment(group.by_caller.values().flatten());
@@ -142,7 +152,7 @@ impl<'h> Problem<'h> {
                         _ => (&both.certain, true, true),
                     };
                 // A stale decision never needs a state before the last one that certainly explains it.
-                let explained = certain.last_until(recorded.calls[self.whole(id)].sent);
+                let explained = certain.last_until(self.recorded.calls[self.whole(id)].sent);
                 self.intervals[id].sent = call.sent.max(explained.unwrap_or(0));
                 self.requirements[id].defect = defect(call, &credential, &permission);
                 self.requirements[id].credential = needs_credential.then(|| is_valid.clone());

@@ -45,6 +45,9 @@ pub struct DelayRange {
 pub struct ChangeDelay {
     #[serde(skip)]
     pub(super) id: usize,
+    /// The responses of the calls that got the old decision.
+    #[serde(skip)]
+    pub(super) late_responses: Vec<usize>,
     /// Effect of the change.
     pub kind: ChangeKind,
     /// Description of the change, with its position in the history.
@@ -128,6 +131,9 @@ impl DelayRange {
     }
 }
 
-fn seconds<S: Serializer>(time: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
+pub(super) fn seconds<S: Serializer>(
+    time: &Option<Duration>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     time.map(|time| time.as_secs_f64()).serialize(serializer)
 }

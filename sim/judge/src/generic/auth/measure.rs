@@ -48,9 +48,10 @@ pub(crate) fn measure(recording: &Recording) -> Option<Delays> {
             }
         }
         for ((key @ (id, kind, node), ..), calls) in series {
-            let (delay, came_back) = delay_of(recording, id, kind, calls);
+            let (delay, came_back) = delay_of(recording, id, kind, &calls);
             let change = changes.entry(key).or_insert_with(|| ChangeDelay {
                 id,
+                late_responses: Vec::new(),
                 kind,
                 change: describe(by_response[&id]),
                 node: node
@@ -59,6 +60,12 @@ pub(crate) fn measure(recording: &Recording) -> Option<Delays> {
                 delay,
                 came_back: None,
             });
+            let late = calls
+                .iter()
+                .filter(|it| it.may_succeed() != (kind == ChangeKind::Grant));
+            change
+                .late_responses
+                .extend(late.map(|it| it.interval().returned));
             change.delay = change.delay.longer(delay);
             if change.came_back.is_none() {
                 change.came_back = came_back.map(|calls| calls.map(describe));
@@ -108,11 +115,11 @@ fn delay_of<'h>(
     recording: &Recording,
     response: usize,
     kind: ChangeKind,
-    calls: Vec<&'h Call>,
+    calls: &[&'h Call],
 ) -> (DelayRange, Option<[&'h Call; 2]>) {
     let is_grant = kind == ChangeKind::Grant;
-    let (mut new, old): (Vec<_>, Vec<_>) = calls
-        .into_iter()
+    let (mut new, old): (Vec<&Call>, Vec<_>) = calls
+        .iter()
         .partition(|call| call.may_succeed() == is_grant);
     new.sort_by_key(|call| call.interval().returned);
     let last_old = old.into_iter().max_by_key(|call| call.sent);
@@ -120,10 +127,10 @@ fn delay_of<'h>(
         .iter()
         .find(|new| last_old.is_none_or(|old| old.sent < new.sent));
     let elapsed = |event: usize| recording.times[event] - recording.times[response];
+    let error = recording.tolerance + recording.reading.errors()[1];
     let delay = DelayRange {
-        at_least: last_old.map(|call| elapsed(call.sent)),
-        at_most: first_new
-            .map(|it| elapsed(it.interval().returned).saturating_add(recording.tolerance)),
+        at_least: last_old.map(|call| recording.least_time(response, call.sent)),
+        at_most: first_new.map(|it| elapsed(it.interval().returned).saturating_add(error)),
     };
     let pair = new.first().zip(last_old).map(|(new, old)| [*new, old]);
     let came_back = pair.filter(|[new, old]| !is_grant && new.interval().precedes(old.interval()));

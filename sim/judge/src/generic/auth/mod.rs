@@ -4,6 +4,7 @@
 // The calls and their specification.
 mod call;
 mod model;
+mod reading;
 mod recording;
 mod relation;
 
@@ -16,11 +17,13 @@ mod periods;
 // The search for violations.
 mod constraints;
 mod race;
+mod rounding;
 mod violations;
 
 // The results.
 mod coverage;
 mod delays;
+mod evidence;
 mod measure;
 mod report;
 
@@ -32,6 +35,7 @@ pub use coverage::CallCounts;
 pub use delays::{ChangeDelay, ChangeKind, DelayRange, DelaySummary, Delays};
 pub(crate) use measure::measure;
 pub(crate) use model::{Auth, Level};
+pub(crate) use reading::Reading;
 pub(crate) use recording::{Clock, Recording, TimedCall, UNNAMED_CLIENT};
 pub(crate) use report::{AuthCheck, InputNotes};
 pub use report::{AuthReport, AuthViolation};

@@ -55,6 +55,11 @@ impl Periods {
         Some(moment.min(self.last_begun(moment)?.end - 1))
     }
 
+    /// Returns the first moment after the last period that has begun at `moment`.
+    pub(super) fn last_end(&self, moment: usize) -> Option<usize> {
+        Some(self.last_begun(moment)?.end)
+    }
+
     /// Returns the start of the period that contains all of `interval`.
     pub(super) fn covers_since(&self, interval: Interval) -> Option<usize> {
         let range = self.last_begun(interval.sent)?;

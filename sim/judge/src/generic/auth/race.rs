@@ -1,6 +1,6 @@
 //! Names the property that a set of conflicting calls violates.
 
-use super::call::{AuthOperation, AuthResponse, Caller, Phase};
+use super::call::{AuthOperation, AuthResponse, Caller, Credentials, Phase};
 use super::constraints::Problem;
 use super::effects::Variable;
 use super::model::Auth;
@@ -98,22 +98,30 @@ impl Race {
             .copied()
             .chain(origins(history, call, &wrong));
         let calls = BTreeSet::from_iter(ids.map(|id| problem.whole(id)));
-        let listed = Vec::from_iter(calls.iter().map(|id| &history.calls[*id].call.operation));
+        let recorded = &problem.recorded.calls;
+        let listed = Vec::from_iter(calls.iter().map(|id| &recorded[*id]));
+        let token_fault = token_fault(recorded, &recorded[problem.whole(id)], &listed);
         Race {
-            kind: kind(call, &wrong, &listed),
+            kind: kind(call, &wrong, &listed, token_fault),
             culprit: problem.whole(id),
             calls,
         }
     }
 }
 
-fn kind(call: &RecordedCall<Auth>, wrong: &[Variable<'_>], listed: &[&AuthOperation]) -> RaceKind {
+fn kind(
+    call: &RecordedCall<Auth>,
+    wrong: &[Variable<'_>],
+    listed: &[&RecordedCall<Auth>],
+    token_fault: Option<RaceKind>,
+) -> RaceKind {
     let is_login = call.call.operation.is_login();
     let has_wrong_token = wrong.iter().any(Variable::is_credential);
-    let has = |is_wanted: fn(&AuthOperation) -> bool| listed.iter().copied().any(is_wanted);
-    let has_invalidation =
-        has(|it| it.password_change().is_some() || matches!(it, AuthOperation::Logout(_)));
-    let has_removal = has(AuthOperation::is_revocation) || has_invalidation;
+    let has_removal = listed.iter().map(|it| &it.call.operation).any(|it| {
+        it.is_revocation()
+            || it.password_change().is_some()
+            || matches!(it, AuthOperation::Logout(_))
+    });
     let is_deny_rule =
         |it: &Variable<'_>| matches!(it, Variable::Granted(_, rule) if rule.is_deny_rule);
     match call.answer() {
@@ -125,12 +133,44 @@ fn kind(call: &RecordedCall<Auth>, wrong: &[Variable<'_>], listed: &[&AuthOperat
         _ if call.call.operation.is_event() => RaceKind::LeakedEvent,
         _ if wrong.iter().any(Variable::is_value) => RaceKind::Leak,
         _ if wrong.iter().any(|it| matches!(it, Variable::Expired(_))) => RaceKind::ExpiredToken,
+        _ if has_wrong_token && let Some(fault) = token_fault => fault,
         _ if has_wrong_token && !has_removal => RaceKind::UnissuedToken,
-        _ if has_wrong_token && has_invalidation => RaceKind::InvalidatedToken,
         _ if wrong.iter().any(is_deny_rule) => RaceKind::IgnoredDenyRule,
         _ if has_removal => RaceKind::RevokedAccess,
         _ => RaceKind::NoGrant,
     }
+}
+
+/// Returns the reason why the token of `culprit` is invalid. If it is valid, it is in a conflict only because the
+/// permission had ended before its login.
+fn token_fault(
+    calls: &[RecordedCall<Auth>],
+    culprit: &RecordedCall<Auth>,
+    listed: &[&RecordedCall<Auth>],
+) -> Option<RaceKind> {
+    let AuthOperation::Access(Caller::Token(token), ..) = &culprit.call.operation else {
+        return None;
+    };
+    let mut begun = calls
+        .iter()
+        .filter(|it| !culprit.interval().precedes(it.interval()));
+    let login = begun.find_map(|it| Some((it, it.issued_token().filter(|it| it.0 == token)?.1)));
+    let Some((login, Credentials { user, password })) = login else {
+        return Some(RaceKind::UnissuedToken);
+    };
+    let is_earlier = |call: &RecordedCall<Auth>| call.interval().precedes(login.interval());
+    let new_password = |call: &RecordedCall<Auth>| {
+        let change = call.call.operation.password_change();
+        Some(change.filter(|it| it.0 == user)?.1.cloned())
+    };
+    let logout = AuthOperation::Logout(token.clone());
+    let mut later = listed.iter().filter(|it| !is_earlier(it));
+    if later.any(|it| it.call.operation == logout || new_password(it).is_some()) {
+        return Some(RaceKind::InvalidatedToken);
+    }
+    let mut earlier = calls.iter().rev().filter(|it| is_earlier(it));
+    let current = earlier.find_map(new_password)?;
+    (password.is_some() && *password != current).then_some(RaceKind::WrongLogin)
 }
 
 /// Returns the write of the wrong value and the login of the wrong token of `culprit`. The contradiction does not need

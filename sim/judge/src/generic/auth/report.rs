@@ -1,17 +1,23 @@
 //! Checks a recording, and collects its violations, counts, warnings and delays.
 
 use super::coverage::{self, CallCounts};
-use super::delays::Delays;
+use super::delays::{Delays, seconds};
+use super::evidence::require_ended_access;
 use super::measure::measure;
 use super::model::{Auth, Level};
-use super::race::Race;
+use super::race::{Race, RaceKind};
 use super::recording::Recording;
+use super::rounding::{StrictOutcome, check_strictly};
 use super::violations;
 use crate::generic::linearizability::{
-    CallSpan, OVER_BUDGET, describe_call, undecided, violation_of_calls,
+    CallSpan, NO_RESPONSES, OVER_BUDGET, describe_call, undecided, violation_of_calls,
 };
-use crate::verdict::Verdict;
+use crate::verdict::{Verdict, VerdictKind};
 use serde::Serialize;
+use std::time::Duration;
+
+/// Maximum number of calls that are listed if the times are too coarse.
+const LISTED_MAX: usize = 8;
 
 /// Complete result of checking a history of the model `auth`.
 #[derive(Clone, Debug, Serialize)]
@@ -28,6 +34,9 @@ pub struct AuthReport {
     pub warnings: Vec<String>,
     /// Description of how the times were read, such as `milliseconds`.
     pub times: Option<String>,
+    /// Resolution that was inferred from the times, unless they have nanoseconds.
+    #[serde(rename = "resolution_s", serialize_with = "seconds")]
+    pub resolution: Option<Duration>,
     /// Delays of the changes, if the history has times. They do not depend on the level.
     pub delays: Option<Delays>,
 }
@@ -43,6 +52,12 @@ pub struct AuthViolation {
     pub headline: &'static str,
     /// Rule that was broken.
     pub expected: &'static str,
+    /// Bound on staleness with which the history was checked.
+    #[serde(rename = "bound_s", serialize_with = "seconds")]
+    pub bound: Option<Duration>,
+    /// Time for which the old decision was still made, if a late change is the cause.
+    #[serde(rename = "delay_s", serialize_with = "seconds")]
+    pub delay: Option<Duration>,
     /// The conflicting calls.
     #[serde(skip)]
     pub spans: Vec<CallSpan>,
@@ -55,19 +70,28 @@ pub(crate) struct InputNotes {
     pub(crate) times: Option<String>,
     /// Number of ignored decisions whose error looks like a denial.
     pub(crate) ignored_denials: usize,
+    pub(crate) has_recorder_given_up: bool,
 }
 
 pub(crate) struct AuthCheck {
     recording: Recording,
+    /// The strict reading, if the times are rounded.
+    strict: Option<Recording>,
     model: Auth,
     notes: InputNotes,
 }
 
 impl AuthCheck {
-    pub(crate) fn new(recording: Recording, level: Level, notes: InputNotes) -> AuthCheck {
+    pub(crate) fn new(
+        recording: Recording,
+        strict: Option<Recording>,
+        level: Level,
+        notes: InputNotes,
+    ) -> AuthCheck {
         AuthCheck {
             model: recording.model(level),
             recording,
+            strict,
             notes,
         }
     }
@@ -78,11 +102,8 @@ impl AuthCheck {
         warnings.extend(coverage::warnings(&self.model, history));
         let races = violations::find(&self.recording, &self.model);
         let found = races.iter().flat_map(|races| races.by_kind.values());
-        let violations = Vec::from_iter(found.map(|race| self.violation(race)));
-        let over_budget = |cause: &str, advice: &str| {
-            let sentence = format!("the search ran out of budget: {cause}");
-            undecided(OVER_BUDGET, sentence, vec![advice.to_owned()])
-        };
+        let delays = measure(&self.recording);
+        let violations = Vec::from_iter(found.map(|race| self.violation(race, delays.as_ref())));
         let verdict = match (violations.first(), races.map(|it| it.is_incomplete)) {
             (_, None) => over_budget(
                 "there are too many chains of roles",
@@ -93,11 +114,8 @@ impl AuthCheck {
                 warnings.extend(is_incomplete.then(|| warning.to_owned()));
                 worst.verdict.clone()
             }
-            (None, Some(true)) => over_budget(
-                "the calls have too many possible orders",
-                "write each value only once, and run the test again with fewer concurrent changes or a longer client timeout",
-            ),
-            (None, Some(false)) => coverage::require_evidence(history, self.notes.ignored_denials),
+            (None, Some(true)) => too_many_orders(),
+            (None, Some(false)) => self.verdict_without_violation(),
         };
         AuthReport {
             verdict,
@@ -105,8 +123,79 @@ impl AuthCheck {
             counts: coverage::count(history),
             warnings,
             times: self.notes.times.clone(),
-            delays: measure(&self.recording),
+            resolution: self.strict.as_ref().map(|it| it.reading.errors()[0]),
+            delays,
         }
+    }
+
+    fn verdict_without_violation(&self) -> Verdict {
+        let verdict =
+            coverage::require_evidence(&self.recording.history, self.notes.ignored_denials);
+        if verdict.kind != VerdictKind::Ok {
+            return verdict;
+        }
+        let gave_up = || {
+            let sentence = "the recorder gave up before the end of its test";
+            let advice = "the field `gave-up` in the history has the reason";
+            undecided(NO_RESPONSES, sentence.to_owned(), vec![advice.to_owned()])
+        };
+        self.require_fine_times()
+            .or_else(|| {
+                self.bound()
+                    .and_then(|_| require_ended_access(&self.recording))
+            })
+            .or_else(|| self.notes.has_recorder_given_up.then(gave_up))
+            .unwrap_or(verdict)
+    }
+
+    /// Returns `undecided` if some true times may make a violation.
+    fn require_fine_times(&self) -> Option<Verdict> {
+        let strict = self.strict.as_ref()?;
+        let ids = match check_strictly(strict, self.model.level) {
+            StrictOutcome::Valid => return None,
+            StrictOutcome::OverBudget => return Some(too_many_orders()),
+            StrictOutcome::Doubtful(ids) => ids,
+        };
+        let sentence = format!(
+            "the times are too coarse: at a resolution of {} s, they may hide a violation",
+            strict.reading.errors()[0].as_secs_f64()
+        );
+        let describe =
+            |id: &usize| describe_call(&self.model, &strict.history, &strict.history.calls[*id]);
+        let mut explanation =
+            vec!["the verdict depends on the true times of these calls:".to_owned()];
+        explanation.extend(
+            ids.iter()
+                .take(LISTED_MAX)
+                .map(|id| format!("  {}", describe(id))),
+        );
+        explanation
+            .push("record more digits, or accept such races with --clock-tolerance".to_owned());
+        Some(undecided(NO_RESPONSES, sentence, explanation))
+    }
+
+    fn bound(&self) -> Option<Duration> {
+        self.model.level.bound().filter(|it| *it < Duration::MAX)
+    }
+
+    /// Returns the measured delay of the change that the culprit missed. Without one, as for a login, it returns the time
+    /// since the last change in the race.
+    fn delay(&self, race: &Race, delays: &Delays) -> Option<Duration> {
+        let calls = &self.recording.history.calls;
+        let culprit = calls[race.culprit].interval();
+        let mut measured = delays.changes.iter();
+        let delay = match measured.find(|it| it.late_responses.contains(&culprit.returned)) {
+            Some(change) => change.delay.at_least?,
+            None => {
+                let listed = race.calls.iter().map(|id| &calls[*id]);
+                let changes = listed.filter(|it| !it.call.operation.is_access());
+                let responses = changes.map(|it| it.interval().returned);
+                let last = responses.filter(|it| *it < culprit.sent).max()?;
+                self.recording.least_time(last, culprit.sent)
+            }
+        };
+        let is_about_values = matches!(race.kind, RaceKind::WrongValue | RaceKind::DeniedWrite);
+        (!is_about_values && self.bound() <= Some(delay)).then_some(delay)
     }
 
     pub(crate) fn span_at(&self, position: u64) -> Option<CallSpan> {
@@ -125,7 +214,7 @@ impl AuthCheck {
         }
     }
 
-    fn violation(&self, race: &Race) -> AuthViolation {
+    fn violation(&self, race: &Race, delays: Option<&Delays>) -> AuthViolation {
         let (model, history) = (&self.model, &self.recording.history);
         let (property, headline) = race.kind.words();
         let culprit = describe_call(model, history, &history.calls[race.culprit]);
@@ -140,7 +229,21 @@ impl AuthCheck {
             verdict,
             headline,
             expected: race.kind.rule(),
+            bound: self.bound(),
+            delay: delays.and_then(|delays| self.delay(race, delays)),
             spans: race.calls.iter().map(span).collect(),
         }
     }
+}
+
+fn over_budget(cause: &str, advice: &str) -> Verdict {
+    let sentence = format!("the search ran out of budget: {cause}");
+    undecided(OVER_BUDGET, sentence, vec![advice.to_owned()])
+}
+
+fn too_many_orders() -> Verdict {
+    over_budget(
+        "the calls have too many possible orders",
+        "write each value only once, and run the test again with fewer concurrent changes or a longer client timeout",
+    )
 }

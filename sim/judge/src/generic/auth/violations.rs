@@ -147,7 +147,10 @@ fn exempt_similar_calls(problem: &mut Problem<'_>, culprit: usize, kind: RaceKin
         match kind {
             RaceKind::WrongValue => needs.value = None,
             _ if class(call, needs.defect) != similar => {}
-            RaceKind::InvalidatedToken | RaceKind::ExpiredToken | RaceKind::UnissuedToken
+            RaceKind::InvalidatedToken
+            | RaceKind::ExpiredToken
+            | RaceKind::UnissuedToken
+            | RaceKind::WrongLogin
                 if is_partial =>
             {
                 needs.credential = None

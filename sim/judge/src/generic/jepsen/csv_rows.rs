@@ -1,13 +1,45 @@
 //! Reads a table that has one row for each call, with commas, semicolons or tabs between its cells.
 
-use super::edn::{EdnValue, EdnValueWithOffset};
+use super::auth::is_call;
+use super::edn::{BYTE_ORDER_MARK, EdnValue, EdnValueWithOffset};
 use super::event::JepsenEvent;
 use super::parse_error::JepsenParseError;
 use super::rows;
+use csv::StringRecord;
 use std::collections::BTreeSet;
 
 /// Number of lines in which the header must be. Spreadsheets may put a title above it.
 const HEADER_LINES_MAX: usize = 10;
+
+/// The ways in which databases, spreadsheets and programming languages export a missing value.
+const EMPTY_CELLS: [&str; 14] = [
+    "null",
+    "\\n",
+    "(null)",
+    "na",
+    "n/a",
+    "#n/a",
+    "<na>",
+    "nan",
+    "nat",
+    "none",
+    "nil",
+    "<nil>",
+    "undefined",
+    "-",
+];
+
+/// The columns that hold names, in which a word such as `none` may be meant as it is.
+const NAMES: [&str; 8] = [
+    "user",
+    "role",
+    "member-role",
+    "action",
+    "resource",
+    "prefix",
+    "password",
+    "token",
+];
 
 /// Returns the offset and the delimiter of the header.
 pub(super) fn find_header(text: &str) -> Option<(usize, u8)> {
@@ -17,10 +49,7 @@ pub(super) fn find_header(text: &str) -> Option<(usize, u8)> {
         .take(2 * HEADER_LINES_MAX)
     {
         for delimiter in *b",;\t" {
-            let cells = line.split(char::from(delimiter));
-            let cells = cells.map(|cell| cell.trim().trim_matches('"'));
-            let has = |name| cells.clone().any(|cell| cell.eq_ignore_ascii_case(name));
-            if has("f") && has("start") {
+            if is_header(&line.split(char::from(delimiter))) {
                 return Some((at, delimiter));
             }
         }
@@ -29,30 +58,49 @@ pub(super) fn find_header(text: &str) -> Option<(usize, u8)> {
     None
 }
 
+fn is_header<'c>(cells: &(impl Iterator<Item = &'c str> + Clone)) -> bool {
+    let cells = cells.clone().map(|cell| cell.trim().trim_matches('"'));
+    let has = |name| cells.clone().any(|cell| cell.eq_ignore_ascii_case(name));
+    has("f") && has("start")
+}
+
 pub(super) fn events<'t>(
     text: &'t str,
     ignored: &mut BTreeSet<String>,
 ) -> Result<Vec<JepsenEvent<'t>>, JepsenParseError> {
     let (start, delimiter) = find_header(text).expect("the header selected this format");
+    let bytes = with_quotes_first(&text[start..], delimiter);
     let mut reader = csv::ReaderBuilder::new()
+        .has_headers(false)
         .delimiter(delimiter)
         .trim(csv::Trim::All)
         .flexible(true)
-        .from_reader(&text.as_bytes()[start..]);
+        .from_reader(&bytes[..]);
     let invalid = |error: csv::Error| JepsenParseError::new(start, error.to_string());
-    let header = reader.headers().map_err(invalid)?.clone();
-    let names = Vec::from_iter(header.iter().map(str::to_lowercase));
-    let mut events = Vec::new();
+    let (mut names, mut events) = (Vec::new(), Vec::new());
     for record in reader.records() {
         let record = record.map_err(invalid)?;
-        // The header repeats if files were concatenated.
-        if record == header || record.iter().all(str::is_empty) {
+        if record.iter().all(str::is_empty) {
             continue;
         }
         let offset = record
             .position()
             .and_then(|it| usize::try_from(it.byte()).ok());
         let at = text.len() - text[start + offset.unwrap_or(0)..].trim_start().len();
+        if record.as_slice().contains(BYTE_ORDER_MARK) && record.len() != names.len() {
+            let what = "the row holds a byte order mark; end each file with a newline before you concatenate them";
+            return Err(JepsenParseError::new(at, what));
+        }
+        // Concatenated files each have a header. A row differs from one at least by the digits of its time.
+        let has_time = || {
+            record
+                .iter()
+                .any(|cell| cell.starts_with(|it: char| it.is_ascii_digit()))
+        };
+        if names.is_empty() || is_header(&Vec::from_iter(&record).into_iter()) && !has_time() {
+            names = Vec::from_iter(record.iter().map(|it| it.to_lowercase().replace('_', "-")));
+            continue;
+        }
         if record.len() != names.len() {
             let what = format!(
                 "the row has {} cells, but the header has {}",
@@ -66,20 +114,79 @@ pub(super) fn events<'t>(
         if record.iter().any(is_last) {
             return Err(JepsenParseError::unclosed(at));
         }
-        let form = |kind| EdnValueWithOffset { at, kind };
-        let pairs = names.iter().zip(&record).filter_map(|(name, cell)| {
-            let value = match (name.as_str(), cell) {
-                ("allowed" | "end", "") | ("value", "null") => EdnValue::Word("nil"),
-                (_, "") => return None,
-                ("prefix", "*") => EdnValue::Text("".into()),
-                ("start" | "end" | "ttl", _) if delimiter == b';' => {
-                    EdnValue::Text(cell.replace(',', ".").into())
-                }
-                _ => EdnValue::Text(cell.to_owned().into()),
-            };
-            Some((form(EdnValue::Text(name.clone().into())), form(value)))
-        });
-        events.extend(rows::events(form(EdnValue::Map(pairs.collect())), ignored)?);
+        let mut read =
+            |keeps_names| rows::events(row(&names, &record, at, delimiter, keeps_names), ignored);
+        let mut call = read(false)?;
+        if record.iter().any(looks_empty) && !is_call(&call[0]) {
+            call = Some(read(true)?)
+                .filter(|it| is_call(&it[0]))
+                .unwrap_or(call);
+        }
+        events.extend(call);
     }
     Ok(events)
+}
+
+fn looks_empty(cell: &str) -> bool {
+    EMPTY_CELLS.iter().any(|it| cell.eq_ignore_ascii_case(it))
+}
+
+/// Converts `record` to a map. With `keeps_names`, a name that looks like an empty cell is a name.
+fn row<'t>(
+    names: &[String],
+    record: &StringRecord,
+    at: usize,
+    delimiter: u8,
+    keeps_names: bool,
+) -> EdnValueWithOffset<'t> {
+    let cells = || names.iter().map(String::as_str).zip(record);
+    let f = cells().find(|(name, _)| *name == "f").map(|(_, f)| f);
+    let is_empty = |name, cell| match (name, f) {
+        _ if !looks_empty(cell) => cell.is_empty(),
+        ("value", Some("write" | "event")) => false,
+        // A read may have returned this word, unless the row uses it for its other empty cells.
+        ("value", Some("read")) => {
+            cell != "null" && record.iter().filter(|it| *it == cell).count() > 1
+        }
+        _ => !(keeps_names && NAMES.contains(&name)),
+    };
+    let form = |kind| EdnValueWithOffset { at, kind };
+    let pairs = cells().filter_map(|(name, cell)| {
+        let value = match (name, if is_empty(name, cell) { "" } else { cell }) {
+            ("allowed" | "end", "") | ("value", "null") => EdnValue::Word("nil"),
+            (_, "") => return None,
+            ("prefix", "*") => EdnValue::Text("".into()),
+            ("start" | "end" | "ttl", _) if delimiter == b';' => {
+                EdnValue::Text(cell.replace(',', ".").into())
+            }
+            _ => EdnValue::Text(cell.to_owned().into()),
+        };
+        Some((form(EdnValue::Text(name.to_owned().into())), form(value)))
+    });
+    form(EdnValue::Map(pairs.collect()))
+}
+
+/// Moves each opening quote before the spaces that precede it, because the parser sees it only at the start of a cell.
+/// All offsets of rows stay the same.
+fn with_quotes_first(text: &str, delimiter: u8) -> Vec<u8> {
+    let mut bytes = text.as_bytes().to_vec();
+    // `cell` is the start of the current cell, while that has only spaces. It is the quote itself after a closing one.
+    let (mut cell, mut is_quoted) = (Some(0), false);
+    for at in 0..bytes.len() {
+        match (bytes[at], cell) {
+            (b'"', _) if is_quoted => {
+                is_quoted = false;
+                cell = (bytes.get(at + 1) == Some(&b'"')).then_some(at + 1);
+            }
+            _ if is_quoted => {}
+            (b'"', Some(start)) => {
+                bytes.swap(start, at);
+                is_quoted = true;
+            }
+            (byte, _) if [delimiter, b'\n', b'\r'].contains(&byte) => cell = Some(at + 1),
+            (b' ' | b'\t', _) => {}
+            _ => cell = None,
+        }
+    }
+    bytes
 }

@@ -10,6 +10,8 @@ use std::borrow::Cow;
 /// Maximum nesting depth of EDN values. Jepsen events need three or four levels.
 const DEPTH_MAX: usize = 100;
 
+pub(super) const BYTE_ORDER_MARK: char = '\u{feff}';
+
 /// An EDN value and the byte offset at which it starts.
 #[derive(Clone, Debug)]
 pub(super) struct EdnValueWithOffset<'t> {
@@ -116,7 +118,7 @@ impl<'t> EdnReader<'t> {
         loop {
             let rest = &self.text[self.at..];
             let space = rest.trim_start_matches(|c: char| {
-                c.is_whitespace() || c == ',' || (c == ':' && self.is_json)
+                c.is_whitespace() || c == ',' || c == BYTE_ORDER_MARK || (c == ':' && self.is_json)
             });
             self.at += rest.len() - space.len();
             if space.starts_with(';') {

@@ -1,5 +1,6 @@
 //! Reads the text and the events of one file.
 
+use super::edn::BYTE_ORDER_MARK;
 use super::event::{JepsenEvent, JepsenEventType};
 use super::format::HistoryFormat;
 use super::parse_error::JepsenParseError;
@@ -64,7 +65,7 @@ pub(super) fn read_text(file: &Path, input: impl Read) -> Result<String, History
         let what = format!("the file has more than {BYTES_MAX} bytes");
         return Err(JepsenParseError::new(0, what).in_file(file, ""));
     }
-    let mut text = String::from_utf8(bytes).map_err(|error| {
+    let text = String::from_utf8(bytes).map_err(|error| {
         let (at, bytes) = (error.utf8_error().valid_up_to(), error.as_bytes());
         let what = match bytes {
             [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "the text is in UTF-16; save it in UTF-8",
@@ -73,9 +74,12 @@ pub(super) fn read_text(file: &Path, input: impl Read) -> Result<String, History
         let before = String::from_utf8_lossy(&bytes[..at]);
         JepsenParseError::new(at, what).in_file(file, &before)
     })?;
-    // Some programs write a byte order mark.
-    if text.starts_with('\u{feff}') {
-        text.remove(0);
+    // Some programs write a byte order mark, so concatenated files have several.
+    if !text.contains(BYTE_ORDER_MARK) {
+        return Ok(text);
     }
-    Ok(text)
+    let lines = text.split_inclusive(['\n', '\r']);
+    Ok(lines
+        .map(|it| it.trim_start_matches(BYTE_ORDER_MARK))
+        .collect())
 }

@@ -5,9 +5,10 @@ use super::super::event::{JepsenEvent, JepsenEventType};
 use super::super::parse_error::JepsenParseError;
 use super::super::source::Source;
 use super::decoder::AuthEventDecoder;
+use super::resolution::readings;
 use super::times::{TimeUnit, Times, are_ordered};
 use crate::generic::auth::{
-    Auth, AuthCheck, AuthOperation, AuthResponse, Clock, InputNotes, Level, Recording, TimedCall,
+    Auth, AuthCheck, AuthOperation, AuthResponse, Clock, InputNotes, Level, TimedCall,
     UNNAMED_CLIENT,
 };
 use crate::generic::linearizability::RecordedCall;
@@ -20,11 +21,16 @@ use std::time::Duration;
 /// Maximum number of errors or fields that a warning lists.
 const LISTED_MAX: usize = 8;
 
+/// The fields in which `auth_recorder.py` names its version, and the reason why it gave up.
+const RECORDER_FIELDS: [&str; 2] = ["recorder", GAVE_UP];
+const GAVE_UP: &str = "gave-up";
+
 const DOUBTFUL_UNIT: &str = "the unit of the times is uncertain; set it with --time-unit";
 
 #[derive(Default)]
 pub(in super::super) struct AuthReader {
-    calls: Vec<TimedCall>,
+    /// Each call with the number of its file.
+    calls: Vec<(usize, TimedCall)>,
     notes: InputNotes,
     /// The successful login of each token.
     logins: BTreeMap<Text, AuthOperation>,
@@ -109,7 +115,8 @@ impl AuthReader {
                 UNNAMED_CLIENT
             };
             call.client = format!("{prefix}{client}").into();
-            self.calls.push(TimedCall { call, start, end });
+            self.calls
+                .push((self.spans.len(), TimedCall { call, start, end }));
         }
         Ok(())
     }
@@ -126,15 +133,13 @@ impl AuthReader {
             Some(tolerance) => Clock::Unordered(tolerance),
             None => Clock::Ordered,
         };
-        let mut times = self.calls.iter().flat_map(|it| [it.start, it.end]);
+        let times = self.calls.iter().flat_map(|(_, it)| [it.start, it.end]);
         let is_ordered_by_time = matches!(clock, Clock::Unordered(_));
-        if is_ordered_by_time && self.calls.len() > 1 && times.clone().min() == times.clone().max()
-        {
+        if is_ordered_by_time && self.calls.len() > 1 && times.clone().min() == times.max() {
             let what = "all times are equal, so the calls have no order; record more digits";
             return Err(JepsenParseError::new(0, what));
         }
-        let is_rounded = clock != Clock::Missing && times.all(|it| it % 1_000_000_000 == 0);
-        let recording = Recording::new(self.calls, clock, self.position_unit, initial_value);
+        let (recording, strict) = readings(self.calls, clock, self.position_unit, initial_value);
         let bound = level.bound().filter(|bound| *bound < Duration::MAX);
         let length = recording
             .times
@@ -153,10 +158,6 @@ impl AuthReader {
         let warnings = [
             (self.is_unit_doubtful, DOUBTFUL_UNIT),
             (
-                is_rounded && tolerance.is_none(),
-                "all times are whole seconds; if they are rounded, give their resolution as --clock-tolerance",
-            ),
-            (
                 is_short,
                 "the bound is longer than the history, so no delay can exceed it",
             ),
@@ -171,7 +172,7 @@ impl AuthReader {
             .extend(warnings.map(|(_, text)| (*text).to_owned()));
         self.notes.times =
             (clock != Clock::Missing).then(|| Vec::from_iter(self.time_units).join(" and "));
-        let check = AuthCheck::new(recording, level, self.notes);
+        let check = AuthCheck::new(recording, strict, level, self.notes);
         // A violation of a bound that covers the whole history is one in every unit.
         if is_short && self.is_unit_doubtful && check.report().violations.is_empty() {
             return unit_error("the bound");
@@ -197,7 +198,11 @@ impl AuthReader {
 
     /// A recorder may reuse the label of a login that timed out. The label then names the token of the other login.
     fn remove_reused_labels(&mut self) {
-        let calls = self.calls.iter_mut().rev().map(|timed| &mut timed.call);
+        let calls = self
+            .calls
+            .iter_mut()
+            .rev()
+            .map(|(_, timed)| &mut timed.call);
         for call in calls.filter(|call| call.answer().is_none() && !call.is_withdrawn()) {
             let login = call.call.operation.clone();
             if let AuthOperation::Login { token, .. } = &mut call.call.operation
@@ -221,7 +226,10 @@ impl AuthReader {
         let errors = errors.iter().take(LISTED_MAX).map(|(code, (count, at))| {
             format!("{count} {code} (first on line {})", source.line_of(*at))
         });
-        let fields = source.ignored_fields.iter().take(LISTED_MAX).cloned();
+        self.notes.has_recorder_given_up |= source.ignored_fields.contains(GAVE_UP);
+        let fields = source.ignored_fields.iter();
+        let fields = fields.filter(|it| !RECORDER_FIELDS.contains(&it.as_str()));
+        let fields = fields.take(LISTED_MAX).cloned();
         let mut unknown = source
             .events
             .iter()

@@ -2,7 +2,7 @@
 
 use super::super::event::JepsenEvent;
 use super::super::parse_error::JepsenParseError;
-use jiff::{Timestamp, civil, tz::Offset};
+use super::dates;
 use std::ops::Range;
 
 const BILLION: i128 = 1_000_000_000;
@@ -86,7 +86,7 @@ impl Times {
                 }
                 Some(Some(_)) => "the times mix numbers, dates with a zone and dates without one",
                 Some(None) => {
-                    "a time must be a number or in ISO 8601, such as 2026-05-01T12:00:00.250Z"
+                    "a time must be a number, or a date with its year and with no zone but UTC or an offset, such as 2026-05-01T12:00:00.250Z"
                 }
                 None => {
                     "a bound on staleness needs `:time` in every event, and so do a `:ttl`, merged files and events that are out of order"
@@ -165,14 +165,10 @@ fn parse(text: &str) -> Option<(i128, Notation)> {
     if let Some(number) = billionths(text.strip_suffix('N').unwrap_or(text)) {
         return Some((number, Notation::Number));
     }
-    if let Ok(time) = text.parse::<Timestamp>() {
-        return Some((time.as_nanosecond(), Notation::Zoned));
-    }
-    let local: civil::DateTime = text.parse().ok().filter(|_| text.contains(':'))?;
-    Some((
-        Offset::UTC.to_timestamp(local).ok()?.as_nanosecond(),
-        Notation::Local,
-    ))
+    Some(match dates::parse(text)? {
+        (time, true) => (time, Notation::Zoned),
+        (time, false) => (time, Notation::Local),
+    })
 }
 
 /// Parses a decimal number without rounding it to an `f64`, which cannot hold a Unix time in nanoseconds.

@@ -1,0 +1,162 @@
+//! Finds the nodes at which a history does not test a bound on staleness, because no call shows that access ended.
+
+use super::call::AuthOperation;
+use super::conditions::Conditions;
+use super::model::{Auth, Level};
+use super::periods::Periods;
+use super::recording::Recording;
+use crate::generic::linearizability::{NO_RESPONSES, RecordedCall, describe_call, undecided};
+use crate::text::Text;
+use crate::verdict::Verdict;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of nodes that a verdict names.
+const NODES_MAX: usize = 8;
+
+type Call = RecordedCall<Auth>;
+
+/// The part of a caller's access that a change removed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Loss {
+    Permission,
+    Credential,
+}
+
+#[derive(Default)]
+struct NodeEvidence<'h> {
+    /// Allowed calls with the change that ended their access, by the loss that a denial must show. Any loss will do for
+    /// `None`, but a denial after a logout says nothing about access that was seen to outlive its revocation.
+    needed: BTreeMap<Option<Loss>, [&'h Call; 2]>,
+    shown: BTreeSet<Option<Loss>>,
+}
+
+struct Evidence<'h> {
+    calls: &'h [Call],
+    by_response: BTreeMap<usize, &'h Call>,
+    nodes: BTreeMap<&'h Option<Text>, NodeEvidence<'h>>,
+}
+
+/// Returns `undecided`, unless each node that allowed an access which was then removed also denied such an access.
+pub(super) fn require_ended_access(recording: &Recording) -> Option<Verdict> {
+    let (model, history) = (recording.model(Level::Linearizable), &recording.history);
+    let (mut conditions, last) = (Conditions::new(&model, history), recording.times.len());
+    let calls = &history.calls[..];
+    let mut evidence = Evidence {
+        calls,
+        by_response: calls
+            .iter()
+            .map(|it| (it.interval().returned, it))
+            .collect(),
+        nodes: BTreeMap::new(),
+    };
+    let groups = conditions.access_groups();
+    for group in &groups {
+        let permission = conditions.paths(group)?.condition();
+        let callers = Vec::from_iter(group.by_caller.iter().map(|(caller, ids)| {
+            let is_valid = conditions.is_valid(caller);
+            (conditions.bounds.of(&is_valid, last).possible, &ids[..])
+        }));
+        evidence.add(&conditions.bounds.of(&permission, last).possible, &callers);
+    }
+    // In a history without accesses, a password is the permission to log in.
+    let mut logins = BTreeMap::new();
+    for (id, call) in calls.iter().enumerate().filter(|_| groups.is_empty()) {
+        if let AuthOperation::Login { credentials, .. } = &call.call.operation {
+            logins.entry(credentials).or_insert_with(Vec::new).push(id);
+        }
+    }
+    for (credentials, ids) in logins {
+        let is_accepted = conditions.accepts(credentials);
+        let permission = conditions.bounds.of(&is_accepted, last).possible;
+        evidence.add(&permission, &[(Periods::until(last), &ids)]);
+    }
+    evidence.verdict(|call| describe_call(&model, history, call))
+}
+
+impl<'h> Evidence<'h> {
+    /// Adds the calls of one user that need one permission. Each caller comes with the periods in which it may be valid.
+    fn add(&mut self, permission: &Periods, callers: &[(Periods, &[usize])]) {
+        let (mut first_allowed, mut last_calls) = (BTreeMap::new(), BTreeMap::new());
+        for (caller, (credential, ids)) in callers.iter().enumerate() {
+            let calls = ids.iter().map(|id| &self.calls[*id]);
+            for call in calls.filter(|call| call.answer().is_some()) {
+                let (node, interval) = (&call.call.node, call.interval());
+                let is_allowed = call.may_succeed();
+                let [revoked, invalidated] =
+                    [permission, credential].map(|it| it.excludes_since(interval));
+                // A token that was invalid before a revocation does not test it.
+                let revoked =
+                    revoked.filter(|at| is_allowed || invalidated.is_none_or(|it| it >= *at));
+                for (subject, since) in [
+                    ((node, Loss::Permission, 0), revoked),
+                    ((node, Loss::Credential, caller), invalidated),
+                ] {
+                    if is_allowed {
+                        let first = first_allowed.entry(subject).or_insert(call.sent);
+                        *first = call.sent.min(*first);
+                    }
+                    if let Some(since @ 1..) = since {
+                        let last = last_calls.entry((subject, since)).or_insert(call);
+                        if last.sent < call.sent {
+                            *last = call;
+                        }
+                    }
+                }
+                let ends = [permission, credential].map(|it| it.last_end(interval.returned));
+                if let Some(end) = ends.into_iter().flatten().min().filter(|_| is_allowed) {
+                    self.need(None, call, end);
+                }
+            }
+        }
+        for ((subject @ (node, loss, _), since), last) in last_calls {
+            if last.may_succeed() {
+                self.need(Some(loss), last, since);
+            } else if first_allowed
+                .get(&subject)
+                .is_some_and(|it| *it < last.sent)
+            {
+                let evidence = self.nodes.entry(node).or_default();
+                evidence.shown.extend([None, Some(loss)]);
+            }
+        }
+    }
+
+    /// Notes that the access of `allowed` was gone from the moment `since`, unless that is after the history.
+    fn need(&mut self, loss: Option<Loss>, allowed: &'h Call, since: usize) {
+        if let Some(change) = self.by_response.get(&(since - 1)) {
+            // A client has no reason to keep trying a token that has expired.
+            let loss = loss.filter(|_| !matches!(change.call.operation, AuthOperation::Expire(_)));
+            let evidence = self.nodes.entry(&allowed.call.node).or_default();
+            evidence.needed.insert(loss, [allowed, change]);
+        }
+    }
+
+    fn verdict(&self, describe: impl Fn(&Call) -> String) -> Option<Verdict> {
+        let untested = |cause: &str, explanation| {
+            let sentence = format!("the bound was not tested: {cause}");
+            Some(undecided(NO_RESPONSES, sentence, explanation))
+        };
+        if self.nodes.is_empty() {
+            let advice = "revoke an access that was allowed, and repeat its call until it is denied; a change that timed out proves nothing";
+            return untested("no allowed access was taken away", vec![advice.to_owned()]);
+        }
+        let missing = self.nodes.iter().filter_map(|(node, evidence)| {
+            let mut needed = evidence.needed.iter();
+            let (_, calls) = needed.rfind(|(loss, _)| !evidence.shown.contains(loss))?;
+            let place = node.as_ref().map(|node| format!(" on {node}"));
+            let place = place.unwrap_or_default();
+            Some((place.replace(char::is_control, "\u{fffd}"), calls))
+        });
+        let (mut places, mut explanation) = (Vec::new(), Vec::new());
+        for (place, [allowed, change]) in missing.take(NODES_MAX) {
+            explanation.extend([
+                format!("missing{place}: a later denial of {}", describe(allowed)),
+                format!("  after {}", describe(change)),
+            ]);
+            places.push(place);
+        }
+        places.first()?;
+        let cause = format!("no call shows that access ended{}", places.join(","));
+        untested(&cause, explanation)
+    }
+}
