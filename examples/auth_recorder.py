@@ -1,23 +1,48 @@
-"""Races reads against grants and revocations, and prints the history for `gatehouse-check`.
+"""Races reads against grants and revocations, and writes the history for `gatehouse-check`.
 
-Copy this file next to your script, and call `run`. It needs Python 3.10 and no packages. See docs/authorisation.md.
+Copy this file next to your script, and call `run`. It needs Python 3.9 and no packages. See docs/authorisation.md.
 """
 
+from __future__ import annotations
+
 import json
+import os
 import random
 import sys
 import threading
 import time
 from collections.abc import Callable, Iterable
-from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from contextlib import ExitStack, suppress
+from math import inf
+from typing import Any, NamedTuple, TextIO
 
+__version__ = "2"
+
+# A balancer that chooses at random misses a given backend in fewer than 1 % of such series.
+_READS_PER_BACKEND = 5
+_PAUSE_MIN = 0.002
+_PERMISSION = {"action": "read", "resource": "resource"}
 _OUTPUT_LOCK = threading.Lock()
 _EPOCH = time.time() - time.perf_counter()
 
 
 class Denied(Exception):
     """The system refused a call for lack of permission, or of a valid token."""
+
+
+class GaveUp(Exception):
+    """A node did not follow a change in time."""
+
+
+class Result(NamedTuple):
+    """Outcome of `run`. Only `gatehouse-check` gives a verdict."""
+
+    rounds: int
+    """Number of completed rounds."""
+    longest_delay: float
+    """Longest time after a revocation or logout at which a read was still allowed, in seconds."""
+    gave_up: str | None
+    """Reason why the run ended early."""
 
 
 def run(
@@ -31,37 +56,55 @@ def run(
     rounds: int = 5,
     timeout: float = 60,
     settle: float = 0.5,
-) -> None:
-    """Grants and revokes one user's access `rounds` times, while one thread for each node keeps reading.
+    backends: int = 8,
+    history: str | os.PathLike[str] | TextIO | None = None,
+) -> Result:
+    """Grants and revokes one user's access `rounds` times, and keeps reading at each node, one call at a time.
 
     The user must have no access at first. `read` returns whether it was allowed. It gets the keyword `node` if there
     are `nodes`, and `token` if there is a `login`, which returns one. `logout(token)` invalidates that token.
-    The run ends early if a change takes over `timeout` seconds to hold. Reading goes on for `settle` seconds after
-    access has ended, to see whether it comes back.
+    After access has ended, reading goes on for `settle` seconds, and for enough calls to reach `backends` servers
+    behind each node.
+
+    The run gives up if a change takes over `timeout` seconds to hold, and the history then cannot pass. With a path or
+    an open file as `history`, that raises `GaveUp`. Without one, the history goes to standard output, and the reason to
+    standard error.
     """
     if logout and not login:
         raise ValueError("logout needs login")
-    readers = _Readers(read, list(nodes) or [None], timeout)
-    permission = dict(user="user", action="read", resource="resource")
-    if login:
-        readers.log_in(login)
-    # This also raises any error in `read`, which would later count as an unknown outcome.
-    if any(readers.read_once(node) for node in readers.nodes):
-        raise RuntimeError("a read was allowed before the first grant; start without access")
-    try:
-        for number in range(rounds):
-            delay = readers.race(lambda: record("grant", grant, **permission), True, 0)
-            # A cache is stale for longest if it has just been filled. Every other round tries a later moment.
-            time.sleep(number % 2 * random.uniform(0, delay))
-            if login and logout:
-                readers.race(lambda: record("logout", lambda: logout(readers.token), token=readers.label), False, settle)
-                readers.log_in(login)
-                readers.race(lambda: None, True, 0)
-            delay = readers.race(lambda: record("revoke", revoke, **permission), False, settle)
-            # Without this pause, every round would begin in the same phase of a periodic expiry.
-            time.sleep(random.uniform(0, delay - settle))
-    except _NotInEffect as error:
-        print(f"auth_recorder: {error}", file=sys.stderr)
+    if min(rounds, backends) < 1:
+        raise ValueError("rounds and backends must be at least 1")
+    with ExitStack() as stack:
+        output = stack.enter_context(open(history, "w", encoding="utf-8")) if isinstance(history, (str, os.PathLike)) else history
+        race = _Race(read, list(nodes) or [None], login, timeout, output)
+        stack.callback(race.stop)
+        completed, reads = 0, _READS_PER_BACKEND * backends
+        # Many reads fill the caches of all backends, but a cache is stale for longest if it has just been filled.
+        warm_ups = [2 * backends, 1, reads, backends, 3 * backends]
+        try:
+            race.start()
+            for completed in range(rounds):
+                warm_up = warm_ups[completed % len(warm_ups)]
+                race.change("grant", grant, user="user", **_PERMISSION)
+                race.wait_until_allowed(warm_up)
+                if logout:
+                    race.log_out(logout, warm_up)
+                    race.wait_until_denied(reads, settle)
+                    race.log_in_again()
+                    race.wait_until_allowed(warm_up)
+                race.add_fresh_session()
+                race.change("revoke", revoke, user="user", **_PERMISSION)
+                delay = race.wait_until_denied(reads, settle)
+                race.keep_only(race.sessions[-1])
+                # Without this pause, every round would begin in the same phase of a periodic expiry.
+                time.sleep(random.uniform(0, delay))
+        except GaveUp as error:
+            race.record_giving_up(str(error))
+            if history is not None:
+                raise
+            print(f"auth_recorder: {error}", file=sys.stderr)
+            return Result(completed, race.longest_delay, str(error))
+    return Result(rounds, race.longest_delay, None)
 
 
 def record(f: str, call: Callable[[], object], **fields: object) -> bool:
@@ -69,88 +112,298 @@ def record(f: str, call: Callable[[], object], **fields: object) -> bool:
 
     Any exception but `Denied` is recorded as an unknown outcome, and raised again. `fields` must hold no secret.
     """
-    line = {"process": threading.get_native_id(), "f": f, **fields, "start": _now(), "type": "info"}
+    return _record(None, f, call, fields)
+
+
+def _record(output: TextIO | None, f: str, call: Callable[[], object], fields: dict[str, object]) -> bool:
+    line = _new_line(f, fields)
     try:
         result = call()
         line.update({"value": result} if f == "read" else {}, type="ok")
     except Denied:
         line.update(type="fail", error="denied")
     finally:
-        line["end"] = _now()
-        with _OUTPUT_LOCK:
-            print(json.dumps(line, default=str), flush=True)
-    return line["type"] == "ok"
+        _write(output, {**line, "end": _now()})
+    return bool(line["type"] == "ok")
+
+
+def _new_line(f: str, fields: dict[str, object]) -> dict[str, Any]:
+    return {"process": threading.get_native_id(), "f": f, **fields, "start": _now(), "type": "info"}
+
+
+def _write(output: TextIO | None, line: dict[str, Any]) -> None:
+    with _OUTPUT_LOCK:
+        print(json.dumps({**line, "recorder": __version__}, default=str), file=output, flush=True)
 
 
 def _now() -> float:
     return _EPOCH + time.perf_counter()
 
 
-class _NotInEffect(Exception):
-    """A node did not follow a change in time."""
+class _Node:
+    """An address, and its reads since the last change."""
+
+    def __init__(self, value: object, number: int) -> None:
+        self.value = value
+        # A URL or a client may hold a password, so such a node is named by its position.
+        is_plain = isinstance(value, (str, int)) and not set(str(value)) & set("@?=")
+        self.name = str(value) if is_plain else None if value is None else f"node {number}"
+        self.turn: _Session | None = None
+        self.undecided_denials: list[dict[str, Any]] = []
+        self.reset()
+
+    def reset(self) -> None:
+        self.outcomes: dict[_Session, str] = {}
+        self.last_outcome = "no response"
+        self.denied_at: dict[_Session, float] = {}
+        # The current series of reads with the expected decision: their number, and the starts of the first and last.
+        self.count, self.first, self.last = 0, inf, -inf
 
 
-class _Readers:
-    """Reads at all nodes with the current token."""
+class _Session:
+    """A token, or none, and one thread for each node. A connection that `read` keeps for its thread lasts as long."""
 
-    def __init__(self, read: Callable[..., bool], nodes: list[object], timeout: float) -> None:
-        self.read, self.nodes, self.timeout = read, nodes, timeout
-        self.token: object = None
-        self.label = 0
+    def __init__(self, token: object, label: int, has_access: bool) -> None:
+        self.token, self.label, self.has_access = token, label, has_access
+        self.opened_at = _now()
+        self.first_results: dict[_Node, bool | Exception] = {}
 
-    def log_in(self, login: Callable[[], object]) -> None:
-        self.label += 1
-        if not record("login", lambda: setattr(self, "token", login()), user="user", token=self.label):
-            raise Denied("the login was denied")
 
-    def name(self, node: object) -> str | None:
-        """A URL or a client may hold a password, so such a node is named by its position."""
-        if isinstance(node, (str, int)) and not set(str(node)) & set("@?="):
-            return str(node)
-        return None if node is None else f"node {self.nodes.index(node) + 1}"
+class _Race:
+    """Makes changes, while the open sessions take turns to read at each node. `state` guards all that they share."""
 
-    def read_once(self, node: object) -> bool:
-        def call() -> None:
-            arguments = ({} if node is None else {"node": node}) | ({"token": self.token} if self.label else {})
-            is_allowed = self.read(**arguments)
-            if not isinstance(is_allowed, bool):
-                raise TypeError(f"read must return True or False, not {type(is_allowed).__name__}")
-            if not is_allowed:
-                raise Denied
+    def __init__(
+        self, read: Callable[..., bool], nodes: list[object], login: Callable[[], object] | None, timeout: float, output: TextIO | None
+    ) -> None:
+        self.read, self.login, self.timeout, self.output = read, login, timeout, output
+        self.nodes = [_Node(node, number) for number, node in enumerate(nodes, 1)]
+        self.state = threading.Condition()
+        self.sessions: list[_Session] = []
+        self.logins = self.threads = self.wanted_reads = 0
+        self.has_access = self.is_stopped = False
+        self.changed_at, self.longest_delay = _now(), 0.0
 
-        caller: dict[str, object] = {"token": self.label} if self.label else {"user": "user"}
-        return record("ask", call, **caller, action="read", resource="resource", node=self.name(node))
+    def start(self) -> None:
+        """Raises any error of the first reads, which would later count as an unknown outcome."""
+        for result in self.wait_for_first_reads(self.open_session()):
+            if isinstance(result, Exception):
+                raise result
+            if result:
+                raise RuntimeError("a read was allowed before the first grant; start without access")
 
-    def race(self, change: Callable[[], object], expected: bool, settle: float) -> float:
-        """Reads during `change`, and until all nodes have decided as `expected` for `settle` seconds. Returns the wait."""
-        is_over, changed_at = threading.Event(), float("inf")
-        steady_for = [-1.0] * len(self.nodes)
-        outcomes = ["no response"] * len(self.nodes)
+    def stop(self) -> None:
+        with self.state:
+            self.keep_only(None)
+            self.state.wait_for(lambda: not self.threads, self.timeout)
+            for node in self.nodes:
+                # If no token worked, not even a new one, their age was not the cause.
+                self.write_undecided_denials(node, are_real=not node.count and node.last_outcome == "denied")
+            self.is_stopped = True
 
-        def keep_reading(index: int) -> None:
-            since = float("inf")
-            # The pause grows with the delay, which keeps the range within 1 % and the history short.
-            while not is_over.wait(max(0.002, (_now() - changed_at) / 100)):
-                start = _now()
-                try:
-                    is_allowed = self.read_once(self.nodes[index])
-                except Exception as error:
-                    outcomes[index] = type(error).__name__  # Its message may hold a token.
-                    continue
-                outcomes[index] = "allowed" if is_allowed else "denied"
-                since = min(since, start) if is_allowed == expected and start > changed_at else float("inf")
-                steady_for[index] = start - since
+    def record_giving_up(self, reason: str) -> None:
+        """Every line must be a call, and a read with an unknown outcome has no other effect on the verdict."""
+        _write(self.output, _new_line("ask", {"user": "user", **_PERMISSION, "end": _now(), "gave-up": reason}))
 
-        with ThreadPoolExecutor(len(self.nodes)) as pool:
-            try:
-                pool.map(keep_reading, range(len(self.nodes)))
-                if change() is False:
-                    raise Denied("the change was denied")
-                changed_at = _now()
-                while min(steady_for) < settle:
-                    if _now() > changed_at + self.timeout + settle:
-                        raise _NotInEffect(f"a change did not hold within {self.timeout} s; last reads: {', '.join(outcomes)}")
-                    time.sleep(0.002)
-            finally:
-                is_over.set()
-        return _now() - changed_at
+    def change(self, f: str, call: Callable[[], object], **fields: object) -> None:
+        def begin_and_call() -> None:
+            self.expect(False, since=inf)
+            call()
+
+        if not _record(self.output, f, begin_and_call, fields):
+            raise Denied("the change was denied")
+        self.expect(f == "grant", since=_now())
+
+    def expect(self, has_access: bool, since: float) -> None:
+        with self.state:
+            self.has_access, self.changed_at = has_access, since
+            for session in self.sessions:
+                session.has_access = has_access
+            for node in self.nodes:
+                self.write_undecided_denials(node, are_real=False)
+                node.reset()
+            self.state.notify_all()
+
+    def log_out(self, logout: Callable[[Any], object], warm_up: int) -> None:
+        """Uses a new token, which has the longest time to live."""
+        self.keep_only(self.open_session())
+        self.expect(True, since=_now())
+        self.wait_until_allowed(warm_up)
+        session = self.keep_working_session()
+        self.change("logout", lambda: logout(session.token), token=session.label)
+
+    def log_in_again(self) -> None:
+        self.keep_only(None)
+        self.expect(True, since=_now())
+        self.open_session()
+
+    def add_fresh_session(self) -> None:
+        """A token or a connection may keep the permissions that it began with, for a time that counts from then."""
+        self.keep_working_session()
+        self.wait_for_first_reads(self.open_session())
+
+    def open_session(self) -> _Session:
+        """If `login` fails while a session is open, that session's token is used: some systems issue only one."""
+        token, label = (self.sessions[-1].token, self.sessions[-1].label) if self.sessions else (None, 0)
+        if login := self.login:
+            self.logins += 1
+            issued: list[object] = []
+            with suppress(Exception if self.sessions else ()):
+                if not _record(self.output, "login", lambda: issued.append(login()), {"user": "user", "token": self.logins}):
+                    raise Denied("the login was denied")
+                token, label = issued[0], self.logins
+        with self.state:
+            session = _Session(token, label, self.has_access)
+            self.sessions.append(session)
+            for node in self.nodes:
+                node.turn = node.turn or session
+                threading.Thread(target=self.keep_reading, args=(session, node), daemon=True).start()
+                self.threads += 1
+        return session
+
+    def keep_only(self, session: _Session | None) -> None:
+        with self.state:
+            self.sessions = [session] if session else []
+            self.state.notify_all()
+
+    def keep_working_session(self) -> _Session:
+        with self.state:
+            session = max(self.sessions, key=lambda it: sum(node.outcomes.get(it) == "allowed" for node in self.nodes))
+            self.keep_only(session)
+            return session
+
+    def wait_for_first_reads(self, session: _Session) -> list[bool | Exception]:
+        with self.state:
+            if not self.state.wait_for(lambda: len(session.first_results) == len(self.nodes), self.timeout):
+                raise GaveUp(f"a read did not return within {self.timeout} s")
+            return [session.first_results[node] for node in self.nodes]
+
+    def wait_until_allowed(self, reads: int) -> None:
+        """Opens new sessions while none works. The oldest stays, because it shows how late the grant is."""
+
+        def needs_session() -> bool:
+            now = _now()
+            is_due = now - self.sessions[-1].opened_at > min(max((now - self.changed_at) / 2, 0.05), 1)
+            return is_due and any(all(node.outcomes.get(it, "allowed") != "allowed" for it in self.sessions) for node in self.nodes)
+
+        while not self.wait(reads, 0, needs_session):
+            session = self.open_session()
+            with self.state:
+                self.sessions = [self.sessions[0], session]
+                self.state.notify_all()
+
+    def wait_until_denied(self, reads: int, settle: float) -> float:
+        """Returns the time until access had ended."""
+        self.wait(reads * len({session.label for session in self.sessions}), settle, lambda: False)
+        return min(max(node.first for node in self.nodes), _now()) - self.changed_at
+
+    def wait(self, reads: int, settle: float, is_interrupted: Callable[[], bool]) -> bool:
+        """Waits until each node has made the expected decision `reads` times in a row, over `settle` seconds."""
+
+        def pending() -> list[_Node]:
+            return [node for node in self.nodes if node.count < reads or node.last - node.first < settle]
+
+        def remaining() -> float:
+            """A series that began in time may be finished."""
+            starts = (node.last if node.first < self.changed_at + self.timeout else self.changed_at for node in pending())
+            return min(starts) + self.timeout - _now()
+
+        with self.state:
+            self.wanted_reads = reads
+            while pending():
+                if remaining() <= 0:
+                    outcomes = ", ".join(node.last_outcome + (f" on {node.name}" if node.name else "") for node in pending())
+                    raise GaveUp(f"a change did not hold within {self.timeout} s; last reads: {outcomes}")
+                if is_interrupted():
+                    return False
+                self.state.wait_for(lambda: not pending() or remaining() <= 0 or is_interrupted(), remaining())
+            return True
+
+    def keep_reading(self, session: _Session, node: _Node) -> None:
+        while self.wait_for_turn(session, node):
+            self.read_once(session, node)
+            with self.state:
+                changed_at = self.changed_at
+                # The pause grows with the delay, which keeps the range within 1 % and the history short.
+                is_in_series = 0 < node.count < self.wanted_reads and node.last_outcome == ("allowed" if self.has_access else "denied")
+                pause = max(_PAUSE_MIN, 0 if is_in_series else (_now() - changed_at) / 100)
+                self.state.wait_for(lambda: self.changed_at != changed_at or self.new_sessions(node), pause)
+                self.pass_turn(node)
+
+    def new_sessions(self, node: _Node) -> list[_Session]:
+        return [session for session in self.sessions if node not in session.first_results]
+
+    def wait_for_turn(self, session: _Session, node: _Node) -> bool:
+        """Returns `False` if the session was closed."""
+        with self.state:
+            self.state.wait_for(lambda: node.turn is session or session not in self.sessions)
+            if session in self.sessions:
+                return True
+            if node.turn is session:
+                self.pass_turn(node)
+            self.threads -= 1
+            self.state.notify_all()
+            return False
+
+    def pass_turn(self, node: _Node) -> None:
+        """In a fixed order, a round-robin balancer could send each session to only some of its backends."""
+        node.turn = random.choice(self.new_sessions(node) or self.sessions) if self.sessions else None
+        self.state.notify_all()
+
+    def read_once(self, session: _Session, node: _Node) -> None:
+        arguments = ({} if node.value is None else {"node": node.value}) | ({"token": session.token} if self.login else {})
+        caller: dict[str, object] = {"token": session.label} if self.login else {"user": "user"}
+        line = _new_line("ask", {**caller, **_PERMISSION, "node": node.name})
+        result: bool | Exception
+        try:
+            result = self.read(**arguments)
+            if not isinstance(result, bool):
+                raise TypeError(f"read must return True or False, not {type(result).__name__}")
+        except Exception as error:
+            result = False if isinstance(error, Denied) else error
+        with self.state:
+            # With the lock held, a denial either is counted before the next change begins, or overlaps it.
+            line["end"] = _now()
+            session.first_results.setdefault(node, result)
+            if not self.is_stopped:
+                self.write_read(session, node, line, result)
+            if line["start"] > self.changed_at:
+                self.count_read(session, node, line["start"], result)
+            self.state.notify_all()
+
+    def write_read(self, session: _Session, node: _Node, line: dict[str, Any], result: bool | Exception) -> None:
+        """A token that is denied despite a grant may have expired, or hold older permissions. So its denials, and those
+        of newer tokens, count only once it is allowed again."""
+        if result is False and self.login and session.has_access:
+            node.undecided_denials.append(line)
+            if not self.has_access:
+                self.write_undecided_denials(node, are_real=False)
+            return
+        if result is True and session in node.denied_at:
+            denials, node.undecided_denials = node.undecided_denials, []
+            for denial in denials:
+                if denial["token"] >= session.label and denial["start"] <= node.denied_at[session]:
+                    _write(self.output, {**denial, "type": "fail", "error": "denied"})
+                else:
+                    node.undecided_denials.append(denial)
+        if isinstance(result, bool):
+            line.update({"type": "ok"} if result else {"type": "fail", "error": "denied"})
+        _write(self.output, line)
+
+    def write_undecided_denials(self, node: _Node, are_real: bool) -> None:
+        for denial in node.undecided_denials:
+            _write(self.output, {**denial, "type": "fail", "error": "denied" if are_real else "outdated-token"})
+        node.undecided_denials = []
+
+    def count_read(self, session: _Session, node: _Node, start: float, result: bool | Exception) -> None:
+        # The message of an error may hold a token.
+        outcome = type(result).__name__ if isinstance(result, Exception) else "allowed" if result else "denied"
+        node.last_outcome = node.outcomes[session] = outcome
+        if result is False:
+            node.denied_at[session] = start
+        # A session that stays denied does not interrupt a series of allowed reads.
+        elif result is True and (node.denied_at.pop(session, None) or not self.has_access):
+            node.count, node.first = 0, inf
+        if result is self.has_access:
+            node.count, node.first, node.last = node.count + 1, min(node.first, start), start
+        elif result is True:
+            self.longest_delay = max(self.longest_delay, start - self.changed_at)

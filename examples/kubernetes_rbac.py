@@ -45,7 +45,8 @@ def read(node: str, token: str) -> bool:
 
 
 def login() -> object:
-    request("POST", f"{CORE}/serviceaccounts", metadata=dict(name="app"))
+    if not any(it["metadata"]["name"] == "app" for it in request("GET", f"{CORE}/serviceaccounts")["items"]):
+        request("POST", f"{CORE}/serviceaccounts", metadata=dict(name="app"))
     return request("POST", f"{CORE}/serviceaccounts/app/token", spec={})["status"]["token"]
 
 
