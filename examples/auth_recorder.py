@@ -20,6 +20,7 @@ __version__ = "2"
 
 # A balancer that chooses at random misses a given backend in fewer than 1 % of such series.
 _READS_PER_BACKEND = 5
+_ROUNDS_MIN, _ROUNDS_MAX = 5, 40
 _PAUSE_MIN = 0.002
 _PERMISSION = {"action": "read", "resource": "resource"}
 _OUTPUT_LOCK = threading.Lock()
@@ -53,7 +54,7 @@ def run(
     nodes: Iterable[object] = (),
     login: Callable[[], object] | None = None,
     logout: Callable[[Any], object] | None = None,
-    rounds: int = 5,
+    rounds: int | None = None,
     timeout: float = 60,
     settle: float = 0.5,
     backends: int = 8,
@@ -64,7 +65,7 @@ def run(
     The user must have no access at first. `read` returns whether it was allowed. It gets the keyword `node` if there
     are `nodes`, and `token` if there is a `login`, which returns one. `logout(token)` invalidates that token.
     After access has ended, reading goes on for `settle` seconds, and for enough calls to reach `backends` servers
-    behind each node.
+    behind each node. By default there are 5 rounds, and up to 40 if slow reads seem to reach several servers.
 
     The run gives up if a change takes over `timeout` seconds to hold, and the history then cannot pass. With a path or
     an open file as `history`, that raises `GaveUp`. Without one, the history goes to standard output, and the reason to
@@ -72,8 +73,8 @@ def run(
     """
     if logout and not login:
         raise ValueError("logout needs login")
-    if min(rounds, backends) < 1:
-        raise ValueError("rounds and backends must be at least 1")
+    if backends < 1:
+        raise ValueError("backends must be at least 1")
     with ExitStack() as stack:
         output = stack.enter_context(open(history, "w", encoding="utf-8")) if isinstance(history, (str, os.PathLike)) else history
         race = _Race(read, list(nodes) or [None], login, timeout, output)
@@ -83,8 +84,8 @@ def run(
         warm_ups = [2 * backends, 1, reads, backends, 3 * backends]
         try:
             race.start()
-            for completed in range(rounds):
-                warm_up = warm_ups[completed % len(warm_ups)]
+            while completed < (race.rounds_needed(reads) if rounds is None else rounds):
+                warm_up = warm_ups[completed] if completed < len(warm_ups) else random.randint(1, backends)
                 race.change("grant", grant, user="user", **_PERMISSION)
                 race.wait_until_allowed(warm_up)
                 if logout:
@@ -97,14 +98,15 @@ def run(
                 delay = race.wait_until_denied(reads, settle)
                 race.keep_only(race.sessions[-1])
                 # Without this pause, every round would begin in the same phase of a periodic expiry.
-                time.sleep(random.uniform(0, delay))
+                time.sleep(random.uniform(0, delay + backends * race.mean_read_time()))
+                completed += 1
         except GaveUp as error:
             race.record_giving_up(str(error))
             if history is not None:
                 raise
             print(f"auth_recorder: {error}", file=sys.stderr)
             return Result(completed, race.longest_delay, str(error))
-    return Result(rounds, race.longest_delay, None)
+    return Result(completed, race.longest_delay, None)
 
 
 def record(f: str, call: Callable[[], object], **fields: object) -> bool:
@@ -179,9 +181,9 @@ class _Race:
         self.nodes = [_Node(node, number) for number, node in enumerate(nodes, 1)]
         self.state = threading.Condition()
         self.sessions: list[_Session] = []
-        self.logins = self.threads = self.wanted_reads = 0
-        self.has_access = self.is_stopped = False
-        self.changed_at, self.longest_delay = _now(), 0.0
+        self.logins = self.threads = self.wanted_reads = self.reads = 0
+        self.has_access = self.is_stopped = self.has_access_come_back = False
+        self.changed_at, self.longest_delay, self.read_time = _now(), 0.0, 0.0
 
     def start(self) -> None:
         """Raises any error of the first reads, which would later count as an unknown outcome."""
@@ -199,6 +201,15 @@ class _Race:
                 # If no token worked, not even a new one, their age was not the cause.
                 self.write_undecided_denials(node, are_real=not node.count and node.last_outcome == "denied")
             self.is_stopped = True
+
+    def mean_read_time(self) -> float:
+        return self.read_time / self.reads
+
+    def rounds_needed(self, reads: int) -> int:
+        """Access that comes back is a sign of several backends. If it ends within fewer than `reads` reads, a round seldom
+        reaches a stale backend both just before the revocation and just before its cache expires."""
+        is_coarse = self.has_access_come_back and self.longest_delay < reads * self.mean_read_time()
+        return _ROUNDS_MAX if is_coarse else _ROUNDS_MIN
 
     def record_giving_up(self, reason: str) -> None:
         """Every line must be a call, and a read with an unknown outcome has no other effect on the verdict."""
@@ -363,6 +374,7 @@ class _Race:
         with self.state:
             # With the lock held, a denial either is counted before the next change begins, or overlaps it.
             line["end"] = _now()
+            self.reads, self.read_time = self.reads + 1, self.read_time + line["end"] - line["start"]
             session.first_results.setdefault(node, result)
             if not self.is_stopped:
                 self.write_read(session, node, line, result)
@@ -398,6 +410,7 @@ class _Race:
         # The message of an error may hold a token.
         outcome = type(result).__name__ if isinstance(result, Exception) else "allowed" if result else "denied"
         node.last_outcome = node.outcomes[session] = outcome
+        self.has_access_come_back |= result is True and not self.has_access and session in node.denied_at
         if result is False:
             node.denied_at[session] = start
         # A session that stays denied does not interrupt a series of allowed reads.

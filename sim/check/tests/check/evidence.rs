@@ -3,6 +3,10 @@
 use crate::logs::check;
 
 const SETUP: &str = "ask user a allowed false node east; grant user a; ask user a node east";
+const ALLOWED: &str = "ask user a node east";
+const DENIED: &str = "ask user a node east allowed false";
+const OK: &str = ": ok";
+const ON_EAST: &str = "access ended on east";
 
 /// Returns a history in which a call begins every second. Each call has its function, and pairs of a name and a value.
 fn history(calls: &str) -> String {
@@ -15,92 +19,11 @@ fn history(calls: &str) -> String {
     }))
 }
 
-#[test]
-fn bound_needs_a_denial_at_each_node_that_allowed_the_access() {
-    let (allowed, denied) = ("ask user a node east", "ask user a node east allowed false");
-    let (token, rejected) = (
-        "ask token t node east",
-        "ask token t node east error invalid-token",
-    );
-    let (ok, on_east, on_west) = (
-        ": ok",
-        "access ended on east",
-        "missing on west: a later denial of",
-    );
-    for (calls, expected) in [
-        (format!("revoke user a; {allowed}; {denied}"), ok),
-        (allowed.to_owned(), "no allowed access was taken away"),
-        (
-            format!("revoke user a error timeout; {denied}"),
-            "no allowed access",
-        ),
-        (
-            "revoke user a".to_owned(),
-            "after a client: revoke read on k from a (line 4)",
-        ),
-        (format!("revoke user a; {allowed}"), on_east),
-        (format!("revoke user a; {denied}; {allowed}"), on_east),
-        (
-            format!("revoke user a; {allowed}; grant user a; {allowed}"),
-            on_east,
-        ),
-        (
-            format!("revoke user a; {denied}; grant user a; {allowed}; revoke user a"),
-            ok,
-        ),
-        (
-            format!(
-                "ask user a node west; revoke user a; {denied}; ask user a node west error timeout"
-            ),
-            on_west,
-        ),
-        // A denial tests nothing before the node has allowed the access, nor for another user.
-        (
-            format!(
-                "revoke user a; {denied}; ask user a node west allowed false; grant user a; ask user a node west; revoke user a"
-            ),
-            on_west,
-        ),
-        (
-            "grant user b; revoke user a; revoke user b; ask user b node east allowed false"
-                .to_owned(),
-            on_east,
-        ),
-        (
-            format!("grant user b; ask user b node west; revoke user a; {denied}"),
-            ok,
-        ),
-        (
-            format!("login user a token t; {token}; logout token t; {rejected}"),
-            ok,
-        ),
-        (
-            format!("login user a token t ttl 1.5; {token}; {rejected}"),
-            ok,
-        ),
-        (
-            format!(
-                "login user a token t ttl 3.5; {token}; revoke user a; {token}; {token} allowed false"
-            ),
-            ok,
-        ),
-        (
-            format!("login user a token t ttl 0.5; {token}; revoke user a; {denied}"),
-            ok,
-        ),
-        (
-            format!(
-                "login user a token t; {token}; logout token t; revoke user a; {allowed}; {rejected}"
-            ),
-            on_east,
-        ),
-        (
-            format!("login user a token t; logout token t; {token}; revoke user a; {denied}"),
-            on_east,
-        ),
-    ] {
+/// Checks each history after `SETUP` with both kinds of bound.
+fn assert_results(cases: &[(String, &str)]) {
+    for (calls, expected) in cases {
         let text = history(&format!("{SETUP}; {calls}"));
-        let code = if expected == ok { 0 } else { 5 };
+        let code = if *expected == OK { 0 } else { 5 };
         for flag in ["--max-staleness=3s", "--allow-stale=3s"] {
             check(
                 &[("h", text.as_bytes())],
@@ -110,6 +33,93 @@ fn bound_needs_a_denial_at_each_node_that_allowed_the_access() {
             );
         }
     }
+}
+
+#[test]
+fn bound_needs_a_denial_at_each_node_that_allowed_the_access() {
+    let on_west = "missing on west: a later denial of";
+    assert_results(&[
+        (format!("revoke user a; {ALLOWED}; {DENIED}"), OK),
+        (ALLOWED.to_owned(), "no allowed access was taken away"),
+        (
+            format!("revoke user a error timeout; {DENIED}"),
+            "no allowed access",
+        ),
+        (
+            "revoke user a".to_owned(),
+            "after a client: revoke read on k from a (line 4)",
+        ),
+        (format!("revoke user a; {ALLOWED}"), ON_EAST),
+        (format!("revoke user a; {DENIED}; {ALLOWED}"), ON_EAST),
+        (
+            format!("revoke user a; {ALLOWED}; grant user a; {ALLOWED}"),
+            ON_EAST,
+        ),
+        (
+            format!("revoke user a; {DENIED}; grant user a; {ALLOWED}; revoke user a"),
+            OK,
+        ),
+        (
+            format!(
+                "ask user a node west; revoke user a; {DENIED}; ask user a node west error timeout"
+            ),
+            on_west,
+        ),
+        // A denial tests nothing before the node has allowed the access, nor for another user.
+        (
+            format!(
+                "revoke user a; {DENIED}; ask user a node west allowed false; grant user a; ask user a node west; revoke user a"
+            ),
+            on_west,
+        ),
+        (
+            "grant user b; revoke user a; revoke user b; ask user b node east allowed false"
+                .to_owned(),
+            ON_EAST,
+        ),
+        (
+            format!("grant user b; ask user b node west; revoke user a; {DENIED}"),
+            OK,
+        ),
+    ]);
+}
+
+#[test]
+fn logout_or_expiry_tests_a_bound_but_not_for_access_that_outlived_another_change() {
+    let (token, rejected) = (
+        "ask token t node east",
+        "ask token t node east error invalid-token",
+    );
+    assert_results(&[
+        (
+            format!("login user a token t; {token}; logout token t; {rejected}"),
+            OK,
+        ),
+        (
+            format!("login user a token t ttl 1.5; {token}; {rejected}"),
+            OK,
+        ),
+        (
+            format!(
+                "login user a token t ttl 3.5; {token}; revoke user a; {token}; {token} allowed false"
+            ),
+            OK,
+        ),
+        (
+            format!("login user a token t ttl 0.5; {token}; revoke user a; {DENIED}"),
+            OK,
+        ),
+        (
+            format!(
+                "login user a token t; {token}; logout token t; revoke user a; {ALLOWED}; {rejected}"
+            ),
+            ON_EAST,
+        ),
+        (
+            format!("login user a token t; logout token t; {token}; revoke user a; {DENIED}"),
+            ON_EAST,
+        ),
+    ]);
 }
 
 #[test]

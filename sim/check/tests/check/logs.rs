@@ -146,6 +146,8 @@ read,a,?,?,k,?,7.0,7.5,false,?,?";
     }
     let text = table.replace("?,2.0", "NA,2.0").replace('?', "");
     check(&[("h", text.as_bytes())], "check h", 1, "returned \"NA\"");
+    let login = b"f,user,password,start,end\nlogin,a,none,1.0,1.5";
+    check(&[("h", login)], "check h", 1, "with password none");
 }
 
 #[test]

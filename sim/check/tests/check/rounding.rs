@@ -113,7 +113,7 @@ fn rounding_never_turns_a_violation_into_ok_nor_the_reverse() {
                 .or_insert(0) += 1;
         }
     }
-    println!("{counts:?}");
+    eprintln!("{counts:?}");
     for kind in ["Ok", "Violation"] {
         let [kept, lost] = [kind, "Undecided"].map(|it| counts[&format!("{kind} to {it}")]);
         assert!(kept > lost, "{counts:?}");

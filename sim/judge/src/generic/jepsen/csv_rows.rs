@@ -144,9 +144,10 @@ fn row<'t>(
     let is_empty = |name, cell| match (name, f) {
         _ if !looks_empty(cell) => cell.is_empty(),
         ("value", Some("write" | "event")) => false,
-        // A read may have returned this word, unless the row uses it for its other empty cells.
-        ("value", Some("read")) => {
-            cell != "null" && record.iter().filter(|it| *it == cell).count() > 1
+        ("value", Some("read")) if cell == "null" => false,
+        // The word may be meant in an optional argument, unless the row uses it for its other empty cells.
+        ("value", Some("read")) | ("password" | "token", Some("login" | "create-user")) => {
+            record.iter().filter(|it| *it == cell).count() > 1
         }
         _ => !(keeps_names && NAMES.contains(&name)),
     };
