@@ -1,6 +1,6 @@
 //! Reads a table that has one row for each call, with commas, semicolons or tabs between its cells.
 
-use super::auth::is_call;
+use super::auth_arguments::is_call;
 use super::edn::{BYTE_ORDER_MARK, EdnValue, EdnValueWithOffset};
 use super::event::JepsenEvent;
 use super::parse_error::JepsenParseError;

@@ -53,7 +53,7 @@ impl DataModel {
             DataModel::KeyValue => &["get", "put", "append"],
             DataModel::Mutex => &["acquire", "release"],
             DataModel::MultiRegister => &["txn", "read", "write"],
-            DataModel::Auth => super::auth::FUNCTIONS,
+            DataModel::Auth => super::auth_arguments::FUNCTIONS,
         }
     }
 
@@ -66,7 +66,7 @@ impl DataModel {
         let invoked = events
             .iter()
             .filter(|event| event.stage == JepsenEventType::Invoke);
-        if invoked.clone().next().is_some() && invoked.clone().all(super::auth::is_call) {
+        if invoked.clone().next().is_some() && invoked.clone().all(super::auth_arguments::is_call) {
             return DataModel::Auth;
         }
         if invoked.map(transaction_length).sum::<Option<usize>>() > Some(0) {

@@ -15,6 +15,7 @@
 //! ```
 
 mod auth;
+mod auth_arguments;
 mod calls;
 mod csv_rows;
 mod data_model;

@@ -1,11 +1,11 @@
 //! Decodes the request and the response of one call of the model `auth`.
 
+use super::super::auth_arguments::Arguments;
 use super::super::calls::{JepsenCallResult, JepsenEventDecoder};
 use super::super::event::{
     JepsenEvent, JepsenEventType, UNAUTHENTICATED, abbreviate, as_likely_denial,
 };
 use super::super::parse_error::JepsenParseError;
-use super::arguments::Arguments;
 use crate::generic::auth::{Auth, AuthCall, AuthOperation, AuthResponse, Caller, Phase};
 use crate::text::Text;
 use std::cell::{Cell, RefCell};

@@ -1,12 +1,10 @@
 //! Reads events as calls of the model `auth`.
 
-mod arguments;
 mod dates;
 mod decoder;
 mod reader;
 mod resolution;
 mod times;
 
-pub(super) use arguments::{FUNCTIONS, is_call};
 pub(super) use reader::AuthReader;
 pub use times::TimeUnit;

@@ -1,14 +1,14 @@
 //! Parses the `:value` of an event of the model `auth`, which is a map of the call's arguments and result.
 
-use super::super::edn::{EdnValue, EdnValueWithOffset};
-use super::super::event::{JepsenEvent, abbreviate, boolean};
-use super::super::parse_error::JepsenParseError;
+use super::edn::{EdnValue, EdnValueWithOffset};
+use super::event::{JepsenEvent, abbreviate, boolean};
+use super::parse_error::JepsenParseError;
 use crate::generic::auth::{AccessKind, AuthOperation, Caller, Credentials, Grantee, Permission};
 use crate::text::Text;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub(in super::super) const FUNCTIONS: &[&str] = &[
+pub(super) const FUNCTIONS: &[&str] = &[
     "grant",
     "revoke",
     "give-role",
@@ -26,7 +26,7 @@ pub(in super::super) const FUNCTIONS: &[&str] = &[
 ];
 
 /// Whether `event` has the function and the arguments of a call. The names `read` and `write` alone also fit a register.
-pub(in super::super) fn is_call(event: &JepsenEvent<'_>) -> bool {
+pub(super) fn is_call(event: &JepsenEvent<'_>) -> bool {
     FUNCTIONS.contains(&event.f.as_ref())
         && Arguments::of(event).is_ok_and(|mut it| it.operation().is_ok())
 }
