@@ -85,7 +85,7 @@ fn bound_needs_a_denial_at_each_node_that_allowed_the_access() {
 }
 
 #[test]
-fn logout_or_expiry_tests_a_bound_but_not_for_access_that_outlived_another_change() {
+fn logout_or_expiry_tests_a_bound_but_not_for_access_that_another_change_ended() {
     let (token, rejected) = (
         "ask token t node east",
         "ask token t node east error invalid-token",
@@ -117,6 +117,14 @@ fn logout_or_expiry_tests_a_bound_but_not_for_access_that_outlived_another_chang
         ),
         (
             format!("login user a token t; logout token t; {token}; revoke user a; {DENIED}"),
+            ON_EAST,
+        ),
+        (
+            format!("login user a token t; {token}; logout token t; {rejected}; revoke user a"),
+            ON_EAST,
+        ),
+        (
+            format!("login user a token t ttl 1.5; {token}; {rejected}; revoke user a"),
             ON_EAST,
         ),
     ]);

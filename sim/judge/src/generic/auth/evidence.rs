@@ -25,7 +25,7 @@ enum Loss {
 #[derive(Default)]
 struct NodeEvidence<'h> {
     /// Allowed calls with the change that ended their access, by the loss that a denial must show. Any loss will do for
-    /// `None`, but a denial after a logout says nothing about access that was seen to outlive its revocation.
+    /// `None`, but a denial after a logout or an expiry does not show that the node follows a revocation.
     needed: BTreeMap<Option<Loss>, [&'h Call; 2]>,
     shown: BTreeSet<Option<Loss>>,
 }
@@ -102,9 +102,11 @@ impl<'h> Evidence<'h> {
                         }
                     }
                 }
-                let ends = [permission, credential].map(|it| it.last_end(interval.returned));
-                if let Some(end) = ends.into_iter().flatten().min().filter(|_| is_allowed) {
-                    self.need(None, call, end);
+                let ends = [(credential, None), (permission, Some(Loss::Permission))]
+                    .into_iter()
+                    .filter_map(|(it, loss)| Some((it.last_end(interval.returned)?, loss)));
+                if let Some((end, loss)) = ends.min().filter(|_| is_allowed) {
+                    self.need(loss, call, end);
                 }
             }
         }
