@@ -162,6 +162,17 @@ fn bound_is_decided_only_beyond_the_resolution() {
 }
 
 #[test]
+fn node_that_logs_whole_seconds_does_not_pass_by_the_digits_of_another() {
+    let text = "f,user,action,resource,start,end,allowed,node
+        grant,a,read,k,1.001,1.002,,
+        revoke,a,read,k,4.101,4.102,,
+        read,a,,k,5.001,5.002,false,east
+        read,a,,k,4,4,true,west
+        read,a,,k,6,6,false,west";
+    check(&[("h", text.as_bytes())], "check h", 5, "of 1 s");
+}
+
+#[test]
 fn calls_at_one_time_pass_if_their_order_is_known_or_does_not_matter() {
     for (calls, code) in [
         (

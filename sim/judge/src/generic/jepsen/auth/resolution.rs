@@ -11,14 +11,17 @@ const MINUTE: i128 = 60_000_000_000;
 const CHANCE_FACTOR: i128 = 10;
 
 /// Returns the lenient reading of `calls`, and the strict one unless the times are exact. Each call comes with the number
-/// of its file. The changes and the accesses of a file may be from two logs, so each have their own resolution.
+/// of its file. A file may join several logs, so its changes and its accesses have their own resolution at each node.
 pub(super) fn readings(
     calls: Vec<(usize, TimedCall)>,
     clock: Clock,
     unit: &'static str,
     initial_value: Text,
 ) -> (Recording, Option<Recording>) {
-    let log_of = |file: usize, it: &TimedCall| (file, it.call.call.operation.is_access());
+    let log_of = |file: usize, it: &TimedCall| {
+        let call = &it.call.call;
+        (file, call.operation.is_access(), call.node.clone())
+    };
     let mut resolutions = BTreeMap::new();
     for (file, call) in &calls {
         // Time 0 stands for the set-up of a test, or for a missing clock.
