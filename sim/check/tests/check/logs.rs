@@ -94,6 +94,8 @@ fn dates_of_common_loggers_are_read_with_their_zones() {
         ("2026-05-01 12:00:05 UTC +2", 2, "h:7:1: a time must be"),
         ("2026-05-01 02:00:05 PM", 2, "h:7:1: a time must be"),
         ("05/01/2026 12:00:05", 2, "h:7:1: a time must be"),
+        ("01/05/26 12:00:05 UTC", 2, "h:7:1: a time must be"),
+        ("01-05-26 12:00:05 UTC", 2, "h:7:1: a time must be"),
     ] {
         let text = text.replace("2026-05-01T12:00:05.000Z", date);
         check(&[("h", text.as_bytes())], "check h", code, expected);

@@ -28,7 +28,9 @@ pub(super) fn parse(text: &str) -> Option<(i128, bool)> {
     let text = &text.replace(',', ".");
     let in_layout = |layout| {
         let (time, length) = BrokenDownTime::parse_prefix(layout, text).ok()?;
-        Some((time.to_datetime().ok()?, text.get(length..)?))
+        // `%Y` also takes two digits, such as the day in 09/05/26.
+        let time = time.to_datetime().ok().filter(|it| it.year() >= 1000)?;
+        Some((time, text.get(length..)?))
     };
     let (local, rest) = match LAYOUTS.into_iter().find_map(in_layout) {
         Some((local, rest)) if iso.is_none() || rest.contains(['+', '-', 'Z']) => (local, rest),

@@ -86,7 +86,7 @@ impl Times {
                 }
                 Some(Some(_)) => "the times mix numbers, dates with a zone and dates without one",
                 Some(None) => {
-                    "a time must be a number, or a date with its year and with no zone but UTC or an offset, such as 2026-05-01T12:00:00.250Z"
+                    "a time must be a number, or a date with its full year and with no zone but UTC or an offset, such as 2026-05-01T12:00:00.250Z"
                 }
                 None => {
                     "a bound on staleness needs `:time` in every event, and so do a `:ttl`, merged files and events that are out of order"
