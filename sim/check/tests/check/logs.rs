@@ -108,6 +108,7 @@ fn concatenated_files_may_each_have_a_byte_order_mark_and_a_header() {
     let second = "F,User,Action,Resource,Start,End,Allowed,Node,Error\n".to_owned()
         + &rest.replace(",,n1", ",n1,");
     let [admin, reader] = logs(|ms| format!("{ms}000000"));
+    let numbered = |text: &str| text.replace('\n', ",2fa\n");
     for (first, second, code, expected) in [
         (first, &second, 1, "on n1: 1 tested, 1 late"),
         (
@@ -116,6 +117,7 @@ fn concatenated_files_may_each_have_a_byte_order_mark_and_a_header() {
             2,
             "h:4:1: the row holds a byte order mark",
         ),
+        (&numbered(first), &numbered(&second), 1, RANGE),
         (&admin, &reader, 1, RANGE),
         (admin.trim_end(), &reader, 1, RANGE),
     ] {
@@ -148,6 +150,11 @@ read,a,?,?,k,?,7.0,7.5,false,?,?";
     }
     let text = table.replace("?,2.0", "NA,2.0").replace('?', "");
     check(&[("h", text.as_bytes())], "check h", 1, "returned \"NA\"");
+    let text = "f,user,action,resource,value,start,end,allowed,node
+        grant,a,read,k,NULL,1.0,1.5,true,NA
+        read,a,read,k,NULL,2.0,2.5,true,NA
+        read,b,read,k,NULL,3.0,3.5,false,EU";
+    check(&[("h", text.as_bytes())], "check h", 0, "on NA: 1 tested");
     let login = b"f,user,password,start,end\nlogin,a,none,1.0,1.5";
     check(&[("h", login)], "check h", 1, "with password none");
 }

@@ -77,7 +77,9 @@ pub(super) fn events<'t>(
         .flexible(true)
         .from_reader(&bytes[..]);
     let invalid = |error: csv::Error| JepsenParseError::new(start, error.to_string());
-    let (mut names, mut events) = (Vec::new(), Vec::new());
+    let (mut names, mut events) = (Vec::<String>::new(), Vec::new());
+    // The words that the table has used for the `value` of calls that have none.
+    let mut fillers = BTreeSet::new();
     for record in reader.records() {
         let record = record.map_err(invalid)?;
         if record.iter().all(str::is_empty) {
@@ -92,12 +94,9 @@ pub(super) fn events<'t>(
             return Err(JepsenParseError::new(at, what));
         }
         // Concatenated files each have a header. A row differs from one at least by the digits of its time.
-        let has_time = || {
-            record
-                .iter()
-                .any(|cell| cell.starts_with(|it: char| it.is_ascii_digit()))
-        };
-        if names.is_empty() || is_header(&Vec::from_iter(&record).into_iter()) && !has_time() {
+        let cell = |name| cell_of(&names, &record, name);
+        let has_time = cell("start").contains(|it: char| it.is_ascii_digit());
+        if names.is_empty() || !has_time && is_header(&Vec::from_iter(&record).into_iter()) {
             names = Vec::from_iter(record.iter().map(|it| it.to_lowercase().replace('_', "-")));
             continue;
         }
@@ -114,8 +113,13 @@ pub(super) fn events<'t>(
         if record.iter().any(is_last) {
             return Err(JepsenParseError::unclosed(at));
         }
-        let mut read =
-            |keeps_names| rows::events(row(&names, &record, at, delimiter, keeps_names), ignored);
+        if looks_empty(cell("value")) && !matches!(cell("f"), "read" | "write" | "event") {
+            fillers.insert(cell("value").to_owned());
+        }
+        let mut read = |keeps_names| {
+            let row = row(&names, &record, &fillers, at, delimiter, keeps_names);
+            rows::events(row, ignored)
+        };
         let mut call = read(false)?;
         if record.iter().any(looks_empty) && !is_call(&call[0]) {
             call = Some(read(true)?)
@@ -127,6 +131,11 @@ pub(super) fn events<'t>(
     Ok(events)
 }
 
+fn cell_of<'r>(names: &[String], record: &'r StringRecord, name: &str) -> &'r str {
+    let column = names.iter().position(|it| it == name);
+    column.and_then(|it| record.get(it)).unwrap_or_default()
+}
+
 fn looks_empty(cell: &str) -> bool {
     EMPTY_CELLS.iter().any(|it| cell.eq_ignore_ascii_case(it))
 }
@@ -135,24 +144,25 @@ fn looks_empty(cell: &str) -> bool {
 fn row<'t>(
     names: &[String],
     record: &StringRecord,
+    fillers: &BTreeSet<String>,
     at: usize,
     delimiter: u8,
     keeps_names: bool,
 ) -> EdnValueWithOffset<'t> {
-    let cells = || names.iter().map(String::as_str).zip(record);
-    let f = cells().find(|(name, _)| *name == "f").map(|(_, f)| f);
+    let f = cell_of(names, record, "f");
     let is_empty = |name, cell| match (name, f) {
         _ if !looks_empty(cell) => cell.is_empty(),
-        ("value", Some("write" | "event")) => false,
-        ("value", Some("read")) if cell == "null" => false,
-        // The word may be meant in an optional argument, unless the row uses it for its other empty cells.
-        ("value", Some("read")) | ("password" | "token", Some("login" | "create-user")) => {
-            record.iter().filter(|it| *it == cell).count() > 1
+        ("value", "write" | "event") => false,
+        ("value", "read") if cell == "null" => false,
+        // The word may be meant in an optional argument, unless the table or the row uses it for other empty cells.
+        ("value", "read") | ("password" | "token", "login" | "create-user") | ("node", _) => {
+            fillers.contains(cell) || record.iter().filter(|it| *it == cell).count() > 1
         }
         _ => !(keeps_names && NAMES.contains(&name)),
     };
     let form = |kind| EdnValueWithOffset { at, kind };
-    let pairs = cells().filter_map(|(name, cell)| {
+    let cells = names.iter().map(String::as_str).zip(record);
+    let pairs = cells.filter_map(|(name, cell)| {
         let value = match (name, if is_empty(name, cell) { "" } else { cell }) {
             ("allowed" | "end", "") | ("value", "null") => EdnValue::Word("nil"),
             (_, "") => return None,
