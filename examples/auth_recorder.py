@@ -168,7 +168,7 @@ class _Session:
     def __init__(self, token: object, label: int, has_access: bool) -> None:
         self.token, self.label, self.has_access = token, label, has_access
         self.opened_at = _now()
-        self.first_results: dict[_Node, bool | Exception] = {}
+        self.first_results: dict[_Node, bool | BaseException] = {}
 
 
 class _Race:
@@ -188,7 +188,7 @@ class _Race:
     def start(self) -> None:
         """Raises any error of the first reads, which would later count as an unknown outcome."""
         for result in self.wait_for_first_reads(self.open_session()):
-            if isinstance(result, Exception):
+            if isinstance(result, BaseException):
                 raise result
             if result:
                 raise RuntimeError("a read was allowed before the first grant; start without access")
@@ -213,12 +213,14 @@ class _Race:
 
     def record_giving_up(self, reason: str) -> None:
         """Every line must be a call, and a read with an unknown outcome has no other effect on the verdict."""
-        _write(self.output, _new_line("ask", {"user": "user", **_PERMISSION, "end": _now(), "gave-up": reason}))
+        _write(self.output, _new_line("ask", {"user": "user", **_PERMISSION, "gave-up": reason}) | {"end": _now()})
 
     def change(self, f: str, call: Callable[[], object], **fields: object) -> None:
         def begin_and_call() -> None:
             self.expect(False, since=inf)
             call()
+            # A read may begin as soon as the line of the change has its end.
+            self.expect(f == "grant", since=inf)
 
         if not _record(self.output, f, begin_and_call, fields):
             raise Denied("the change was denied")
@@ -282,7 +284,7 @@ class _Race:
             self.keep_only(session)
             return session
 
-    def wait_for_first_reads(self, session: _Session) -> list[bool | Exception]:
+    def wait_for_first_reads(self, session: _Session) -> list[bool | BaseException]:
         with self.state:
             if not self.state.wait_for(lambda: len(session.first_results) == len(self.nodes), self.timeout):
                 raise GaveUp(f"a read did not return within {self.timeout} s")
@@ -330,8 +332,8 @@ class _Race:
             return True
 
     def keep_reading(self, session: _Session, node: _Node) -> None:
-        while self.wait_for_turn(session, node):
-            self.read_once(session, node)
+        while start := self.wait_for_turn(session, node):
+            self.read_once(session, node, start)
             with self.state:
                 changed_at = self.changed_at
                 # The pause grows with the delay, which keeps the range within 1 % and the history short.
@@ -343,46 +345,46 @@ class _Race:
     def new_sessions(self, node: _Node) -> list[_Session]:
         return [session for session in self.sessions if node not in session.first_results]
 
-    def wait_for_turn(self, session: _Session, node: _Node) -> bool:
-        """Returns `False` if the session was closed."""
+    def wait_for_turn(self, session: _Session, node: _Node) -> float | None:
+        """Returns the start of the next read, which precedes all changes that the session misses once it is closed."""
         with self.state:
             self.state.wait_for(lambda: node.turn is session or session not in self.sessions)
             if session in self.sessions:
-                return True
+                return _now()
             if node.turn is session:
                 self.pass_turn(node)
             self.threads -= 1
             self.state.notify_all()
-            return False
+            return None
 
     def pass_turn(self, node: _Node) -> None:
         """In a fixed order, a round-robin balancer could send each session to only some of its backends."""
         node.turn = random.choice(self.new_sessions(node) or self.sessions) if self.sessions else None
         self.state.notify_all()
 
-    def read_once(self, session: _Session, node: _Node) -> None:
+    def read_once(self, session: _Session, node: _Node, start: float) -> None:
         arguments = ({} if node.value is None else {"node": node.value}) | ({"token": session.token} if self.login else {})
         caller: dict[str, object] = {"token": session.label} if self.login else {"user": "user"}
-        line = _new_line("ask", {**caller, **_PERMISSION, "node": node.name})
-        result: bool | Exception
+        line = _new_line("ask", {**caller, **_PERMISSION, "node": node.name}) | {"start": start}
+        result: bool | BaseException
         try:
             result = self.read(**arguments)
             if not isinstance(result, bool):
                 raise TypeError(f"read must return True or False, not {type(result).__name__}")
-        except Exception as error:
+        except BaseException as error:  # `sys.exit` and `pytest.fail` would end only this thread.
             result = False if isinstance(error, Denied) else error
         with self.state:
             # With the lock held, a denial either is counted before the next change begins, or overlaps it.
             line["end"] = _now()
-            self.reads, self.read_time = self.reads + 1, self.read_time + line["end"] - line["start"]
+            self.reads, self.read_time = self.reads + 1, self.read_time + line["end"] - start
             session.first_results.setdefault(node, result)
             if not self.is_stopped:
                 self.write_read(session, node, line, result)
-            if line["start"] > self.changed_at:
-                self.count_read(session, node, line["start"], result)
+            if start > self.changed_at:
+                self.count_read(session, node, start, result)
             self.state.notify_all()
 
-    def write_read(self, session: _Session, node: _Node, line: dict[str, Any], result: bool | Exception) -> None:
+    def write_read(self, session: _Session, node: _Node, line: dict[str, Any], result: bool | BaseException) -> None:
         """A token that is denied despite a grant may have expired, or hold older permissions. So its denials, and those
         of newer tokens, count only once it is allowed again."""
         if result is False and self.login and session.has_access:
@@ -406,9 +408,9 @@ class _Race:
             _write(self.output, {**denial, "type": "fail", "error": "denied" if are_real else "outdated-token"})
         node.undecided_denials = []
 
-    def count_read(self, session: _Session, node: _Node, start: float, result: bool | Exception) -> None:
+    def count_read(self, session: _Session, node: _Node, start: float, result: bool | BaseException) -> None:
         # The message of an error may hold a token.
-        outcome = type(result).__name__ if isinstance(result, Exception) else "allowed" if result else "denied"
+        outcome = type(result).__name__ if isinstance(result, BaseException) else "allowed" if result else "denied"
         node.last_outcome = node.outcomes[session] = outcome
         self.has_access_come_back |= result is True and not self.has_access and session in node.denied_at
         if result is False:
