@@ -87,7 +87,10 @@ def run(
             while completed < (race.rounds_needed(reads) if rounds is None else rounds):
                 warm_up = warm_ups[completed] if completed < len(warm_ups) else random.randint(1, backends)
                 race.change("grant", grant, user="user", **_PERMISSION)
+                oldest = race.sessions[0]
                 race.wait_until_allowed(warm_up)
+                # A token that expires within a round may do so before a cache does, which a later token would still reach.
+                renews = login is not None and any(node.outcomes.get(oldest) == "denied" for node in race.nodes)
                 if logout:
                     race.log_out(logout, warm_up)
                     race.wait_until_denied(reads, settle)
@@ -95,7 +98,7 @@ def run(
                     race.wait_until_allowed(warm_up)
                 race.add_fresh_session()
                 race.change("revoke", revoke, user="user", **_PERMISSION)
-                delay = race.wait_until_denied(reads, settle)
+                delay = race.wait_until_denied(reads, settle, renews)
                 race.keep_only(race.sessions[-1])
                 # Without this pause, every round would begin in the same phase of a periodic expiry.
                 time.sleep(random.uniform(0, delay + backends * race.mean_read_time()))
@@ -291,23 +294,31 @@ class _Race:
             return [session.first_results[node] for node in self.nodes]
 
     def wait_until_allowed(self, reads: int) -> None:
-        """Opens new sessions while none works. The oldest stays, because it shows how late the grant is."""
+        """The oldest session stays, because it shows how late the grant is."""
+        self.wait_with_new_sessions(reads, 0, kept=self.sessions[:1])
+
+    def wait_until_denied(self, reads: int, settle: float, renews: bool = False) -> float:
+        """Returns the time until access had ended."""
+        tokens = len({session.label for session in self.sessions})
+        if renews:
+            self.wait_with_new_sessions(reads * (tokens + 1), settle, kept=self.sessions[:])
+        else:
+            self.wait(reads * tokens, settle, lambda: False)
+        return min(max(node.first for node in self.nodes), _now()) - self.changed_at
+
+    def wait_with_new_sessions(self, reads: int, settle: float, kept: list[_Session]) -> None:
+        """Opens new sessions while none is allowed. Each replaces all but the `kept` ones."""
 
         def needs_session() -> bool:
             now = _now()
             is_due = now - self.sessions[-1].opened_at > min(max((now - self.changed_at) / 2, 0.05), 1)
             return is_due and any(all(node.outcomes.get(it, "allowed") != "allowed" for it in self.sessions) for node in self.nodes)
 
-        while not self.wait(reads, 0, needs_session):
+        while not self.wait(reads, settle, needs_session):
             session = self.open_session()
             with self.state:
-                self.sessions = [self.sessions[0], session]
+                self.sessions = [*kept, session]
                 self.state.notify_all()
-
-    def wait_until_denied(self, reads: int, settle: float) -> float:
-        """Returns the time until access had ended."""
-        self.wait(reads * len({session.label for session in self.sessions}), settle, lambda: False)
-        return min(max(node.first for node in self.nodes), _now()) - self.changed_at
 
     def wait(self, reads: int, settle: float, is_interrupted: Callable[[], bool]) -> bool:
         """Waits until each node has made the expected decision `reads` times in a row, over `settle` seconds."""

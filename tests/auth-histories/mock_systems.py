@@ -58,7 +58,9 @@ def draw(seed: int) -> Design:
     if cause == "claims":
         design.token_lifetime = design.retention = max(design.retention, bound / 2)
     elif rng.random() < 0.5:
-        design.token_lifetime = max(design.retention, bound) * rng.uniform(1, 3)
+        # Access that belongs to one token or its connection cannot outlive the token.
+        shortest = 1 if cause in ["cache for each token", "session"] else 0.2
+        design.token_lifetime = max(design.retention, bound) * shortest * (3 / shortest) ** rng.random()
     failure, start = rng.random(), rng.uniform(1, 10)
     if failure < 0.15:
         design.error_rate = rng.uniform(0.02, 0.2)
