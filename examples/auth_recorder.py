@@ -20,7 +20,9 @@ __version__ = "2"
 
 # A balancer that chooses at random misses a given backend in fewer than 1 % of such series.
 _READS_PER_BACKEND = 5
-_ROUNDS_MIN, _ROUNDS_MAX = 5, 40
+_ROUNDS_MIN, _ROUNDS_SLOW, _ROUNDS_MAX = 5, 20, 40
+# Seconds in which a series of reads must reach all backends, so that a few rounds test a bound of that length.
+_SERIES_TIME_MAX = 1
 _PAUSE_MIN = 0.002
 _PERMISSION = {"action": "read", "resource": "resource"}
 _OUTPUT_LOCK = threading.Lock()
@@ -65,7 +67,7 @@ def run(
     The user must have no access at first. `read` returns whether it was allowed. It gets the keyword `node` if there
     are `nodes`, and `token` if there is a `login`, which returns one. `logout(token)` invalidates that token.
     After access has ended, reading goes on for `settle` seconds, and for enough calls to reach `backends` servers
-    behind each node. By default there are 5 rounds, and up to 40 if slow reads seem to reach several servers.
+    behind each node. By default there are 5 rounds, and up to 40 if reads are slow.
 
     The run gives up if a change takes over `timeout` seconds to hold, and the history then cannot pass. With a path or
     an open file as `history`, that raises `GaveUp`. Without one, the history goes to standard output, and the reason to
@@ -209,10 +211,14 @@ class _Race:
         return self.read_time / self.reads
 
     def rounds_needed(self, reads: int) -> int:
-        """Access that comes back is a sign of several backends. If it ends within fewer than `reads` reads, a round seldom
-        reaches a stale backend both just before the revocation and just before its cache expires."""
-        is_coarse = self.has_access_come_back and self.longest_delay < reads * self.mean_read_time()
-        return _ROUNDS_MAX if is_coarse else _ROUNDS_MIN
+        """If access ends within fewer than `reads` reads, a round seldom reaches a stale backend both just before the
+        revocation and just before its cache expires. Access that comes back is a sign of such a backend."""
+        series_time = reads * self.mean_read_time()
+        if self.longest_delay >= series_time:
+            return _ROUNDS_MIN
+        if self.has_access_come_back:
+            return _ROUNDS_MAX
+        return _ROUNDS_SLOW if series_time > _SERIES_TIME_MAX else _ROUNDS_MIN
 
     def record_giving_up(self, reason: str) -> None:
         """Every line must be a call, and a read with an unknown outcome has no other effect on the verdict."""
