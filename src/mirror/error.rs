@@ -57,6 +57,7 @@ impl MirrorError {
 pub(super) fn is_auth_error(text: &str) -> bool {
     let causes = [
         "invalid auth token",
+        "token is no longer valid",
         STALE_TOKEN,
         "user name is empty",
         "permission denied",

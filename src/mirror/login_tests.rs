@@ -1,5 +1,7 @@
 //! Tests of the mirror's logins, against a server that reports an expired token as etcd 3.5.1 does for a watch.
 
+#![expect(clippy::unwrap_used, reason = "a test")]
+
 use super::error::MirrorError;
 use super::remote::ClusterClient;
 use super::settings::MirrorConnectionSettings;

@@ -157,8 +157,7 @@ impl RunningMember {
         if own < cluster {
             return Err(MemberError::Outdated { own, cluster });
         }
-        let applied = loaded.image.meta.applied_index;
-        let id = config.member_id;
+        let (id, applied) = (config.member_id, loaded.image.meta.applied_index);
         observer.observe(ObservedEvent::Started { id, applied });
         let boot_nonce = random_u64();
         let raft = start_raft(&config, &storage, &loaded, boot_nonce)?;

@@ -52,6 +52,10 @@ pub(super) fn convert_if_needed(settings: &ServerSettings) -> Result<(), Program
     let (member, staging) = (data_dir.join(MEMBER_DIR), data_dir.join(STAGING_DIR));
     let backup = data_dir.join(BACKUP_DIR).join(MEMBER_DIR);
     let has_store = data_dir.join(STORE_FILE).exists();
+    // An operator who has kept this store after a restore script has lost the guard.
+    if has_store && backup.is_dir() && !staging.is_dir() && member.symlink_metadata().is_err() {
+        write_guard(&member).map_err(unusable)?;
+    }
     match (member.is_dir(), has_store) {
         (true, false) if backup.exists() => refuse(format!(
             "it holds the data of an etcd member, but {} is left from an earlier conversion; move that away",
@@ -68,8 +72,8 @@ pub(super) fn convert_if_needed(settings: &ServerSettings) -> Result<(), Program
             finish(data_dir).map_err(unusable)
         }
         (false, false) if member.is_file() => refuse(format!(
-            "it was converted from etcd, but {STORE_FILE} is missing. Restore a backup, or empty the directory to \
-             start without data"
+            "it was converted from etcd, but {STORE_FILE} is missing. Restore a backup, or empty the directory and \
+             remove any --wal-dir to start without data"
         )),
         (false, _) => match &settings.etcd_wal_dir {
             Some(wal_dir) if !has_store && list_wal(wal_dir).is_ok() => refuse(format!(

@@ -62,7 +62,8 @@ pub(super) fn refusal(data_dir: &Path, own_files: &str) -> io::Error {
     io::Error::other(format!(
         "it holds two stores: Gatehouse's {}, and etcd's {}, which is new or has changed since the last start. \
          Nothing has been changed. To serve etcd's data, as after a restore, run `{}`. To keep Gatehouse's data, run \
-         `{}`. Make the same choice on every member, and start it again",
+         `{}`. Make the same choice on every member, and start it again. Give each restore a new \
+         --initial-cluster-token, or a member that keeps its data can undo it",
         data_dir.join(STORE_FILE).display(),
         data_dir.join(MEMBER_DIR).display(),
         move_away(own_files),
@@ -95,15 +96,20 @@ fn listing(files: &[(PathBuf, Metadata)]) -> String {
 /// Whether the `member` directory with its `files` was written or moved into `data_dir` after the store's last write.
 fn is_newer_than_store(data_dir: &Path, files: &[(PathBuf, Metadata)]) -> io::Result<bool> {
     let modified = |file: &Metadata| (file.mtime(), file.mtime_nsec());
-    let mut last_write = (0, 0);
+    let changed = |file: &Metadata| (file.ctime(), file.ctime_nsec());
+    let (mut last_write, mut last_change) = ((0, 0), (0, 0));
     for entry in data_dir.read_dir()? {
         let path = entry?.path();
         if is_store_file(&path) {
-            last_write = last_write.max(modified(&path.metadata()?));
+            let file = path.metadata()?;
+            last_write = last_write.max(modified(&file));
+            last_change = last_change.max(changed(&file));
         }
     }
-    // A move sets both times. `chown` and `cp -a` set only the first, and a new file in `data_dir` only the second.
-    let member = data_dir.join(MEMBER_DIR).symlink_metadata()?;
-    let moved = (member.ctime(), member.ctime_nsec()).min(modified(&data_dir.metadata()?));
+    let mut moved = changed(&data_dir.join(MEMBER_DIR).symlink_metadata()?);
+    if last_change > last_write {
+        // `chown -R` or `cp -a` has set the change time of every file. Unlike a move, neither modifies `data_dir`.
+        moved = moved.min(modified(&data_dir.metadata()?));
+    }
     Ok(moved > last_write || files.iter().any(|(_, file)| modified(file) > last_write))
 }

@@ -281,6 +281,37 @@ fn watch_is_cancelled_when_its_user_loses_access() {
 }
 
 #[test]
+fn watch_that_resumes_with_a_token_that_was_just_invalidated_fails_its_stream_once() {
+    simulate(1, None, |cluster: TestCluster| async move {
+        let root = cluster.enable_auth().await;
+        let [first, second] = [
+            cluster.client(0).login("root", "rootpw").await.unwrap(),
+            cluster.client(0).login("root", "rootpw").await.unwrap(),
+        ];
+        root.change_password("root", "rootpw").await.unwrap();
+        // This member has applied the change when it answers.
+        cluster.client(0).login("root", "rootpw").await.unwrap();
+        let resume = async |token: &str| {
+            let mut stream = WatchStreamClient::open(&cluster.client(0).with("token", token)).await;
+            stream
+                .send(RequestUnion::CreateRequest(pb::WatchCreateRequest {
+                    start_revision: 1,
+                    ..prefix("k", "")
+                }))
+                .await;
+            let response = stream.responses.message().await;
+            response
+                .map(|it| it.unwrap().canceled)
+                .map_err(|it| it.code())
+        };
+        assert_eq!(resume(&first).await, Err(tonic::Code::Unavailable));
+        assert_eq!(resume(&first).await, Ok(true));
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert_eq!(resume(&second).await, Ok(true));
+    });
+}
+
+#[test]
 fn invalid_watch_request_gets_the_same_cancel_reason_as_in_etcd() {
     simulate(4, None, |cluster: TestCluster| async move {
         let root = cluster.enable_auth().await;

@@ -98,6 +98,7 @@ pub(super) struct Api {
     closing: WatchChannelReceiver<bool>,
     audit: AuditLog,
     denial_warnings: WarningRateLimiter,
+    failed_resumptions: watch::FailedResumptions,
     /// Storage for one caller identity, shared by all calls. It is used only by the variants of the planted bug
     /// `shared-identity-slot`, which make a call run as the wrong user.
     planted_identity_slot: SharedCallerForPlantedBugs,
@@ -131,6 +132,7 @@ impl Api {
             closing: monitoring.closing,
             audit: monitoring.audit,
             denial_warnings: WarningRateLimiter::default(),
+            failed_resumptions: watch::FailedResumptions::default(),
             planted_identity_slot: SharedCallerForPlantedBugs::default(),
         };
         if cfg!(simulated) {

@@ -29,6 +29,8 @@ impl EventLoop {
         }
         let completed = self.deferred.sweeper.completed();
         if self.swept_revision.watched().get() != completed {
+            // The quota check that follows the wait must see the freed space.
+            self.publish_status();
             self.swept_revision.set(completed);
         }
         Ok(())

@@ -26,7 +26,9 @@ use range_index::RangeIndex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// Effects of one applied log entry that are relevant to watches.
 pub(super) struct AppliedEntryEffects {
@@ -70,6 +72,7 @@ struct WatchRegistry {
     /// Sum of `queued_bytes` over all streams.
     queued_bytes: usize,
     streams: BTreeMap<u64, RegisteredWatchStream>,
+    last_auth_change: Option<Instant>,
 }
 
 struct RegisteredWatch {
@@ -121,6 +124,7 @@ impl OpenWatches {
                 by_user: BTreeMap::new(),
                 queued_bytes: 0,
                 streams: BTreeMap::new(),
+                last_auth_change: None,
             }),
         }
     }
@@ -343,7 +347,8 @@ impl WatchRegistry {
         }
     }
 
-    fn notify_auth_change(&self) {
+    fn notify_auth_change(&mut self) {
+        self.last_auth_change = Some(Instant::now());
         let streams = self.streams.values();
         for stream in streams.filter(|stream| stream.wakes_on_auth_change) {
             stream.signals.wake.notify_one();
@@ -472,6 +477,16 @@ impl WatchStream {
         if let Some(stream) = self.watches.lock().streams.get_mut(&self.id) {
             stream.wakes_on_auth_change = true;
         }
+    }
+
+    /// Returns whether auth changes end watches, one happened within `age`, and all watches of this stream have ended.
+    pub(crate) fn is_idle_after_auth_change(&self, age: Duration) -> bool {
+        let registry = self.watches.lock();
+        let own = registry.streams.get(&self.id).map(|it| &it.watches);
+        let mut own = (own.into_iter().flatten()).filter_map(|id| registry.watches.get(id));
+        self.watches.cancels_on_permission_loss
+            && (registry.last_auth_change).is_some_and(|at| at.elapsed() < age)
+            && own.all(|watch| watch.queue.has_ended())
     }
 
     /// Returns whether this member has skipped auth changes by installing a raft snapshot. If so, no watch of this

@@ -91,6 +91,11 @@ fn interrupted_conversion_of_etcd_data_directory_completes_on_restart() {
     fs::rename(state.join("etcd-backup/member"), state.join("member")).unwrap();
     choose_store(member, ETCD);
     assert_eq!(served_value(member).as_deref(), Some("later"));
+    // The other choice leaves no guard against etcd, until the next start.
+    let guard = member.data_dir.join("member");
+    fs::remove_file(&guard).unwrap();
+    assert_eq!(served_value(member).as_deref(), Some("later"));
+    assert!(guard.is_file());
 }
 
 /// Positions of the two commands in the message about a data directory with two stores.
@@ -153,6 +158,9 @@ fn member_directory_that_an_earlier_release_ignored_is_ignored_until_it_changes(
     let [beside, last_start] = ["member", "member.last-start"].map(|it| member.data_dir.join(it));
     fs::remove_file(&last_start).unwrap();
     fs::rename(&restored, &beside).unwrap();
+    // `tar` and `cp -a` can set the time of the directory back.
+    let data_dir = File::open(&member.data_dir).unwrap();
+    data_dir.set_modified(SystemTime::UNIX_EPOCH).unwrap();
     assert_failed(&run_to_exit(member.command()), "it holds two stores");
 
     let journal = File::open(member.data_dir.join("member.journal")).unwrap();

@@ -162,7 +162,13 @@ fn requests(
 
 /// Returns the next response that confirms or rejects the creation of a watch, skipping all other responses.
 async fn next_create_response(responses: &mut ResponseReader) -> Result<pb::WatchResponse, Status> {
-    while let Some(response) = responses.message().await? {
+    let as_rejection = |status: Status| match cause_of_new_login(&status) {
+        Some(cause @ Refusal::InvalidToken) => {
+            Status::unauthenticated(format!("etcdserver: {}", cause.text()))
+        }
+        _ => status,
+    };
+    while let Some(response) = responses.message().await.map_err(as_rejection)? {
         if response.created {
             return Ok(response);
         }

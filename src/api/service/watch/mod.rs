@@ -4,8 +4,10 @@
 mod active;
 mod lagging;
 mod responses;
+mod resumption;
 
 pub(in crate::api) use responses::{WatchCancelReason, WatchResponseWithCancelReason};
+pub(super) use resumption::FailedResumptions;
 
 use super::Api;
 use super::call::{CallContext, CallFailure};
@@ -285,6 +287,7 @@ where
         match message.request_union {
             Some(RequestUnion::CreateRequest(create)) => {
                 let call = (self.begin_call)(&self.api);
+                let is_resumption = create.start_revision > 0;
                 let opened = self.create(&call, create).await;
                 self.has_invalid_token =
                     matches!(opened, Err(ApiError::Refused(ApplyError::InvalidAuthToken)));
@@ -292,6 +295,10 @@ where
                     Ok(response) => response,
                     Err(failure) if failure.error.is_unavailable() => {
                         self.unavailable = Some(failure);
+                        return;
+                    }
+                    Err(_) if self.has_invalid_token && is_resumption && self.may_retry(&call) => {
+                        self.needs_login = Some(ApiError::WatchTokenInvalidated);
                         return;
                     }
                     Err(failure) => self.reject_create(WatchCancelReason::Error(Box::new(failure))),
@@ -305,6 +312,14 @@ where
             }
             None => {}
         }
+    }
+
+    /// Whether the stream should fail, instead of rejecting a watch that `call` resumes with an invalid token.
+    fn may_retry(&self, call: &CallContext) -> bool {
+        let recently = self.api.node.config().request_timeout();
+        let is_new = |token| self.api.failed_resumptions.insert(token);
+        self.stream.is_idle_after_auth_change(recently)
+            && (call.token().is_some_and(is_new) || self.needs_login.is_some())
     }
 
     /// Cancels watch `id` at the client's request, even if the server has already ended it. If the id is not in use,
