@@ -396,3 +396,45 @@ fn compressed_run_of_jepsen_with_a_clock_in_its_log_is_read() {
         "zip file; unpack it first",
     );
 }
+
+#[test]
+fn empty_error_does_not_hide_an_allowed_read() {
+    let call = r#""user": "a", "action": "read", "resource": "k""#;
+    for (is_allowed, error, code, expected) in [
+        (true, r#""N/A""#, 1, "P2"),
+        (true, "[]", 1, "P2"),
+        (true, "{}", 1, "P2"),
+        (true, r#"{"String": "", "Valid": false}"#, 1, "P2"),
+        (
+            true,
+            r#"{"String": "s3cret", "Valid": true}"#,
+            0,
+            "1 unknown",
+        ),
+        (
+            true,
+            r#""s3cret""#,
+            0,
+            "hide a violation: 1 (first on line 5)",
+        ),
+        (false, "{}", 0, "1 denied, 1 unknown"),
+    ] {
+        let last = format!(r#""ask", "allowed": {is_allowed}, "error": {error}"#);
+        let calls = [
+            r#""grant""#,
+            r#""ask""#,
+            r#""revoke""#,
+            r#""ask", "allowed": false"#,
+            &last,
+        ];
+        let text = String::from_iter((1..).zip(calls).map(|(at, f)| {
+            format!("{{\"f\": {f}, {call}, \"start\": {at}.0, \"end\": {at}.5}}\n")
+        }));
+        check(
+            &[("h", text.as_bytes())],
+            "check --max-staleness=1s h",
+            code,
+            expected,
+        );
+    }
+}

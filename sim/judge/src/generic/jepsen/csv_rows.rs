@@ -136,7 +136,7 @@ fn cell_of<'r>(names: &[String], record: &'r StringRecord, name: &str) -> &'r st
     column.and_then(|it| record.get(it)).unwrap_or_default()
 }
 
-fn looks_empty(cell: &str) -> bool {
+pub(super) fn looks_empty(cell: &str) -> bool {
     EMPTY_CELLS.iter().any(|it| cell.eq_ignore_ascii_case(it))
 }
 

@@ -1,5 +1,6 @@
 //! Converts a row, which is a flat map that describes a whole call of the model `auth`, to a request and a response.
 
+use super::csv_rows::looks_empty;
 use super::edn::{EdnValue, EdnValueWithOffset};
 use super::event::{
     JepsenEvent, JepsenEventType, abbreviate, as_denial, as_likely_denial, boolean, error_code,
@@ -72,8 +73,8 @@ pub(super) fn events<'t>(
         start.ok_or_else(|| missing("start"))?,
     );
     let stage = stage.filter(|it| !is_one_of(it, &["", "nil"]));
-    let error = error.filter(|it| !is_one_of(it, &NO_ERROR) && !is_one_of(it, &["false", "0"]));
     let allowed = allowed.map(|it| boolean(&it, "allowed")).transpose()?;
+    let error = error.filter(|it| !is_no_error(it, allowed == Some(Some(true))));
     let code = error.as_ref().and_then(error_code);
     let stage = match stage {
         Some(stage) => JepsenEventType::of(stage)?,
@@ -155,6 +156,24 @@ fn fields<'t>(
         }
     }
     Ok((fields, unread_outcome))
+}
+
+fn is_no_error(error: &EdnValueWithOffset<'_>, is_allowed: bool) -> bool {
+    match &error.kind {
+        EdnValue::Text(text) if looks_empty(text) => true,
+        EdnValue::List(items) => items.is_empty(),
+        // Go and JavaScript also write a real error as `{}`, because it has no public fields.
+        EdnValue::Map(pairs) if pairs.is_empty() => is_allowed,
+        // Go's `sql.NullString` and its relatives have a zero value and the flag `Valid`.
+        EdnValue::Map(pairs) => {
+            pairs.iter().any(|(key, _)| is_one_of(key, &["valid"]))
+                && pairs.len() == 2
+                && pairs
+                    .iter()
+                    .all(|(key, value)| is_one_of(key, &["valid"]) || is_one_of(value, &["", "0"]))
+        }
+        _ => is_one_of(error, &NO_ERROR) || is_one_of(error, &["false", "0"]),
+    }
 }
 
 fn may_report_failure(name: &str, value: &EdnValueWithOffset<'_>) -> bool {

@@ -230,17 +230,24 @@ impl AuthReader {
         let fields = source.ignored_fields.iter();
         let fields = fields.filter(|it| !RECORDER_FIELDS.contains(&it.as_str()));
         let fields = fields.take(LISTED_MAX).cloned();
-        let mut unknown = source
+        let unknown = source
             .events
             .iter()
             .filter(|it| source.has_rows() && it.has_error && it.stage == JepsenEventType::Info);
-        let unknown = unknown.next().map(|first| {
-            let (count, line) = (1 + unknown.count(), source.line_of(first.at));
-            format!("{count} (first on line {line})")
+        let unknown = Vec::from_iter(unknown);
+        let mut allowed = unknown.clone();
+        allowed.retain(|it| it.is_allowed == Some(true));
+        let [unknown, allowed] = [unknown, allowed].map(|events| {
+            let line = source.line_of(events.first()?.at);
+            Some(format!("{} (first on line {line})", events.len()))
         });
         for (what, list) in [
             ("ignored errors", Vec::from_iter(errors)),
             ("errors read as unknown outcomes", Vec::from_iter(unknown)),
+            (
+                "errors despite `allowed: true`, which can hide a violation",
+                Vec::from_iter(allowed),
+            ),
             ("ignored fields", fields.collect()),
         ] {
             if !list.is_empty() {
