@@ -181,3 +181,31 @@ fn violation_names_the_bound_and_the_whole_delay() {
         );
     }
 }
+
+#[test]
+fn passed_bound_warns_of_revocations_that_no_denial_followed_soon() {
+    let again = format!("{DENIED}; grant user a; {ALLOWED}; revoke user a");
+    let gap =
+        "without a denial within 4 s, which may have exceeded the bound: 1; the first on east";
+    for (calls, expected) in [
+        (DENIED.to_owned(), "in steps of 1ms\nrevocations"),
+        (format!("{}{DENIED}", "grant user b; ".repeat(4)), gap),
+        (format!("{again}; {ALLOWED}"), gap),
+        (
+            format!("{again}; {ALLOWED} error timeout"),
+            "timed out: 1; the first on east is a client: revoke read on k from a (line 8)",
+        ),
+        (
+            format!("{DENIED}; ask user a node west error timeout"),
+            "timed out: 1; the first on west",
+        ),
+    ] {
+        let text = history(&format!("{SETUP}; revoke user a; {calls}"));
+        check(
+            &[("h", text.as_bytes())],
+            "check --max-staleness=2s h",
+            0,
+            expected,
+        );
+    }
+}

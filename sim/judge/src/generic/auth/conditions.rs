@@ -20,6 +20,8 @@ pub(super) struct AccessGroup<'h> {
     user: Option<&'h Text>,
     permission: &'h Permission,
     pub(super) by_caller: BTreeMap<&'h Caller, Vec<usize>>,
+    /// The accesses without a response or an effect, which `by_caller` omits.
+    pub(super) unanswered: Vec<usize>,
 }
 
 /// The paths from a user to the rules for one permission. A path is a chain of roles that ends in a grant.
@@ -105,19 +107,25 @@ impl<'h> Conditions<'h> {
     /// Returns the accesses that have a response or may have an effect. The groups of one user are adjacent.
     pub(super) fn access_groups(&self) -> Vec<AccessGroup<'h>> {
         let mut groups: BTreeMap<_, BTreeMap<_, Vec<_>>> = BTreeMap::new();
+        let mut unanswered: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (id, call) in self.history.calls.iter().enumerate() {
             if let AuthOperation::Access(caller, permission, _) = &call.call.operation
                 && !matches!(call.call.phase, Phase::Effect(_))
-                && (call.answer().is_some() || !self.writes[id].is_empty())
             {
-                let group = groups.entry((self.model.user_of(caller), permission));
-                group.or_default().entry(caller).or_default().push(id);
+                let key = (self.model.user_of(caller), permission);
+                if call.answer().is_some() || !self.writes[id].is_empty() {
+                    let group = groups.entry(key).or_default();
+                    group.entry(caller).or_default().push(id);
+                } else {
+                    unanswered.entry(key).or_default().push(id);
+                }
             }
         }
         let group = |((user, permission), by_caller)| AccessGroup {
             user,
             permission,
             by_caller,
+            unanswered: unanswered.remove(&(user, permission)).unwrap_or_default(),
         };
         groups.into_iter().map(group).collect()
     }

@@ -2,16 +2,23 @@
 
 use super::call::AuthOperation;
 use super::conditions::Conditions;
+use super::delays::{ChangeDelay, ChangeKind, Delays};
 use super::model::{Auth, Level};
 use super::periods::Periods;
 use super::recording::Recording;
-use crate::generic::linearizability::{NO_RESPONSES, RecordedCall, describe_call, undecided};
+use crate::generic::linearizability::{
+    Interval, NO_RESPONSES, RecordedCall, describe_call, undecided,
+};
 use crate::text::Text;
 use crate::verdict::Verdict;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// Maximum number of nodes that a verdict names.
 const NODES_MAX: usize = 8;
+
+/// Time after a change within which a denial is never reported as too late to test a bound.
+const PROMPT_DENIAL: Duration = Duration::from_secs(1);
 
 type Call = RecordedCall<Auth>;
 
@@ -34,10 +41,16 @@ struct Evidence<'h> {
     calls: &'h [Call],
     by_response: BTreeMap<usize, &'h Call>,
     nodes: BTreeMap<&'h Option<Text>, NodeEvidence<'h>>,
+    /// The first moment after each revocation, with each node at which all of a user's calls then failed or timed out.
+    unanswered: BTreeSet<(usize, &'h Option<Text>)>,
 }
 
-/// Returns `undecided`, unless each node that allowed an access which was then removed also denied such an access.
-pub(super) fn require_ended_access(recording: &Recording) -> Option<Verdict> {
+/// Returns `undecided`, unless each node that allowed an access which was then removed also denied such an access. Warns of
+/// revocations after which a node did not answer.
+pub(super) fn require_ended_access(
+    recording: &Recording,
+    warnings: &mut Vec<String>,
+) -> Option<Verdict> {
     let (model, history) = (recording.model(Level::Linearizable), &recording.history);
     let (mut conditions, last) = (Conditions::new(&model, history), recording.times.len());
     let calls = &history.calls[..];
@@ -48,6 +61,7 @@ pub(super) fn require_ended_access(recording: &Recording) -> Option<Verdict> {
             .map(|it| (it.interval().returned, it))
             .collect(),
         nodes: BTreeMap::new(),
+        unanswered: BTreeSet::new(),
     };
     let groups = conditions.access_groups();
     for group in &groups {
@@ -56,7 +70,10 @@ pub(super) fn require_ended_access(recording: &Recording) -> Option<Verdict> {
             let is_valid = conditions.is_valid(caller);
             (conditions.bounds.of(&is_valid, last).possible, &ids[..])
         }));
-        evidence.add(&conditions.bounds.of(&permission, last).possible, &callers);
+        let permission = conditions.bounds.of(&permission, last).possible;
+        evidence.add(&permission, &callers);
+        let ids = group.by_caller.values().flatten();
+        evidence.add_unanswered(&permission, ids.chain(&group.unanswered));
     }
     // In a history without accesses, a password is the permission to log in.
     let mut logins = BTreeMap::new();
@@ -70,7 +87,34 @@ pub(super) fn require_ended_access(recording: &Recording) -> Option<Verdict> {
         let permission = conditions.bounds.of(&is_accepted, last).possible;
         evidence.add(&permission, &[(Periods::until(last), &ids)]);
     }
-    evidence.verdict(|call| describe_call(&model, history, call))
+    let describe = |call: &Call| describe_call(&model, history, call);
+    let verdict = evidence.verdict(describe);
+    if verdict.is_none() {
+        warnings.extend(evidence.unanswered_warning(describe));
+    }
+    verdict
+}
+
+/// Returns a warning if the calls leave open whether access lasted far longer than `bound` after some changes.
+pub(super) fn gap_warning(delays: &Delays, bound: Duration) -> Option<String> {
+    let limit = bound.saturating_mul(2).max(PROMPT_DENIAL);
+    let has_gap = |it: &&ChangeDelay| {
+        it.kind != ChangeKind::Grant && it.delay.at_most.is_none_or(|time| time > limit)
+    };
+    let mut changes = delays.changes.iter().filter(has_gap);
+    let first = changes.next()?;
+    Some(format!(
+        "changes without a denial within {} s, which may have exceeded the bound: {}; the first{} is {}",
+        limit.as_secs_f64(),
+        1 + changes.count(),
+        place(first.node.as_deref()),
+        first.change
+    ))
+}
+
+fn place(node: Option<&str>) -> String {
+    let place = String::from_iter(node.map(|node| format!(" on {node}")));
+    place.replace(char::is_control, "\u{fffd}")
 }
 
 impl<'h> Evidence<'h> {
@@ -123,6 +167,29 @@ impl<'h> Evidence<'h> {
         }
     }
 
+    fn add_unanswered<'i>(&mut self, permission: &Periods, ids: impl Iterator<Item = &'i usize>) {
+        let mut has_answer = BTreeMap::new();
+        for call in ids.map(|id| &self.calls[*id]) {
+            let (sent, returned) = (call.sent, call.sent);
+            if let Some(since @ 1..) = permission.excludes_since(Interval { sent, returned }) {
+                *has_answer.entry((since, &call.call.node)).or_insert(false) |=
+                    call.answer().is_some();
+            }
+        }
+        has_answer.retain(|_, has_answer| !*has_answer);
+        self.unanswered.extend(has_answer.into_keys());
+    }
+
+    fn unanswered_warning(&self, describe: impl Fn(&Call) -> String) -> Option<String> {
+        let (since, node) = self.unanswered.first()?;
+        Some(format!(
+            "revocations after which a node only failed or timed out: {}; the first{} is {}",
+            self.unanswered.len(),
+            place(node.as_deref()),
+            describe(self.by_response.get(&(since - 1))?)
+        ))
+    }
+
     /// Notes that the access of `allowed` was gone from the moment `since`, unless that is after the history.
     fn need(&mut self, loss: Option<Loss>, allowed: &'h Call, since: usize) {
         if let Some(change) = self.by_response.get(&(since - 1)) {
@@ -145,9 +212,7 @@ impl<'h> Evidence<'h> {
         let missing = self.nodes.iter().filter_map(|(node, evidence)| {
             let mut needed = evidence.needed.iter();
             let (_, calls) = needed.rfind(|(loss, _)| !evidence.shown.contains(loss))?;
-            let place = node.as_ref().map(|node| format!(" on {node}"));
-            let place = place.unwrap_or_default();
-            Some((place.replace(char::is_control, "\u{fffd}"), calls))
+            Some((place(node.as_deref()), calls))
         });
         let (mut places, mut explanation) = (Vec::new(), Vec::new());
         for (place, [allowed, change]) in missing.take(NODES_MAX) {

@@ -2,7 +2,7 @@
 
 use super::coverage::{self, CallCounts};
 use super::delays::{Delays, seconds};
-use super::evidence::require_ended_access;
+use super::evidence::{gap_warning, require_ended_access};
 use super::measure::measure;
 use super::model::{Auth, Level};
 use super::race::{Race, RaceKind};
@@ -115,8 +115,12 @@ impl AuthCheck {
                 worst.verdict.clone()
             }
             (None, Some(true)) => too_many_orders(),
-            (None, Some(false)) => self.verdict_without_violation(),
+            (None, Some(false)) => self.verdict_without_violation(&mut warnings),
         };
+        if let (VerdictKind::Ok, Some(delays), Some(bound)) = (&verdict.kind, &delays, self.bound())
+        {
+            warnings.extend(gap_warning(delays, bound));
+        }
         AuthReport {
             verdict,
             violations,
@@ -128,7 +132,7 @@ impl AuthCheck {
         }
     }
 
-    fn verdict_without_violation(&self) -> Verdict {
+    fn verdict_without_violation(&self, warnings: &mut Vec<String>) -> Verdict {
         let verdict =
             coverage::require_evidence(&self.recording.history, self.notes.ignored_denials);
         if verdict.kind != VerdictKind::Ok {
@@ -142,7 +146,7 @@ impl AuthCheck {
         self.require_fine_times()
             .or_else(|| {
                 self.bound()
-                    .and_then(|_| require_ended_access(&self.recording))
+                    .and_then(|_| require_ended_access(&self.recording, warnings))
             })
             .or_else(|| self.notes.has_recorder_given_up.then(gave_up))
             .unwrap_or(verdict)
