@@ -209,3 +209,21 @@ fn passed_bound_warns_of_revocations_that_no_denial_followed_soon() {
         );
     }
 }
+
+#[test]
+fn grant_that_timed_out_may_take_effect_once_and_has_no_delay() {
+    let calls = format!("grant user a error timeout; {SETUP}; revoke user a; {DENIED}; {DENIED}");
+    for (last, code, expected) in [
+        (ALLOWED.to_owned(), 5, "no allowed access was taken away"),
+        (DENIED.to_owned(), 5, "no allowed access was taken away"),
+        (format!("{ALLOWED}; {DENIED}"), 1, "(line 9)\n    bound:"),
+    ] {
+        let text = history(&format!("{calls}; {last}"));
+        check(
+            &[("h", text.as_bytes())],
+            "check --max-staleness=100ms h",
+            code,
+            expected,
+        );
+    }
+}

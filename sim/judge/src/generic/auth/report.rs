@@ -193,6 +193,13 @@ impl AuthCheck {
             None => {
                 let listed = race.calls.iter().map(|id| &calls[*id]);
                 let changes = listed.filter(|it| !it.call.operation.is_access());
+                // A change that timed out may have taken effect just before the call.
+                if changes
+                    .clone()
+                    .any(|it| it.answer().is_none() && !it.call.operation.is_login())
+                {
+                    return None;
+                }
                 let responses = changes.map(|it| it.interval().returned);
                 let last = responses.filter(|it| *it < culprit.sent).max()?;
                 self.recording.least_time(last, culprit.sent)
