@@ -438,3 +438,22 @@ fn empty_error_does_not_hide_an_allowed_read() {
         );
     }
 }
+
+#[test]
+fn advice_for_whole_seconds_leads_to_a_verdict() {
+    let table = "f,user,action,resource,start,end,allowed
+        grant,a,read,k,1800000001,1800000001,
+        ask,a,read,k,1800000004,1800000004,true
+        revoke,a,read,k,1800000007,1800000007,
+        ask,a,read,k,1800000007,1800000007,false
+        ask,a,read,k,1800000009,1800000009,false";
+    let files = [("h", table.as_bytes())];
+    let advice = "--clock-tolerance 1s\n    with that tolerance, the bound needs a denial that begins at least 2 s";
+    check(&files, "check --max-staleness=1s h", 5, advice);
+    check(
+        &files,
+        "check --max-staleness=1s --clock-tolerance 1s h",
+        0,
+        ": ok",
+    );
+}

@@ -160,9 +160,9 @@ impl AuthCheck {
             StrictOutcome::OverBudget => return Some(too_many_orders()),
             StrictOutcome::Doubtful(ids) => ids,
         };
+        let step = strict.reading.errors()[0].as_secs_f64();
         let sentence = format!(
-            "the times are too coarse: at a resolution of {} s, they may hide a violation",
-            strict.reading.errors()[0].as_secs_f64()
+            "the times are too coarse: at a resolution of {step} s, they may hide a violation"
         );
         let describe =
             |id: &usize| describe_call(&self.model, &strict.history, &strict.history.calls[*id]);
@@ -173,8 +173,12 @@ impl AuthCheck {
                 .take(LISTED_MAX)
                 .map(|id| format!("  {}", describe(id))),
         );
-        explanation
-            .push("record more digits, or accept such races with --clock-tolerance".to_owned());
+        explanation.push(format!(
+            "record more digits, or accept such races with --clock-tolerance {step}s"
+        ));
+        explanation.extend(self.bound().map(|_| {
+            format!("with that tolerance, the bound needs a denial that begins at least {} s after a revocation", 2.0 * step)
+        }));
         Some(undecided(NO_RESPONSES, sentence, explanation))
     }
 
