@@ -457,3 +457,11 @@ fn advice_for_whole_seconds_leads_to_a_verdict() {
         ": ok",
     );
 }
+
+#[test]
+fn milliseconds_with_fractions_cause_a_warning() {
+    let text = logs(|ms| format!("{ms}.25")).concat();
+    let files = [("h", text.as_bytes())];
+    check(&files, "check h", 1, "the unit of the times is uncertain");
+    check(&files, "check --max-staleness=9000s h", 0, ": ok");
+}

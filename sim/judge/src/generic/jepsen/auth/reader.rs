@@ -41,6 +41,7 @@ pub(in super::super) struct AuthReader {
     longest_ttl: Option<Duration>,
     is_unordered: bool,
     is_unit_doubtful: bool,
+    has_long_calls: bool,
 }
 
 impl AuthReader {
@@ -78,9 +79,11 @@ impl AuthReader {
                 nanoseconds,
                 description,
                 is_doubtful,
+                has_long_calls,
             }) => {
                 self.is_unordered |= !nanoseconds.is_sorted();
                 self.is_unit_doubtful |= is_doubtful;
+                self.has_long_calls |= has_long_calls;
                 self.time_units.extend(events.first().map(|_| description));
                 let all = nanoseconds.iter().copied();
                 self.spans.extend(all.clone().min().zip(all.max()));
@@ -156,7 +159,7 @@ impl AuthReader {
         }
         let (starts, ends): (Vec<_>, Vec<_>) = self.spans.into_iter().unzip();
         let warnings = [
-            (self.is_unit_doubtful, DOUBTFUL_UNIT),
+            (self.is_unit_doubtful || self.has_long_calls, DOUBTFUL_UNIT),
             (
                 is_short,
                 "the bound is longer than the history, so no delay can exceed it",

@@ -67,6 +67,8 @@ pub(super) struct Times {
     pub(super) description: &'static str,
     /// Whether the unit is a default in which calls are implausibly short, or another unit fits too.
     pub(super) is_doubtful: bool,
+    /// Whether seconds are only the default, and calls take so long in them that the times may be milliseconds.
+    pub(super) has_long_calls: bool,
 }
 
 impl Times {
@@ -94,7 +96,7 @@ impl Times {
             };
             return Err(JepsenParseError::new(event.at, what));
         }
-        let (mut description, mut is_doubtful) = ("ISO 8601", false);
+        let (mut description, mut is_doubtful, mut has_long_calls) = ("ISO 8601", false, false);
         if notation == Some(Notation::Number) {
             let mut durations =
                 Vec::from_iter(calls.iter().map(|(start, end)| times[*end] - times[*start]));
@@ -113,6 +115,7 @@ impl Times {
                 .or(dated);
             // A spreadsheet's dates are days with fractions.
             is_doubtful = unit.is_none() && (1..CALL_MIN).contains(&typical);
+            has_long_calls = unit.is_none() && typical > BILLION && !DATES.contains(&times[0]);
             let unit = unit.or(has_fractions.then_some(TimeUnit::Seconds));
             if unit.is_none() && has_rows {
                 let what = "cannot detect the unit of the times; set it with --time-unit";
@@ -137,6 +140,7 @@ impl Times {
             nanoseconds: times,
             description,
             is_doubtful,
+            has_long_calls,
         })
     }
 }
