@@ -325,6 +325,11 @@ fn outcome_of_a_row_is_not_guessed() {
         (":f ask :error 401 :allowed false", 1, "P3"),
         (":f ask :error None :allowed false", 1, "P3"),
         (":f ask :error s3cret", 0, "outcomes: 1 (first on line 4)"),
+        (
+            ":f ask :type fail :error \"outdated-token\"",
+            0,
+            "1 outdated-token",
+        ),
         (":f ask :error Forbidden :type ok", 2, "a denial must have"),
         (":f grant :error \"timeout after 403 ms\"", 0, "1 unknown"),
     ] {

@@ -183,10 +183,14 @@ pub(super) fn error_code<'t>(error: &EdnValueWithOffset<'t>) -> Option<&'t str> 
         EdnValue::Word(word) => as_denial(word)
             .or_else(|| as_error_code(word))
             .or_else(|| as_likely_denial(word)),
+        EdnValue::Text(text) if text == OUTDATED_TOKEN => Some(OUTDATED_TOKEN),
         EdnValue::Text(text) => as_denial(text).or_else(|| as_likely_denial(text)),
         _ => as_likely_denial(&first.canonical()),
     }
 }
+
+/// The error with which `auth_recorder.py` has a denial ignored.
+const OUTDATED_TOKEN: &str = "outdated-token";
 
 /// The words that look like a denial, but may also report an expired token.
 pub(super) const UNAUTHENTICATED: [&str; 3] = ["unauthorized", "unauthenticated", "401"];
