@@ -1,6 +1,7 @@
 //! Tests that a bound passes only if calls show that access ended, and that its violation names the delay.
 
 use crate::logs::check;
+use crate::{Level, report};
 
 const SETUP: &str = "ask user a allowed false node east; grant user a; ask user a node east";
 const ALLOWED: &str = "ask user a node east";
@@ -225,5 +226,22 @@ fn grant_that_timed_out_may_take_effect_once_and_has_no_delay() {
             code,
             expected,
         );
+    }
+}
+
+#[test]
+fn token_that_may_have_expired_is_no_access_that_came_back() {
+    let logins = "login user a token t; login user a token u; login user a token v; grant user a; ask token t; revoke user a";
+    for (calls, has_come_back) in [
+        ("ask token t allowed false; ask token u", false),
+        ("ask token t allowed false; ask token t; ask token u", true),
+        ("ask token v allowed false; ask token u", true),
+    ] {
+        let text = history(&format!("{logins}; {calls}"));
+        let delays = report(&text.replace('.', ""), Level::Linearizable)
+            .delays
+            .unwrap();
+        let found = delays.changes.iter().any(|it| it.came_back.is_some());
+        assert_eq!(found, has_come_back, "{calls}");
     }
 }

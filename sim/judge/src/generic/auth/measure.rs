@@ -8,7 +8,7 @@ use super::delays::{ChangeDelay, ChangeKind, DelayRange, Delays};
 use super::model::{Auth, Level};
 use super::recording::Recording;
 use crate::generic::linearizability::{RecordedCall, describe_call};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 type Call = RecordedCall<Auth>;
 
@@ -26,7 +26,14 @@ pub(crate) fn measure(recording: &Recording) -> Option<Delays> {
         let last = conditions.last_moment(group.by_caller.values().flatten());
         let permission = conditions.bounds.of(&paths.condition(), last);
         let mut series: BTreeMap<_, Vec<&Call>> = BTreeMap::new();
+        let mut maybe_expired = BTreeSet::new();
         for (caller, ids) in &group.by_caller {
+            if matches!(caller, Caller::Token(_)) {
+                // A token that was used before, and is never allowed again, may have expired without a `ttl`.
+                let later = ids.iter().skip(1).rev().map(|id| &history.calls[*id]);
+                let unused = later.take_while(|it| it.answer().is_none() || !it.may_succeed());
+                maybe_expired.extend(unused.map(|it| it.sent));
+            }
             let is_valid = conditions.is_valid(caller);
             let credential = conditions.bounds.of(&is_valid, conditions.last_moment(ids));
             let of_user = matches!(caller, Caller::User(_)).then(|| credential.and(&permission));
@@ -48,7 +55,7 @@ pub(crate) fn measure(recording: &Recording) -> Option<Delays> {
             }
         }
         for ((key @ (id, kind, node), ..), calls) in series {
-            let (delay, came_back) = delay_of(recording, id, kind, &calls);
+            let (delay, came_back) = delay_of(recording, id, kind, &calls, &maybe_expired);
             let change = changes.entry(key).or_insert_with(|| ChangeDelay {
                 id,
                 late_responses: Vec::new(),
@@ -110,12 +117,13 @@ fn change_for_token(
 }
 
 /// Returns the delay that `calls` prove for the change whose response is the event `response`, and two calls between
-/// which access came back.
+/// which access came back. The denials whose requests are in `maybe_expired` do not show that it had ended.
 fn delay_of<'h>(
     recording: &Recording,
     response: usize,
     kind: ChangeKind,
     calls: &[&'h Call],
+    maybe_expired: &BTreeSet<usize>,
 ) -> (DelayRange, Option<[&'h Call; 2]>) {
     let is_grant = kind == ChangeKind::Grant;
     let (mut new, old): (Vec<&Call>, Vec<_>) = calls
@@ -132,7 +140,8 @@ fn delay_of<'h>(
         at_least: last_old.map(|call| recording.least_time(response, call.sent)),
         at_most: first_new.map(|it| elapsed(it.interval().returned).saturating_add(error)),
     };
-    let pair = new.first().zip(last_old).map(|(new, old)| [*new, old]);
+    let ended = new.iter().find(|it| !maybe_expired.contains(&it.sent));
+    let pair = ended.zip(last_old).map(|(new, old)| [*new, old]);
     let came_back = pair.filter(|[new, old]| !is_grant && new.interval().precedes(old.interval()));
     (delay, came_back)
 }
