@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack, suppress
 from math import inf
-from typing import Any, NamedTuple, TextIO
+from typing import Any, TextIO
 
 __version__ = "2"
 
@@ -37,8 +37,11 @@ class GaveUp(Exception):
     """A node did not follow a change in time."""
 
 
-class Result(NamedTuple):
-    """Outcome of `run`. Only `gatehouse-check` gives a verdict."""
+class Result(int):
+    """Outcome of `run`, which is true unless it gave up. Only `gatehouse-check` gives a verdict.
+
+    It is the integer 0, so that a script that ends with `sys.exit(run(...))` exits with 0.
+    """
 
     rounds: int
     """Number of completed rounds."""
@@ -46,6 +49,18 @@ class Result(NamedTuple):
     """Longest time after a revocation or logout at which a read was still allowed, in seconds."""
     gave_up: str | None
     """Reason why the run ended early."""
+
+    def __new__(cls, *_: object) -> Result:
+        return super().__new__(cls)
+
+    def __init__(self, rounds: int, longest_delay: float, gave_up: str | None) -> None:
+        self.rounds, self.longest_delay, self.gave_up = rounds, longest_delay, gave_up
+
+    def __bool__(self) -> bool:
+        return self.gave_up is None
+
+    def __repr__(self) -> str:
+        return f"Result(rounds={self.rounds}, longest_delay={self.longest_delay}, gave_up={self.gave_up!r})"
 
 
 def run(
