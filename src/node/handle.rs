@@ -306,9 +306,8 @@ impl Node {
             view = self.barrier(deadline) => view?,
         };
         let revised = timeout_at(deadline, self.wait_for_view(has_final_auth_revision)).await;
-        revised
-            .ok_or(NodeError::Timeout)?
-            .ok_or(NodeError::Stopped)?;
+        let view = revised.ok_or(NodeError::Timeout)?;
+        view.ok_or(NodeError::Stopped)?;
         startup.finish();
         Ok(())
     }

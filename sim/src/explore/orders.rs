@@ -1,6 +1,6 @@
 //! Runs a plan once for every order of the events of its two racing steps.
 //!
-//! What counts is the order that a run's history shows, not the one that it was held to. A call that its member rejects at
+//! A run counts for the order that its history shows, which may differ from the requested one. A call that its member rejects at
 //! the check has no log entry, so several orders can turn out to be one. Orders that a correct member prevents, for example
 //! with a barrier, are run too, because a bug may allow them.
 

@@ -26,6 +26,7 @@ use futures_util::future::FutureExt as _;
 use futures_util::stream::{Stream, StreamExt as _};
 use pb::watch_request::RequestUnion;
 use responses::{WatchOptions, cancelled, created, event_responses};
+use resumption::stream_error;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
@@ -590,19 +591,5 @@ where
         for id in idle {
             self.send_progress(id);
         }
-    }
-}
-
-/// Returns the error that ends the whole stream, if a new login can cure the `reason` for which a watch has ended. etcd's
-/// clients give up a cancelled watch. If the stream fails instead, they log in and resume it.
-fn stream_error(reason: &ApplyError) -> Option<ApiError> {
-    match reason {
-        ApplyError::UserEmpty if !planted(Bug::AuthEnableCancelsWatch) => {
-            Some(ApiError::WatchNeedsLogin)
-        }
-        ApplyError::InvalidAuthToken if !planted(Bug::InvalidTokenCancelsWatch) => {
-            Some(ApiError::WatchTokenInvalidated)
-        }
-        _ => None,
     }
 }

@@ -4,30 +4,12 @@ use super::auth_arguments::is_call;
 use super::edn::{BYTE_ORDER_MARK, EdnValue, EdnValueWithOffset};
 use super::event::JepsenEvent;
 use super::parse_error::JepsenParseError;
-use super::rows;
+use super::rows::{self, looks_empty};
 use csv::StringRecord;
 use std::collections::BTreeSet;
 
 /// Number of lines in which the header must be. Spreadsheets may put a title above it.
 const HEADER_LINES_MAX: usize = 10;
-
-/// The ways in which databases, spreadsheets and programming languages export a missing value.
-const EMPTY_CELLS: [&str; 14] = [
-    "null",
-    "\\n",
-    "(null)",
-    "na",
-    "n/a",
-    "#n/a",
-    "<na>",
-    "nan",
-    "nat",
-    "none",
-    "nil",
-    "<nil>",
-    "undefined",
-    "-",
-];
 
 /// The columns that hold names, in which a word such as `none` may be meant as it is.
 const NAMES: [&str; 8] = [
@@ -134,10 +116,6 @@ pub(super) fn events<'t>(
 fn cell_of<'r>(names: &[String], record: &'r StringRecord, name: &str) -> &'r str {
     let column = names.iter().position(|it| it == name);
     column.and_then(|it| record.get(it)).unwrap_or_default()
-}
-
-pub(super) fn looks_empty(cell: &str) -> bool {
-    EMPTY_CELLS.iter().any(|it| cell.eq_ignore_ascii_case(it))
 }
 
 /// Converts `record` to a map. With `keeps_names`, a name that looks like an empty cell is a name.

@@ -1,6 +1,5 @@
 //! Converts a row, which is a flat map that describes a whole call of the model `auth`, to a request and a response.
 
-use super::csv_rows::looks_empty;
 use super::edn::{EdnValue, EdnValueWithOffset};
 use super::event::{
     JepsenEvent, JepsenEventType, abbreviate, as_denial, as_likely_denial, boolean, error_code,
@@ -34,6 +33,24 @@ const DECISIONS: [&str; 4] = ["login", "read", "write", "ask"];
 
 /// Endings of the names under which other logs record an outcome. `lowed` also matches misspellings.
 const OUTCOME_NAMES: &str = "status code result outcome decision verdict response error exception success failed allow lowed denied granted permitted authorized";
+
+/// The ways in which databases, spreadsheets and programming languages export a missing value.
+const EMPTY_CELLS: [&str; 14] = [
+    "null",
+    "\\n",
+    "(null)",
+    "na",
+    "n/a",
+    "#n/a",
+    "<na>",
+    "nan",
+    "nat",
+    "none",
+    "nil",
+    "<nil>",
+    "undefined",
+    "-",
+];
 
 /// The values of an error or a status that report no failure.
 const NO_ERROR: [&str; 9] = [
@@ -156,6 +173,10 @@ fn fields<'t>(
         }
     }
     Ok((fields, unread_outcome))
+}
+
+pub(super) fn looks_empty(cell: &str) -> bool {
+    EMPTY_CELLS.iter().any(|it| cell.eq_ignore_ascii_case(it))
 }
 
 fn is_no_error(error: &EdnValueWithOffset<'_>, is_allowed: bool) -> bool {
