@@ -204,8 +204,10 @@ fn is_client_error(status: &Status) -> bool {
         Code::Internal => status.message().contains("decode"),
         // An empty message means that the path names no method, so the request reached no service.
         Code::Unimplemented => !status.message().is_empty(),
-        // Another request has enabled auth while this one was waiting without a user.
-        Code::Unavailable => status.message().contains("authentication was enabled"),
+        // Another request has enabled auth, or invalidated the token, while this stream was open.
+        Code::Unavailable => ["authentication was enabled", "token is no longer valid"]
+            .iter()
+            .any(|cause| status.message().contains(cause)),
         Code::DeadlineExceeded | Code::Cancelled | Code::DataLoss => false,
         _ => true,
     }
