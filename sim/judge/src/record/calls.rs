@@ -20,7 +20,7 @@ pub struct Call<'h> {
     pub op: &'h Op,
     /// Index of the call's invoke event.
     pub(crate) sent: usize,
-    pub(crate) sent_us: u64,
+    pub sent_us: u64,
     /// Index of the call's return event, or [`NEVER`].
     pub(crate) ended: usize,
     /// Time of the response, or `u64::MAX`.
@@ -75,6 +75,20 @@ pub(crate) fn in_order(history: &History) -> impl Iterator<Item = Call<'_>> {
 }
 
 impl Call<'_> {
+    /// Whether this is a Watch or Observe stream that was still open when its client stopped listening.
+    pub fn has_left_stream(&self) -> bool {
+        let Some(Outcome::Ok(reply)) = self.outcome else {
+            return false;
+        };
+        match self.op {
+            Op::Observe { for_ms, .. } => {
+                reply.names.is_empty()
+                    && self.ended_us.saturating_sub(self.sent_us) / 1_000 >= *for_ms
+            }
+            _ => reply.watched.as_ref().is_some_and(|it| it.left),
+        }
+    }
+
     /// Describes the request, such as `alice put k on n2 at 6.120 s`.
     pub(crate) fn request(&self) -> String {
         let (op, at) = (words::describe_op(self.op), words::seconds(self.sent_us));
@@ -92,6 +106,8 @@ impl fmt::Display for Call<'_> {
 pub mod notes {
     pub const V2_DELETION: &str = "the watch reports a deletion";
     pub const V2_NO_VALUE: &str = "the response contains no value";
+    /// The JSON gateway begins its response to Observe only when the election has a leader.
+    pub const NO_LEADER_OBSERVED: &str = "the JSON gateway reported no leader in time";
     /// An error ends a stream, and so answers all renewals that wait on it. It is recorded with the first of them.
     pub const EARLIER_RENEWAL_FAILED: &str =
         "the keep-alive stream ended before this lease renewal got a response";

@@ -94,10 +94,10 @@ impl<'h> IndexedHistory<'h> {
     pub(crate) fn delivery_due(&self, call: &ClientCall<'_>, known_us: u64) -> u64 {
         let delivery = self.deadlines.delivery(call.member);
         let due_us = delivery.due(known_us);
-        // A watch that its client has left had a connection, unless its member lost power unnoticed.
+        // A stream that its client has left had a connection, unless its member lost power unnoticed.
         let has_survived = || {
             let mut events = self.history.events.iter().take(call.ended).skip(call.sent);
-            call.reply().and_then(|it| it.watched.as_ref()).is_some_and(|it| it.left)
+            call.has_left_stream()
                 && !events.any(|it| matches!(it.what, HistoryEventKind::Started { member, .. } if member == call.member))
         };
         match delivery.is_calm(call.sent_us, due_us) || has_survived() {

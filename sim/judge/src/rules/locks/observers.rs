@@ -1,5 +1,6 @@
 //! Checks election observers. An observer receives the current leader and then every later leader and value, once and
-//! in order (P19). It receives nothing that was written after it lost the permission to read the election's keys (P13).
+//! in order (P19). It receives nothing that was written after it lost the permission to read the election's keys, and
+//! its stream then ends in time (P13).
 
 use crate::facts::evidence::pass::RaftLogReplayState;
 use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
@@ -30,8 +31,8 @@ struct OpenElectionObserveCall {
     /// Number of elements at the start of `leaders` that the Observe call is allowed to receive. The remaining elements
     /// were written after the caller lost read permission.
     permitted_len: usize,
-    /// Whether the caller has lost that permission. A later grant does not revive the stream.
-    is_revoked: bool,
+    /// The log index at which the caller lost that permission. A later grant does not revive the stream.
+    revoked_at: Option<u64>,
 }
 
 impl ElectionObserveRpcChecker {
@@ -67,7 +68,7 @@ impl ElectionObserveRpcChecker {
                 leaders: Vec::new(),
                 indices: Vec::new(),
                 permitted_len: 0,
-                is_revoked: false,
+                revoked_at: None,
             });
         }
         for observer in &mut self.open {
@@ -84,9 +85,13 @@ impl ElectionObserveRpcChecker {
                 observer.indices.extend(leader.map(|_| index));
             }
             // Until its watch is open, the call is like a read followed by a watch from that revision.
-            observer.is_revoked &= index > call.last_served_index;
-            observer.is_revoked |= pass.model.check_watch(&observer.watcher, call.op).is_err();
-            if !observer.is_revoked {
+            observer
+                .revoked_at
+                .take_if(|_| index <= call.last_served_index);
+            if pass.model.check_watch(&observer.watcher, call.op).is_err() {
+                observer.revoked_at.get_or_insert(index);
+            }
+            if observer.revoked_at.is_none() {
                 observer.permitted_len = observer.leaders.len();
             }
         }
@@ -105,8 +110,9 @@ impl ElectionObserveRpcChecker {
             }
             findings.coverage.count(Rule::Observer, true);
             let missed = || observer.find_missed(pass.evidence, call, reply.kvs.len());
+            let wrong = observer.find_violation(call, &reply.kvs).or_else(missed);
             if let Some((property, sentence)) =
-                observer.find_violation(call, &reply.kvs).or_else(missed)
+                wrong.or_else(|| observer.find_late_end(pass.evidence, call))
             {
                 findings.violation(end.event, property, &sentence, vec![call.number]);
             }
@@ -128,6 +134,24 @@ impl OpenElectionObserveCall {
                 Property::P19,
                 format!("{} never received {next}", describe::call(call)),
             )
+        })
+    }
+
+    fn find_late_end(
+        &self,
+        evidence: &IndexedHistory<'_>,
+        call: &ClientCall<'_>,
+    ) -> Option<(Property, String)> {
+        let index = self.revoked_at.filter(|_| call.has_left_stream())?;
+        let known_us = evidence.known_us(call, index);
+        (evidence.delivery_due(call, known_us) <= call.ended_us).then(|| {
+            let sentence = format!(
+                "{} stayed open, but its user had lost read permission for the election at index {index}, which n{} had applied by {}",
+                describe::call(call),
+                call.member,
+                words::seconds(known_us)
+            );
+            (Property::P13, sentence)
         })
     }
 

@@ -10,7 +10,7 @@
 use crate::facts::evidence::pass::TokenUse;
 use crate::facts::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use crate::property::Property;
-use crate::record::{Op, Outcome};
+use crate::record::Op;
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 
@@ -30,7 +30,7 @@ pub(crate) fn may_be_untrusted(evidence: &IndexedHistory<'_>, call: &ClientCall<
 /// - A member accepts a JWT only if it trusts the key that signed the JWT.
 /// - A member signs new JWTs with the signing key that it has currently loaded.
 /// - A stream or a waiting lock call sees no new changes once its member has stopped trusting the key of its JWT.
-/// - Such a watch ends, even if its keys do not change.
+/// - Such a stream ends, even if its keys do not change.
 pub(crate) fn check<'u>(
     evidence: &IndexedHistory<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,
@@ -151,7 +151,7 @@ fn check_late_data(
     })
 }
 
-/// Returns a violation if `call` is a watch that stayed open long after its member had removed the key of its JWT,
+/// Returns a violation if `call` is a stream that stayed open long after its member had removed the key of its JWT,
 /// although the cluster was stable. `docs/auth.md`: "A watch stream that was opened with such a token ends with
 /// `Unavailable`".
 fn check_watch_ends(
@@ -159,10 +159,7 @@ fn check_watch_ends(
     call: &ClientCall<'_>,
 ) -> Option<PropertyViolation> {
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
-    let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {
-        return None;
-    };
-    reply.watched.as_ref().filter(|watched| watched.left)?;
+    let (end, _) = call.returned().filter(|_| call.has_left_stream())?;
     // While auth is disabled, a member ignores a JWT that it cannot verify, and the caller may watch anonymously.
     let opened = evidence.log.entry(evidence.view_index(call)?);
     opened.filter(|entry| entry.applied.auth_enabled)?;
