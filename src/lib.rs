@@ -59,6 +59,8 @@ pub mod storage;
 pub mod tuning;
 mod wire;
 
+#[doc(hidden)]
+pub use api::gateway_route;
 #[cfg(simulated)]
 #[doc(hidden)]
 pub use hooks::hold;

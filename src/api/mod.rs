@@ -11,6 +11,7 @@ use crate::platform::{RequestRouter, TrafficCounters, WatchChannelReceiver};
 use crate::state::v2::V2PermissionCheckMode;
 use axum::Router;
 pub(crate) use http::BrowserAccessRules;
+pub use http::gateway_route;
 pub(crate) use http::waiting::waiting_router;
 pub(crate) use service::CredentialVerifiers;
 use std::sync::Arc;

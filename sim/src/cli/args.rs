@@ -182,7 +182,7 @@ pub(crate) struct FuzzArgs {
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct MatrixArgs {
     /// Runs the cells of the whole matrix that have these values, such as put lagging cut-off. Of several values of one axis,
-    /// a cell needs one [default: the slice of about 600 cells]
+    /// a cell needs one [default: the slice of about 700 cells]
     #[arg(value_name = "VALUE")]
     pub(crate) filter: Vec<String>,
     /// Runs the whole matrix
@@ -199,6 +199,8 @@ pub(crate) struct MatrixArgs {
     pub(crate) shard: Option<SeedShard>,
     #[command(flatten)]
     server: SimulationOptions,
+    #[command(flatten)]
+    etcd: EtcdOptions,
     #[command(flatten)]
     jobs: ParallelismOptions,
     #[command(flatten)]
@@ -365,6 +367,7 @@ impl SimulatorArgs {
             Some(
                 SimulatorCommand::Replay { etcd, .. }
                 | SimulatorCommand::Shrink { etcd, .. }
+                | SimulatorCommand::Matrix(MatrixArgs { etcd, .. })
                 | SimulatorCommand::Twice { etcd, .. },
             ) => etcd.clone(),
             _ => EtcdOptions::default(),

@@ -8,6 +8,7 @@ use gatehouse::planted::Bug;
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_sim::etcd::Etcd;
 use gatehouse_sim::fuzz::{self, ETCD_PROFILES, FuzzProfile};
+use gatehouse_sim::matrix::Cell;
 use gatehouse_sim::plan::{Plan, no_such_bug};
 use gatehouse_sim::run::RunOptions;
 use gatehouse_sim::run::log_lines;
@@ -201,6 +202,14 @@ impl ValidatedArgs {
                 )),
             },
             Some(_) => etcd::adapted(plan, self.etcd.iter().chain(&self.baseline)).map(Arc::new),
+        }
+    }
+
+    /// Returns the plan of `cell` for the selected server.
+    pub(crate) fn plan_of(&self, cell: &Cell) -> Plan {
+        match self.etcd {
+            None => cell.plan(),
+            Some(_) => cell.plan_for_etcd(),
         }
     }
 }

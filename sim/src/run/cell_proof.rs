@@ -1,21 +1,24 @@
 //! Checks that the history of a cell of the matrix shows what the cell's name says. Otherwise the run proves nothing.
 
 use super::recorder::{CellAnswer, RunDiagnostics};
-use gatehouse::platform::UNSENT;
 use gatehouse_clients::matrix::{Cell, Phase, State};
 use gatehouse_clients::plan::Plan;
-use gatehouse_judge::calls::{self, Call};
+use gatehouse_judge::calls::{self, Call, notes::V2_NO_VALUE};
 use gatehouse_judge::record::{
-    Annotation, AnnotationKind, Event, FaultEvent, History, HistoryEventKind, Op, Outcome,
+    Annotation, AnnotationKind, FaultEvent, History, HistoryEventKind, Op, Outcome,
 };
-use gatehouse_judge::words;
+use gatehouse_judge::{Refusal, words};
 
 /// Says what is missing, if `plan` is that of a cell and its run does not prove the cell. Otherwise notes the caller's answer.
 pub(super) fn gap(plan: &Plan, history: &History, notes: &mut RunDiagnostics) -> Option<String> {
-    let is_own =
-        |cell: &Cell| cell.why_impossible().is_none() && cell.plan().clients == plan.clients;
-    let cell =
-        Cell::named(&plan.name).filter(|cell| history.header.etcd.is_none() && is_own(cell))?;
+    let cell = Cell::named(&plan.name).filter(|cell| cell.why_impossible().is_none())?;
+    let own = match history.header.etcd {
+        Some(_) => cell.plan_for_etcd(),
+        None => cell.plan(),
+    };
+    if own.clients != plan.clients {
+        return None;
+    }
     let proof = prove(&cell, plan, history, notes);
     notes.cell_answer = proof.as_ref().ok().copied();
     proof
@@ -40,7 +43,7 @@ fn prove(
         let is_caller = plan.clients[finished.client].name == "alice";
         warm_up &= !(is_caller && label == Some("call"));
         let outcome = call.and_then(|it| it.outcome);
-        if (warm_up || !is_caller) && !matches!(outcome, Some(Outcome::Ok(_))) {
+        if (warm_up || !is_caller) && !outcome.is_some_and(has_worked) {
             let result = outcome.map_or("skipped".to_owned(), words::outcome);
             return Err(format!(
                 "the step {} was {result}",
@@ -63,19 +66,36 @@ fn prove(
             cell.state.name()
         ));
     }
-    let is_hold = |it: &Annotation| it.kind == AnnotationKind::Hold && it.member == call.member;
-    if cell.phase == Phase::Held && !history.annotations().any(is_hold) {
-        return Err("the call was not held".to_owned());
+    let spans_change = |it: &Annotation| {
+        (it.kind, it.member) == (AnnotationKind::Hold, call.member)
+            && it.from_us <= change.sent_us
+            && change.ended_us <= it.until_us
+    };
+    if cell.phase == Phase::Held && !history.annotations().any(spans_change) {
+        return Err("the call was not held during the change".to_owned());
     }
-    let answer = answer(cell, history, call)?;
+    if cell.keeps_stream() && !notes.call_ids.is_on_kept_stream(call.number) {
+        return Err("the stream of the warm-up had ended".to_owned());
+    }
+    let answer = answer(cell, call)?;
     let open_until = if answer == CellAnswer::Allowed {
         done
     } else {
         find("begin")?
     };
-    match cell.phase != Phase::After && call.ended_us < open_until.ended_us {
+    match cell.has_call_first() && call.ended_us < open_until.ended_us {
         true => Err("the call ended too early".to_owned()),
         false => Ok(answer),
+    }
+}
+
+fn has_worked(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Ok(_) => true,
+        Outcome::Refused { message, .. } => {
+            Refusal::from_message(message) == Some(Refusal::NoDowngrade)
+        }
+        Outcome::Unknown { .. } => false,
     }
 }
 
@@ -87,7 +107,8 @@ fn is_in_state(
     change: &Call<'_>,
     done: &Call<'_>,
 ) -> bool {
-    let (mut leaders, mut request, mut index) = (Vec::new(), None, u64::MAX);
+    // The entry of the change lies after the first of these indices, and not after the second.
+    let (mut leaders, mut before, mut after) = (Vec::new(), 0, 0);
     let (mut starts, mut applied, mut installed, mut has_fault) = (0, 0, 0, false);
     for event in history
         .events
@@ -100,29 +121,25 @@ fn is_in_state(
                 leader: true,
                 ..
             } => leaders.push(*member),
-            HistoryEventKind::Proposed {
-                call, request_id, ..
-            } if *call == change.number => request = Some(*request_id),
             HistoryEventKind::Started { member, .. } if *member == call.member => starts += 1,
             HistoryEventKind::Installed(it) if it.member == call.member => installed = it.index,
             HistoryEventKind::Applied(it) => {
-                index = if Some(it.request_id) == request {
-                    it.index
-                } else {
-                    index
-                };
-                applied = if it.member == call.member {
-                    it.index
-                } else {
-                    applied
-                };
+                for (index, is_raised) in [
+                    (&mut before, event.at_us < change.sent_us),
+                    (&mut after, event.at_us <= change.ended_us),
+                    (&mut applied, it.member == call.member),
+                ] {
+                    if is_raised {
+                        *index = it.index.max(*index);
+                    }
+                }
             }
             what => has_fault |= FaultEvent::of(what).is_some(),
         }
     }
     let (is_leader, is_behind) = (
         leaders.last() == Some(&call.member),
-        applied.max(installed) < index,
+        applied.max(installed) <= before,
     );
     match state {
         State::Leader => is_leader,
@@ -130,37 +147,48 @@ fn is_in_state(
         State::Lagging | State::CutOff => is_behind && has_fault && !is_leader,
         State::Deposed => is_behind && !is_leader && leaders.contains(&call.member),
         State::Restarted => starts > 1,
-        State::CaughtUp => installed >= index,
+        State::CaughtUp => installed >= after,
         State::Joined => starts == 1 && call.member > 3,
         _ => false,
     }
 }
 
-fn answer(cell: &Cell, history: &History, call: &Call<'_>) -> Result<CellAnswer, String> {
+fn answer(cell: &Cell, call: &Call<'_>) -> Result<CellAnswer, String> {
     let has_no_quorum = matches!(cell.state, State::CutOff | State::Deposed | State::CaughtUp);
+    let is_stream = call.op.is_watch() || matches!(call.op, Op::Observe { .. });
     match call.outcome {
+        Some(Outcome::Ok(_)) if !is_stream || call.has_left_stream() => Ok(CellAnswer::Allowed),
         Some(Outcome::Ok(reply)) => {
-            let is_sent = |it: &&Event| matches!(it.what, HistoryEventKind::Invoke { call: number, .. } if number == call.number);
-            let sent_us = history.events.iter().find(is_sent).map_or(0, |it| it.at_us);
-            let is_ended = match (&reply.watched, call.op) {
-                (Some(watched), _) => !watched.left,
-                (_, Op::Observe { for_ms, .. }) => call.ended_us - sent_us < for_ms * 1_000,
-                _ => false,
-            };
-            Ok(if is_ended {
-                CellAnswer::Denied
-            } else {
-                CellAnswer::Allowed
-            })
+            let is_cancelled = reply.watched.as_ref().is_some_and(|it| it.ended.is_some());
+            match cell.state {
+                _ if is_cancelled || !reply.names.is_empty() => Ok(CellAnswer::Denied),
+                // `docs/auth.md`: "A watch stream also fails with `Unavailable` if its member catches up by installing a snapshot".
+                State::CaughtUp => Ok(CellAnswer::Unavailable),
+                _ => Err("the stream ended without a reason".to_owned()),
+            }
         }
-        // MoveLeader gets this far only if the caller has access.
-        Some(Outcome::Refused { message, .. }) if message == "etcdserver: not leader" => {
-            Ok(CellAnswer::Allowed)
+        Some(Outcome::Refused { code, message }) if code != "Unavailable" => {
+            match Refusal::from_message(message) {
+                // A call gets these errors only if its caller has access.
+                Some(Refusal::NotLeader | Refusal::LearnerLags | Refusal::NoDowngrade) => {
+                    Ok(CellAnswer::Allowed)
+                }
+                Some(
+                    Refusal::UserEmpty
+                    | Refusal::UserNotFound
+                    | Refusal::InvalidToken
+                    | Refusal::OldRevision
+                    | Refusal::AuthFailed,
+                ) => Ok(CellAnswer::Denied),
+                _ if code == "PermissionDenied" => Ok(CellAnswer::Denied),
+                _ => Err(format!("the call failed for another reason: {message}")),
+            }
         }
-        Some(Outcome::Refused { code, .. }) if code != "Unavailable" => Ok(CellAnswer::Denied),
+        // A member ends a v2 watch without giving a reason.
+        Some(Outcome::Unknown { message, .. }) if message == V2_NO_VALUE => Ok(CellAnswer::Denied),
         // `docs/auth.md`: "Without a quorum, the call fails with `Unavailable`".
         Some(Outcome::Refused { code, message } | Outcome::Unknown { code, message })
-            if code == "Unavailable" && has_no_quorum && !message.starts_with(UNSENT) =>
+            if code == "Unavailable" && has_no_quorum && is_from_member(message) =>
         {
             Ok(CellAnswer::Unavailable)
         }
@@ -169,4 +197,9 @@ fn answer(cell: &Cell, history: &History, call: &Call<'_>) -> Result<CellAnswer,
             outcome.map(words::outcome).unwrap_or_default()
         )),
     }
+}
+
+/// Whether an error is a member's answer, and not that of a lost connection. The v2 API has no details for users and roles.
+fn is_from_member(message: &str) -> bool {
+    message.contains("etcdserver: ") || message.starts_with("500 ")
 }

@@ -162,6 +162,10 @@ impl ClientEnvironment for RunContext {
         call
     }
 
+    fn note_renewal(&self, first: u64, position: u64, call: u64) {
+        self.recorder.note_renewal(first, position, call);
+    }
+
     fn holds(&self) -> Option<&dyn ClientHolds> {
         Some(&**self.holds.get()?)
     }

@@ -11,6 +11,7 @@ mod orders;
 mod own_scenarios;
 mod pages;
 mod races;
+mod revocation_table;
 mod shrinking;
 #[path = "../size/mod.rs"]
 mod size;

@@ -18,6 +18,7 @@ use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 pub(crate) use browser_rules::BrowserAccessRules;
+pub use gateway::gateway_route;
 use http::{HeaderValue, Method, StatusCode, header};
 use response::{json, plain};
 use std::sync::Arc;

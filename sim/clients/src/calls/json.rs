@@ -1,119 +1,135 @@
-//! Calls through the JSON gateway. In its JSON, bytes are base64, 64-bit numbers are strings, and default values are left out.
+//! Sends the calls of the generated gRPC clients either as they are, or through the JSON gateway. Every RPC therefore has a
+//! single implementation in this crate.
 
-use super::request::unsupported_op;
-use super::{CallContext, reply};
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use gatehouse_judge::record::{Op, Reply, ReturnedKeyValue};
-use gatehouse_judge::text::Text;
-use http::{Request, header};
-use serde_json::{Value, json};
+use super::CallTransport;
+use bytes::{Buf as _, BufMut as _, Bytes};
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
+use gatehouse::platform::{Channel, ResponseBody};
+use http::{HeaderMap, HeaderValue, Request, Response, header};
+use http_body_util::{BodyExt as _, StreamBody};
+use hyper::body::Frame;
+use prost::Message as _;
+use prost_reflect::{DynamicMessage, MessageDescriptor};
+use serde_json::Value;
+use std::task::{Context, Poll};
+use tonic::body::Body;
 use tonic::{Code, Status};
+use tower::Service;
 
-impl CallContext<'_> {
-    pub(super) async fn json(&self, op: &Op) -> Result<Reply, Status> {
-        let (path, body) = path_and_body(op)?;
-        let mut request =
-            Request::post(format!("http://member/v3/{path}")).header("x-request-id", self.number);
-        if let Some(token) = self.token {
-            request = request.header(header::AUTHORIZATION, token.text.as_bytes());
+/// A connection to a member, with the transport of one call.
+#[derive(Clone)]
+pub(super) struct CallChannel(pub(super) Channel, pub(super) CallTransport);
+
+impl Service<Request<Body>> for CallChannel {
+    type Response = Response<Body>;
+    type Error = Status;
+    type Future = BoxFuture<'static, Result<Response<Body>, Status>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        self.0.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        match self.1 {
+            CallTransport::Grpc => self.0.call(request).map_ok(|it| it.map(Body::new)).boxed(),
+            CallTransport::Json => through_gateway(self.0.clone(), request).boxed(),
         }
-        let (status, body) = self.exchange(request, body.to_string()).await?;
-        if !status.is_success() {
-            let code = body["code"]
-                .as_i64()
-                .and_then(|code| i32::try_from(code).ok());
-            let message = body["message"].as_str().unwrap_or(status.as_str());
-            return Err(Status::new(
-                code.map_or(Code::Unknown, Code::from_i32),
-                message,
-            ));
-        }
-        let mut reply = Reply {
-            revision: number(&body["header"]["revision"]),
-            ..Reply::default()
-        };
-        match op {
-            Op::Put { .. } => reply.kvs.extend(body.get("prev_kv").map(pair)),
-            Op::Status {} => reply.count = number(&body["raftAppliedIndex"]),
-            Op::MemberList { .. } => {
-                let urls = list(&body["members"]).map(|member| member["peerURLs"].clone());
-                let urls = urls.map(|urls| serde_json::from_value(urls).unwrap_or_default());
-                let urls: Vec<Vec<String>> = urls.collect();
-                reply.names = self.member_names(urls.iter().map(Vec::as_slice));
-            }
-            _ => {
-                (reply.kvs, reply.count) = (
-                    list(&body["kvs"]).map(pair).collect(),
-                    number(&body["count"]),
-                )
-            }
-        }
-        Ok(reply)
     }
 }
 
-fn path_and_body(op: &Op) -> Result<(&'static str, Value), Status> {
-    let bytes = |text: &Text| BASE64_STANDARD.encode(text.as_bytes());
-    Ok(match op {
-        Op::Put {
-            key,
-            value,
-            prev_kv,
-            lease,
-        } => (
-            "kv/put",
-            json!({ "key": bytes(key), "value": bytes(value), "prev_kv": prev_kv, "lease": lease.to_string() }),
-        ),
-        Op::Get {
-            key,
-            range_end,
-            serializable,
-            limit,
-            revision,
-            count_only,
-            in_parts: false,
-        } => {
-            let body = json!({
-                "key": bytes(key),
-                "range_end": bytes(range_end),
-                "serializable": serializable,
-                "limit": limit.to_string(),
-                "revision": revision.to_string(),
-                "count_only": count_only,
-            });
-            ("kv/range", body)
+async fn through_gateway(
+    mut channel: Channel,
+    request: Request<Body>,
+) -> Result<Response<Body>, Status> {
+    let (head, body) = request.into_parts();
+    let (path, method) = gatehouse::gateway_route(head.uri.path())
+        .ok_or_else(|| Status::unimplemented("the JSON gateway has no path for this call"))?;
+    let mut request = Request::post(format!("http://member/v3/{path}"));
+    for (name, value) in &head.headers {
+        match name.as_str() {
+            "token" => request = request.header(header::AUTHORIZATION, value),
+            "x-request-id" | "grpc-timeout" => request = request.header(name, value),
+            _ => {}
         }
-        Op::Status {} => ("maintenance/status", json!({})),
-        Op::MemberList { serializable } => (
-            "cluster/member/list",
-            json!({ "linearizable": !serializable }),
-        ),
-        other => return Err(unsupported_op(other)),
+    }
+    let input = method.input();
+    let body = body.map_frame(move |frame| frame.map_data(|data| to_json(&input, data)));
+    let request = request.body(Body::new(body)).map_err(internal)?;
+    let (head, body) = channel.call(request).await?.into_parts();
+    if !head.status.is_success() {
+        let text = body.collect().await?.to_bytes();
+        let error = serde_json::from_slice(&text)
+            .ok()
+            .and_then(|it| error_in(&it));
+        return Err(error.unwrap_or_else(|| Status::unknown(head.status.as_str())));
+    }
+    let (output, is_stream) = (method.output(), method.is_server_streaming());
+    let messages = lines(body).map(move |line| {
+        let mut json: Value = serde_json::from_slice(&line?).map_err(internal)?;
+        if is_stream {
+            json = error_in(&json).map_or_else(|| Ok(json["result"].take()), Err)?;
+        }
+        to_grpc(&output, json).map(Frame::data)
+    });
+    let end = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from(0))]);
+    let frames = messages.chain(stream::iter([Ok(Frame::trailers(end))]));
+    Ok(Response::new(Body::new(StreamBody::new(frames))))
+}
+
+/// Converts whole gRPC messages to lines of JSON.
+fn to_json(descriptor: &MessageDescriptor, mut data: Bytes) -> Bytes {
+    let mut text = Vec::new();
+    while data.has_remaining() {
+        let (_is_compressed, length) = (data.get_u8(), data.get_u32());
+        let message = DynamicMessage::decode(descriptor.clone(), data.split_to(length as usize));
+        let message = message.expect("tonic has encoded a message of this type");
+        serde_json::to_writer(&mut text, &message).expect("every message has a JSON form");
+        text.push(b'\n');
+    }
+    text.into()
+}
+
+fn to_grpc(descriptor: &MessageDescriptor, json: Value) -> Result<Bytes, Status> {
+    let message = DynamicMessage::deserialize(descriptor.clone(), json).map_err(internal)?;
+    let mut data = vec![0];
+    data.put_u32(u32::try_from(message.encoded_len()).map_err(internal)?);
+    message.encode(&mut data).map_err(internal)?;
+    Ok(data.into())
+}
+
+/// Splits a body into lines. The last one needs no line end.
+fn lines(body: ResponseBody) -> impl stream::Stream<Item = Result<Vec<u8>, Status>> {
+    let start = (body.into_data_stream().fuse(), Vec::new());
+    stream::try_unfold(start, async |(mut chunks, mut line)| {
+        let mut searched = 0;
+        let end = loop {
+            if let Some(at) = line[searched..].iter().position(|byte| *byte == b'\n') {
+                break searched + at + 1;
+            }
+            searched = line.len();
+            match chunks.try_next().await? {
+                Some(chunk) => line.extend_from_slice(&chunk),
+                None => break searched,
+            }
+        };
+        let rest = line.split_off(end);
+        Ok((end > 0).then_some((line, (chunks, rest))))
     })
 }
 
-fn list(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
+/// Reads the error of a call, or that of a stream, which is nested in `error`.
+fn error_in(json: &Value) -> Option<Status> {
+    let error = [&json["error"], json]
+        .into_iter()
+        .find(|it| it.is_object())?;
+    let code = i32::try_from(error["code"].as_i64()?).ok()?;
+    Some(Status::new(
+        Code::from_i32(code),
+        error["message"].as_str()?,
+    ))
 }
 
-fn number(value: &Value) -> i64 {
-    value
-        .as_str()
-        .and_then(|digits| digits.parse().ok())
-        .unwrap_or(0)
-}
-
-fn pair(kv: &Value) -> ReturnedKeyValue {
-    let text = |value: &Value| {
-        let bytes = BASE64_STANDARD.decode(value.as_str().unwrap_or_default());
-        reply::text(&bytes.unwrap_or_default())
-    };
-    ReturnedKeyValue {
-        key: text(&kv["key"]),
-        value: text(&kv["value"]),
-        create_revision: number(&kv["create_revision"]),
-        mod_revision: number(&kv["mod_revision"]),
-        version: number(&kv["version"]),
-    }
+fn internal(error: impl ToString) -> Status {
+    Status::internal(error.to_string())
 }

@@ -1,4 +1,4 @@
-//! Maintenance calls: status, snapshot, hashes, compaction, alarms, leader transfer, defragmentation and the member list.
+//! Maintenance calls: status, snapshot, hashes, compaction, alarms, leader transfer, defragmentation, downgrade and the member list.
 
 use super::request::unsupported_op;
 use super::{CallContext, reply, split_peer_urls};
@@ -77,6 +77,14 @@ impl CallContext<'_> {
                     .await?;
                 Ok(reply_without_header())
             }
+            Op::Downgrade {} => {
+                let message = pb::DowngradeRequest {
+                    action: pb::downgrade_request::DowngradeAction::Cancel.into(),
+                    version: String::new(),
+                };
+                let response = self.await_response(maintenance.downgrade(self.request(message)));
+                Ok(reply::header(response.await?.header.as_ref()))
+            }
             other => Err(unsupported_op(other)),
         }
     }
@@ -118,7 +126,7 @@ impl CallContext<'_> {
 
     /// Maps peer URLs to member names such as `n1`, and sorts the names. A URL that belongs to no known member is kept
     /// unchanged.
-    pub(super) fn member_names<'u>(&self, urls: impl Iterator<Item = &'u [String]>) -> Vec<Text> {
+    fn member_names<'u>(&self, urls: impl Iterator<Item = &'u [String]>) -> Vec<Text> {
         // Ignore the scheme, which differs when members use TLS.
         let address = |url: &str| url.rsplit("://").next().map(ToOwned::to_owned);
         let name = |urls: &[String]| {

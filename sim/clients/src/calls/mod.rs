@@ -10,6 +10,7 @@ mod election_revisions;
 mod health;
 mod http_exchange;
 mod json;
+mod kept_stream;
 mod key_value;
 mod lease;
 mod lock;
@@ -26,6 +27,8 @@ mod v2;
 mod watch;
 
 use election_revisions::ElectionLeaderKeyCreateRevisions;
+use json::CallChannel;
+use kept_stream::KeptStream;
 pub use member::{peer_urls, split_peer_urls};
 pub use metrics::fetch_metrics;
 pub use outcome::code_name;
@@ -69,7 +72,7 @@ pub struct CallParams<'c> {
     pub timeout: Duration,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallTransport {
     Grpc,
     Json,
@@ -101,6 +104,9 @@ pub struct RecordingClient {
     max_concurrent_calls: u64,
     /// Time for which the client leaves the stream of a new watch unread.
     pub(crate) unread: Duration,
+    /// Whether a renewal uses `kept_stream`, and leaves it open.
+    pub(crate) keeps_stream: bool,
+    kept_stream: Option<KeptStream>,
 }
 
 impl RecordingClient {
@@ -121,6 +127,8 @@ impl RecordingClient {
             election_revisions: ElectionLeaderKeyCreateRevisions::default(),
             max_concurrent_calls: 1,
             unread: Duration::ZERO,
+            keeps_stream: false,
+            kept_stream: None,
         };
         client.record_certificate(&client.name);
         client
@@ -160,8 +168,16 @@ impl RecordingClient {
         let number = self
             .environment
             .invoke(&self.name, call.member, token, call.op);
-        let channel = self.channel(call.member);
-        let result = self.send(channel, transport, number, call).await;
+        let result = match call.op {
+            Op::LeaseKeepAlive { lease } if self.keeps_stream => {
+                let renewed = self.renew_on_kept_stream(transport, number, call, *lease);
+                renewed.await.map(|reply| (reply, None))
+            }
+            _ => {
+                let channel = self.channel(call.member);
+                self.send(channel, transport, number, call).await
+            }
+        };
         match &result {
             Ok((reply, _)) => self.election_revisions.record_campaign(&op, reply),
             Err(status) => self.disconnect_on_timeout(call.member, status),
@@ -250,6 +266,7 @@ impl RecordingClient {
     fn disconnect_on_timeout(&mut self, member: u64, status: &Status) {
         if status.code() == Code::DeadlineExceeded && !is_unsent(status) {
             self.channels.remove(&member);
+            self.kept_stream = None;
         }
     }
 
@@ -260,13 +277,10 @@ impl RecordingClient {
         number: u64,
         call: CallParams<'_>,
     ) -> SendResult {
-        let wire = self.call_context(channel, number, call);
+        let wire = self.call_context(channel, transport, number, call);
         let op = self.environment.outward(call.op);
         wire.before_arrival().await;
-        let result = match transport {
-            CallTransport::Grpc => wire.send(&op).await,
-            CallTransport::Json => wire.json(&op).await.map(|reply| (reply, None)),
-        };
+        let result = wire.send(&op).await;
         wire.before_response().await;
         let (reply, token) = result?;
         Ok((self.environment.inward(call.op, reply), token))
@@ -274,10 +288,12 @@ impl RecordingClient {
 
     fn call_context<'c>(
         &'c self,
-        channel: Channel,
+        http: Channel,
+        transport: CallTransport,
         number: u64,
         call: CallParams<'c>,
     ) -> CallContext<'c> {
+        let channel = CallChannel(http.clone(), transport);
         CallContext {
             kv: KvClient::new(channel.clone()),
             leases: LeaseClient::new(channel.clone()),
@@ -286,8 +302,9 @@ impl RecordingClient {
             watches: WatchClient::new(channel.clone()),
             cluster: ClusterClient::new(channel.clone()),
             maintenance: MaintenanceClient::new(channel.clone()),
-            auth: AuthClient::new(channel.clone()),
-            http: channel,
+            auth: AuthClient::new(channel),
+            http,
+            transport,
             number,
             token: call.token,
             timeout: call.timeout,
@@ -299,16 +316,17 @@ impl RecordingClient {
 
 /// The gRPC clients, token and timeout with which one call is sent.
 struct CallContext<'c> {
-    kv: KvClient<Channel>,
-    leases: LeaseClient<Channel>,
-    locks: LockClient<Channel>,
-    elections: ElectionClient<Channel>,
-    watches: WatchClient<Channel>,
-    cluster: ClusterClient<Channel>,
-    maintenance: MaintenanceClient<Channel>,
-    auth: AuthClient<Channel>,
+    kv: KvClient<CallChannel>,
+    leases: LeaseClient<CallChannel>,
+    locks: LockClient<CallChannel>,
+    elections: ElectionClient<CallChannel>,
+    watches: WatchClient<CallChannel>,
+    cluster: ClusterClient<CallChannel>,
+    maintenance: MaintenanceClient<CallChannel>,
+    auth: AuthClient<CallChannel>,
     /// Channel for plain HTTP requests.
     http: Channel,
+    transport: CallTransport,
     number: u64,
     token: Option<&'c ClientToken>,
     timeout: Duration,

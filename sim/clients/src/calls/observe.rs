@@ -2,12 +2,14 @@
 
 use super::request::bytes;
 use super::watch::auth_error;
-use super::{CallContext, reply};
+use super::{CallContext, CallTransport, reply};
 use gatehouse::pb::v3electionpb::LeaderRequest;
+use gatehouse::platform::is_unsent;
+use gatehouse_judge::calls::notes;
 use gatehouse_judge::record::Reply;
 use gatehouse_judge::text::Text;
 use std::time::Duration;
-use tonic::Status;
+use tonic::{Code, Status};
 
 impl CallContext<'_> {
     /// Calls Observe of etcd's Election service for the election `name`. Listens for `for_ms` milliseconds, or until
@@ -17,7 +19,13 @@ impl CallContext<'_> {
         let mut request = self.request(LeaderRequest { name: bytes(name) });
         request.set_timeout(self.stream_timeout(listening));
         let mut elections = self.elections.clone();
-        let mut responses = self.await_response(elections.observe(request)).await?;
+        let opened = self.await_response(elections.observe(request)).await;
+        let mut responses = opened.map_err(|status| match (self.transport, status.code()) {
+            (CallTransport::Json, Code::DeadlineExceeded) if !is_unsent(&status) => {
+                Status::deadline_exceeded(notes::NO_LEADER_OBSERVED)
+            }
+            _ => status,
+        })?;
         self.before_response().await;
         let mut reply = Reply::default();
         let listen = async {

@@ -35,7 +35,7 @@ impl RecordingClient {
         }
         let channel = self.channel(call.member);
         let completed = if let Op::LeaseKeepAlive { .. } = call.op {
-            self.renew_on_one_stream(channel, &calls).await
+            self.renew_on_one_stream(channel, transport, &calls).await
         } else {
             let (this, channel) = (&*self, &channel);
             join_all(calls.iter().map(|(number, call)| async move {
@@ -77,6 +77,7 @@ impl RecordingClient {
     async fn renew_on_one_stream(
         &self,
         channel: gatehouse::platform::Channel,
+        transport: CallTransport,
         calls: &[(u64, CallParams<'_>)],
     ) -> Vec<(CompletedCall, Option<Status>)> {
         let Some((first, call)) = calls.first() else {
@@ -87,7 +88,7 @@ impl RecordingClient {
             _ => None,
         });
         let requests: Vec<_> = leases.map(|id| pb::LeaseKeepAliveRequest { id }).collect();
-        let wire = self.call_context(channel, *first, *call);
+        let wire = self.call_context(channel, transport, *first, *call);
         wire.before_arrival().await;
         let mut deadline = Instant::now() + call.timeout;
         let mut client = wire.leases.clone();
@@ -125,7 +126,7 @@ impl RecordingClient {
 }
 
 /// Reads the keep-alive response for `lease`. A response for a different lease is reported as [`Code::DataLoss`].
-async fn next_renewal(
+pub(super) async fn next_renewal(
     responses: &mut Streaming<pb::LeaseKeepAliveResponse>,
     lease: i64,
     deadline: Instant,

@@ -54,6 +54,7 @@ impl CallContext<'_> {
             | Op::Hash {}
             | Op::HashKv {}
             | Op::HashKvAt { .. }
+            | Op::Downgrade {}
             | Op::Defragment {} => self.maintenance(op).await.map(|reply| (reply, None)),
             _ if let Some(watch) = op.as_watch() => {
                 self.watch(watch).await.map(|reply| (reply, None))

@@ -54,7 +54,11 @@ impl CallContext<'_> {
         let mut watches = self.watches.clone().max_decoding_message_size(usize::MAX);
         let opened = async {
             let mut responses = ResponseReader {
-                stream: watches.watch(request).await?.into_inner(),
+                stream: watches
+                    .watch(request)
+                    .await
+                    .map_err(as_rejection)?
+                    .into_inner(),
                 recorded: self.environment.is_simulated().then(Vec::new),
             };
             if options.twin {
@@ -162,18 +166,22 @@ fn requests(
 
 /// Returns the next response that confirms or rejects the creation of a watch, skipping all other responses.
 async fn next_create_response(responses: &mut ResponseReader) -> Result<pb::WatchResponse, Status> {
-    let as_rejection = |status: Status| match cause_of_new_login(&status) {
-        Some(cause @ Refusal::InvalidToken) => {
-            Status::unauthenticated(format!("etcdserver: {}", cause.text()))
-        }
-        _ => status,
-    };
     while let Some(response) = responses.message().await.map_err(as_rejection)? {
         if response.created {
             return Ok(response);
         }
     }
     Err(Status::unknown("the stream ended without a response"))
+}
+
+/// Converts the error of a stream that ends before its watch is created.
+fn as_rejection(status: Status) -> Status {
+    match cause_of_new_login(&status) {
+        Some(cause @ Refusal::InvalidToken) => {
+            Status::unauthenticated(format!("etcdserver: {}", cause.text()))
+        }
+        _ => status,
+    }
 }
 
 /// Records the watch's events and progress notifications in `reply` until the watch ends.
@@ -244,7 +252,11 @@ pub(super) fn auth_error(status: &Status) -> Option<Text> {
     let is_about_auth = matches!(
         status.code(),
         Code::PermissionDenied | Code::Unauthenticated
-    ) || status.message().ends_with("open it again with a new token");
+    ) || status.message().ends_with("open it again with a new token")
+        || matches!(
+            Refusal::from_message(status.message()),
+            Some(Refusal::UserEmpty | Refusal::OldRevision)
+        );
     is_about_auth.then(|| status.message().into())
 }
 

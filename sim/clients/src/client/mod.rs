@@ -237,6 +237,7 @@ impl ClientRunner {
         let revision = self.resume_at.filter(|_| when.resume).or(relative);
         let resolved = revision.map(|revision| with_revision(&step.op, revision));
         self.caller.unread = Duration::from_millis(when.unread_ms.unwrap_or(0));
+        self.caller.keeps_stream = when.keep_stream;
         let call = CallParams {
             member,
             op: resolved.as_ref().unwrap_or(&step.op),

@@ -58,6 +58,7 @@ fn is_idempotent(op: &Op) -> bool {
         | Op::MemberList { .. }
         | Op::Alarms {}
         | Op::Defragment {}
+        | Op::Downgrade {}
         | Op::Hash {}
         | Op::HashKv {}
         | Op::HashKvAt { .. } => true,

@@ -33,6 +33,7 @@ pub(super) enum GeneratedPlanPart {
     CalmPeriod = 78,
     Staleness = 79,
     Table = 80,
+    KeptStreams = 81,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {

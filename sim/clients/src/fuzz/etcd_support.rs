@@ -151,6 +151,8 @@ pub(super) fn unsupported_step(step: &PlanStep) -> Option<&'static str> {
     match &step.op {
         Op::RoleAdd { role } if role.starts_with("gatehouse:") => Some("maintenance roles"),
         Op::V2 { .. } | Op::V2Extended(_) => Some("the v2 API"),
+        // The checks of etcd do not model its downgrades.
+        Op::Downgrade {} => Some("Downgrade"),
         // The simulated clients would send these over their gRPC connection, on which etcd serves nothing else.
         _ if step.when.json => Some("the JSON gateway"),
         Op::Health { probe } if *probe != HealthProbe::Grpc => Some("health checks over HTTP"),

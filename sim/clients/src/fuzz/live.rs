@@ -184,7 +184,7 @@ fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
 /// Adapts `step` to a real cluster. Returns `false` if it cannot run there.
 pub(super) fn adapt_step(step: &mut PlanStep, is_supported: &impl Fn(&PlanStep) -> bool) -> bool {
     step.when.expect = None;
-    (step.when.in_flight, step.when.json) = (None, false);
+    (step.when.in_flight, step.when.json, step.when.keep_stream) = (None, false, false);
     // A relative revision can lie before the plan's first one.
     step.when.at_revision.is_none()
         && (is_supported(step) || make_checkable(&mut step.op) && step.when.issue.is_none())

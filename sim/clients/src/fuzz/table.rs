@@ -6,7 +6,7 @@ use super::focused::FeatureUnderTest as Topic;
 use super::profile::FuzzProfile;
 use super::target::Feature::{self, Extensions, Simulation, Stalls};
 use super::target::Target;
-use super::{costs, etcd_storage, focused, recovery, swarm};
+use super::{costs, etcd_storage, focused, recovery, swarm, transports};
 use crate::plan::Plan;
 use Workload::{Focused, Recovery, SlowCluster, Storage, Swarm};
 
@@ -79,6 +79,8 @@ pub(super) fn plan(target: Target, profile: FuzzProfile, seed: u64) -> Plan {
         SlowCluster => costs::plan(base, rng),
         Recovery => recovery::plan(profile, base, rng),
     };
+    let rng = &mut part_rng(profile, seed, GeneratedPlanPart::KeptStreams);
+    transports::keep_streams(&mut plan.clients, rng);
     target.adapt(&mut plan);
     plan
 }

@@ -1,7 +1,9 @@
-//! Varies how the steps of a generated plan are sent: through the JSON gateway, or as several concurrent calls.
+//! Varies how the steps of a generated plan are sent: through the JSON gateway, as several concurrent calls, or on one
+//! stream.
 
 use crate::plan::ClientSpec;
 use crate::rng::Rng;
+use gatehouse_judge::record::Op;
 
 /// Probability that a generated plan uses an optional way of sending calls. There are two such ways, and each is chosen
 /// independently with this probability:
@@ -23,6 +25,16 @@ pub(super) fn vary(clients: &mut [ClientSpec], rng: &mut Rng) {
             if pipelines && !client.retry && step.op.is_data() && rng.chance(0.15) {
                 step.when.in_flight = Some(rng.between(2, 8));
             }
+        }
+    }
+}
+
+/// Lets half of the clients send their renewals on one keep-alive stream.
+pub(super) fn keep_streams(clients: &mut [ClientSpec], rng: &mut Rng) {
+    for client in clients.iter_mut().filter(|_| rng.chance(0.5)) {
+        for step in &mut client.steps {
+            step.when.keep_stream =
+                matches!(step.op, Op::LeaseKeepAlive { .. }) && step.when.in_flight.is_none();
         }
     }
 }

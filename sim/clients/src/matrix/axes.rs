@@ -101,7 +101,7 @@ axis! {
         Lagging = "lagging",
         /// A follower that does not hear of the change while the call lasts.
         CutOff = "cut-off",
-        /// The former leader, which was paused while its successor made the change.
+        /// The former leader, which was cut off while its successor made the change. Before a new call, it was also paused.
         Deposed = "deposed",
         /// A follower that has just restarted.
         Restarted = "restarted",
@@ -135,6 +135,8 @@ axis! {
         ProviderToken = "provider",
         /// A client certificate.
         Certificate = "certificate",
+        /// A password, which each request of the v2 API carries.
+        Password = "password",
     }
 }
 
@@ -143,7 +145,7 @@ axis! {
     Transport {
         /// gRPC.
         Grpc = "grpc",
-        /// The JSON gateway.
+        /// The JSON gateway, or the v2 API.
         Json = "json",
     }
 }

@@ -8,7 +8,7 @@ use gatehouse::state::RpcAuthorisationRequirement;
 pub struct MatrixCall {
     /// The name in a cell's name.
     pub name: &'static str,
-    /// The RPC's name in the protocol.
+    /// The RPC's name in the protocol, or the part of the v2 API.
     pub rpc: &'static str,
     pub(super) kind: Kind,
     /// The fields of the step. A `#` is 1 in the warm-up, and 2 in the call itself.
@@ -24,6 +24,8 @@ pub(super) enum Kind {
     /// A write that a warm-up would change too much.
     Once,
     Login,
+    /// A write whose stream can stay open from the warm-up to the call.
+    Renewal,
     /// A stream that stays open, and would get the event of this step.
     Stream(&'static str),
     /// A write that waits behind root, until root makes this step.
@@ -46,6 +48,10 @@ const fn call(
     }
 }
 
+const V2_KEYS: &str = "/v2/keys";
+const V2_AUTH: &str = "/v2/auth";
+
+const KEY: &str = "do='put',key='a/#',value='0'";
 const LEASE: &str = "do='lease-grant',lease=#,ttl=600";
 const LEASED_KEY: &str = "do='lease-grant',lease=#,ttl=600;do='put',key='a/#',value='0',lease=#";
 const LOCKED: &str = "do='lease-grant',lease=#,ttl=600;do='lock',name='a/#',lease=#";
@@ -58,18 +64,18 @@ const ROLE_WITH_GRANT: &str =
     "do='role-add',role='r#';do='grant-permission',role='r#',grant={kind='read',key='b'}";
 const LEARNER: &str = "do='member-add',new=5,learner=true";
 
-use Kind::{Login, Once, Read, Stream, Waiter, Write};
+use Kind::{Login, Once, Read, Renewal, Stream, Waiter, Write};
 
 /// All values of the axis.
 #[rustfmt::skip]
-pub static CALLS: [MatrixCall; 57] = [
+pub static CALLS: [MatrixCall; 65] = [
     call("get",                      "Range",                Read,  "do='get',key='a/k'", ""),
     call("serializable-get",         "Range",                Read,  "do='get',key='a/k',serializable=true", ""),
     call("range-stream",             "RangeStream",          Read,  "do='get',key='a/',range_end='a0',in_parts=true", ""),
     call("serializable-range-stream", "RangeStream",         Read,  "do='get',key='a/',range_end='a0',in_parts=true,serializable=true", ""),
     call("put",                      "Put",                  Write, "do='put',key='a/k',value='#'", ""),
     call("put-with-lease",           "Put",                  Write, "do='put',key='a/k',value='#',lease=#", LEASED_KEY),
-    call("delete",                   "DeleteRange",          Write, "do='delete',key='a/#',prev_kv=true", "do='put',key='a/#',value='0'"),
+    call("delete",                   "DeleteRange",          Write, "do='delete',key='a/#',prev_kv=true", KEY),
     call("txn",                      "Txn",                  Write, "do='txn',success=[{do='put',key='a/k',value='#'}]", ""),
     call("nested-txn",               "Txn",                  Write, "do='txn',success=[{do='txn',success=[{do='get',key='a/k'}]}]", ""),
     call("read-txn",                 "Txn",                  Read,  "do='txn',success=[{do='get',key='a/k'}]", ""),
@@ -78,7 +84,7 @@ pub static CALLS: [MatrixCall; 57] = [
     call("watch",                    "Watch",                Stream("do='put',key='a/k',value='3'"), "do='watch',key='a/k'", ""),
     call("lease-grant",              "LeaseGrant",           Write, LEASE, ""),
     call("lease-revoke",             "LeaseRevoke",          Write, "do='lease-revoke',lease=#", LEASED_KEY),
-    call("lease-keep-alive",         "LeaseKeepAlive",       Write, "do='lease-keep-alive',lease=#", LEASED_KEY),
+    call("lease-keep-alive",         "LeaseKeepAlive",       Renewal, "do='lease-keep-alive',lease=#", LEASED_KEY),
     call("lease-ttl",                "LeaseTimeToLive",      Read,  "do='lease-time-to-live',lease=#", LEASED_KEY),
     call("lease-keys",               "LeaseTimeToLive",      Read,  "do='lease-time-to-live',lease=#,keys=true", LEASED_KEY),
     call("leases",                   "LeaseLeases",          Read,  "do='leases'", LEASED_KEY),
@@ -120,14 +126,33 @@ pub static CALLS: [MatrixCall; 57] = [
     call("snapshot",                 "Snapshot",             Read,  "do='snapshot'", ""),
     call("defragment",               "Defragment",           Read,  "do='defragment'", ""),
     call("move-leader",              "MoveLeader",           Once,  "do='move-leader',to=1", ""),
+    call("downgrade",                "Downgrade",            Read,  "do='downgrade'", ""),
+    call("v2-get",                   V2_KEYS,                Read,  "do='v2',ask={get={key='/a/k'}}", ""),
+    call("v2-put",                   V2_KEYS,                Write, "do='v2',ask={put={key='/a/k',value='#'}}", ""),
+    call("v2-delete",                V2_KEYS,                Write, "do='v2-extended',ask={delete={key='/a/#'}}", KEY),
+    call("v2-watch",                 V2_KEYS,                Waiter("do='put',key='a/2',value='3'"), "do='v2-extended',ask={watch-history={key='/a/#'}}", KEY),
+    call("v2-user-get",              V2_AUTH,                Read,  "do='v2-extended',ask={user-get={name='root'}}", ""),
+    call("v2-user-add",              V2_AUTH,                Write, "do='v2',ask={user={name='u#',password='u-1'}}", ""),
+    call("v2-grant",                 V2_AUTH,                Write, "do='v2',ask={grant={name='u#',role='root'}}", USER),
 ];
 
 impl MatrixCall {
     pub(super) fn requirement(&self) -> RpcAuthorisationRequirement {
         match (self.rpc, self.kind) {
             ("Alarm", Write) => RpcAuthorisationRequirement::ALARM_CHANGE,
+            (V2_KEYS, _) => RpcAuthorisationRequirement::Keys,
+            (V2_AUTH, _) => RpcAuthorisationRequirement::Admin,
             (rpc, _) => RpcAuthorisationRequirement::of(rpc),
         }
+    }
+
+    /// Whether the call belongs to the v2 API.
+    pub fn is_v2(&self) -> bool {
+        [V2_KEYS, V2_AUTH].contains(&self.rpc)
+    }
+
+    pub(super) fn is_v2_read(&self) -> bool {
+        self.is_v2() && self.kind != Write
     }
 
     /// Returns the role that gives a caller access.
@@ -143,8 +168,9 @@ impl MatrixCall {
     pub(super) fn hold_point(&self) -> &'static str {
         match self.kind {
             Login => "password-checked-to-proposed",
+            _ if self.is_v2_read() => "password-checked-to-proposed",
             _ if self.rpc == "MoveLeader" => "after-check",
-            Write | Once | Waiter(_) => "token-resolved-to-proposed",
+            Write | Once | Renewal | Waiter(_) => "token-resolved-to-proposed",
             Read | Stream(_) => "after-check",
         }
     }

@@ -9,10 +9,11 @@ mod plan;
 mod slice;
 #[cfg(test)]
 mod tests;
+mod v2;
 
 pub use axes::{CHANGES, Change, Credential, Phase, Staleness, State, Transport};
 pub use calls::{CALLS, MatrixCall};
-pub use slice::slice;
+pub use slice::{slice, slice_of};
 
 use calls::Kind;
 use gatehouse::state::RpcAuthorisationRequirement::{Admin, Keys, Known, Open};
@@ -60,6 +61,11 @@ pub fn values() -> [Vec<&'static str>; 7] {
 
 /// Returns the whole matrix.
 pub fn all() -> Vec<Cell> {
+    all_that(|_| true)
+}
+
+/// Returns the whole matrix for a server that can run only some cells. The rotation chooses among those.
+pub fn all_that(can_run: impl Fn(&Cell) -> bool) -> Vec<Cell> {
     let mut cells = Vec::new();
     for (row, call) in CALLS.iter().enumerate() {
         for (layer, change) in CHANGES.iter().enumerate() {
@@ -68,26 +74,25 @@ pub fn all() -> Vec<Cell> {
                 .flat_map(|it| Phase::ALL.map(|phase| (it, phase)))
             {
                 let (column, time) = (state as usize, phase as usize);
-                let candidates = Credential::ALL.map(|credential| Cell {
-                    call,
-                    change,
-                    state,
-                    phase,
-                    credential,
-                    transport: Transport::Grpc,
-                    staleness: Staleness::ALL[(row / 4 + layer / 2 + column / 4 + time) % 2],
-                });
+                let first_transport = row / 3 + layer + column / 2;
+                let first_staleness = row / 4 + layer / 2 + column / 4 + time;
                 let possible =
-                    Vec::from_iter(candidates.iter().filter(|it| it.why_impossible().is_none()));
-                let turn = row + layer + column + time;
-                cells.extend(turn.checked_rem(possible.len()).map(|at| {
-                    let transport = Transport::ALL[(row / 3 + layer + column / 2) % 2];
-                    let rotated = Cell {
-                        transport,
-                        ..*possible[at]
-                    };
-                    rotated.why_impossible().map_or(rotated, |_| *possible[at])
-                }));
+                    Vec::from_iter(Credential::ALL.into_iter().filter_map(|credential| {
+                        let variants = (0..4).map(|turn| Cell {
+                            call,
+                            change,
+                            state,
+                            phase,
+                            credential,
+                            transport: Transport::ALL[(first_transport + turn) % 2],
+                            staleness: Staleness::ALL[(first_staleness + turn / 2) % 2],
+                        });
+                        variants
+                            .into_iter()
+                            .find(|it| it.why_impossible().is_none() && can_run(it))
+                    }));
+                let turn = (row + layer + column + time).checked_rem(possible.len());
+                cells.extend(turn.map(|at| possible[at]));
             }
         }
     }
@@ -145,11 +150,8 @@ impl Cell {
             ..
         } = *self;
         let (needs, is_json) = (call.requirement(), self.transport == Transport::Json);
-        let is_lasting = matches!(call.kind, Kind::Stream(_) | Kind::Waiter(_));
-        let uses_locks = [
-            "Lock", "Unlock", "Campaign", "Proclaim", "Resign", "Leader", "Observe",
-        ]
-        .contains(&call.rpc);
+        let is_lasting = matches!(call.kind, Kind::Stream(_) | Kind::Waiter(_) | Kind::Renewal);
+        let is_v2 = call.is_v2();
         let is_about_roles =
             ["role-revoked", "role-deleted", "role-granted"].contains(&change.name);
         #[rustfmt::skip]
@@ -164,9 +166,12 @@ impl Cell {
             (phase == Phase::Held && call.rpc == "AuthStatus", "the call has no check"),
             (phase == Phase::Held && change.is_gain && change.name != "role-granted", "a call cannot be checked without its credential"),
             (phase == Phase::Held && change.wait_ms > 0 && state == State::Deposed, "the call would time out during the wait and the election"),
-            (uses_locks && credential == Credential::Certificate, "a simulated client with a certificate cannot use locks or elections"),
-            (is_json && credential == Credential::Certificate, "the JSON gateway rejects a certificate that names a user"),
-            (is_json && !self.has_json_form(), "simulated clients cannot send this call as JSON"),
+            (is_v2 && !matches!(credential, Credential::Password | Credential::Certificate), "the v2 API has no tokens"),
+            (phase == Phase::Held && call.is_v2_read() && (credential != Credential::Password || change.name == "auth-enabled"), "a v2 read waits only for the check of a password"),
+            (is_v2 && !is_json, "the v2 API has no gRPC form"),
+            (!is_v2 && credential == Credential::Password, "only a v2 request carries a password"),
+            (!is_v2 && is_json && credential == Credential::Certificate, "the JSON gateway rejects a certificate that names a user"),
+            (is_json && call.rpc == "RangeStream", "the JSON gateway has no path for this call"),
         ];
         rules
             .into_iter()
@@ -176,8 +181,12 @@ impl Cell {
     /// Whether the change is in the log, and takes from this caller the access that the call needs.
     fn revokes_access(&self) -> bool {
         let is_from_login = matches!(self.credential, Credential::SimpleToken | Credential::Jwt);
-        let concerns_logins =
-            ["user-recreated", "new-password", "auth-off-and-on"].contains(&self.change.name);
-        !self.change.is_gain && self.change.wait_ms == 0 && (is_from_login || !concerns_logins)
+        match self.change.name {
+            "auth-off-and-on" => is_from_login,
+            "user-recreated" | "new-password" => {
+                is_from_login || self.credential == Credential::Password
+            }
+            _ => !self.change.is_gain && self.change.wait_ms == 0,
+        }
     }
 }

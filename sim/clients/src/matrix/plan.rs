@@ -11,11 +11,14 @@
 
 use super::axes::ROOT_LOGIN;
 use super::calls::Kind;
-use super::{Cell, Credential, Phase, Staleness, State, Transport};
-use crate::plan::{Plan, PlanStep};
+use super::{Cell, Credential, Phase, Staleness, State, Transport, v2};
+use crate::plan::Plan;
 
 /// A step that any caller can make, and that changes nothing.
 const MARKER: &str = "do='auth-status',anonymous=true";
+
+/// Like [`MARKER`], but does not reach the member's check of credentials.
+const PROBE: &str = "do='health',probe='grpc'";
 
 /// Longer than the members' request timeout, so that a member without a quorum answers.
 const TIMEOUT_MS: u64 = 9_000;
@@ -46,13 +49,20 @@ const HIT: &str = "{fault=1}";
 const CUT_OFF: &str = "kind='cut-off',member='follower'";
 
 #[rustfmt::skip]
-fn situation(state: State) -> Situation {
+fn situation(&Cell { state, phase, .. }: &Cell) -> Situation {
     let plain = Situation { before_ms: 10, ..Situation::default() };
     match state {
         State::Leader => Situation { member: "'leader'", ..plain },
         State::Follower => Situation { member: "'last-follower'", ..plain },
         State::Lagging => Situation { member: HIT, first_faults: &[CUT_OFF], later_faults: &["kind='heal',wait_for='done',at_ms=200"], before_ms: 150, ..plain },
         State::CutOff => Situation { member: HIT, first_faults: &[CUT_OFF], before_ms: 1_500, ..plain },
+        // A pause would end the client's connection, and with it the call or the stream.
+        State::Deposed if phase != Phase::After => Situation {
+            member: HIT,
+            first_faults: &["kind='cut-off',member='leader'"],
+            later_faults: &["kind='heal',wait_for='done',at_ms=300"],
+            before_ms: 2_600, ..plain
+        },
         State::Deposed => Situation {
             member: HIT,
             first_faults: &["kind='pause',member='leader'", "kind='cut-off',member={fault=1}"],
@@ -100,6 +110,20 @@ fn amend(steps: &mut [String], fields: &str) {
 impl Cell {
     /// Returns the cell's plan, which is valid unless the cell is [impossible](Cell::why_impossible).
     pub fn plan(&self) -> Plan {
+        self.plan_with(self.call.role())
+    }
+
+    /// Returns the cell's plan without Gatehouse's tuning and maintenance roles. It may still need something that etcd lacks.
+    pub fn plan_for_etcd(&self) -> Plan {
+        let role = self.call.role();
+        let needs_root = role.contains(':') && self.change.name != "role-deleted";
+        let mut plan = self.plan_with(if needs_root { "root" } else { role });
+        plan.tuning.clear();
+        plan
+    }
+
+    /// Returns the plan in which `role` gives the caller access.
+    fn plan_with(&self, role: &str) -> Plan {
         let [call, change, state, phase, ..] = self.values();
         let text = format!(
             "version=1\nname='{}'\nwhy='The call {call} meets the change {change} at a member that is {state}, in the phase {phase}.'\n\
@@ -107,11 +131,11 @@ impl Cell {
              [[client]]\nname='admin'\nmember='leader'\nsteps={}\n[[client]]\nname='alice'\nmember={}\n{}steps={}",
             self.name(),
             self.settings(),
-            list(&self.setup()),
+            list(&self.setup(role)),
             list(&self.faults()),
             list(&self.holds()),
             list(&self.admin_steps()),
-            situation(self.state).member,
+            situation(self).member,
             if self.credential == Credential::Certificate {
                 "certificate='alice'\n"
             } else {
@@ -119,15 +143,22 @@ impl Cell {
             },
             list(&self.caller_steps()),
         );
-        toml::from_str(&text.replace("ROLE", self.call.role()))
-            .expect("the tables hold valid fields")
+        let mut plan =
+            toml::from_str(&text.replace("ROLE", role)).expect("the tables hold valid fields");
+        if self.call.is_v2() {
+            v2::translate(&mut plan);
+        }
+        plan
     }
 
-    pub(super) fn has_json_form(&self) -> bool {
-        let is_candidate = ["Range", "Put", "Status", "MemberList"].contains(&self.call.rpc);
-        let step =
-            || toml::from_str::<PlanStep>(&self.call.step.replace(',', "\n").replace('#', "1"));
-        is_candidate && step().is_ok_and(|it| it.has_json_form())
+    /// Whether the call begins before the change. Of a renewal in the phase `open`, only the stream does.
+    pub fn has_call_first(&self) -> bool {
+        self.phase != Phase::After && !self.keeps_stream()
+    }
+
+    /// Whether the call uses the keep-alive stream of the warm-up.
+    pub fn keeps_stream(&self) -> bool {
+        (self.phase, self.call.kind) == (Phase::Open, Kind::Renewal)
     }
 
     /// Whether the member restarts or joins before the call, because no call lasts through that.
@@ -195,11 +226,14 @@ impl Cell {
         )
     }
 
-    fn setup(&self) -> Vec<String> {
-        let (change, role) = (self.change.name, self.call.role());
+    fn setup(&self, role: &str) -> Vec<String> {
+        let change = self.change.name;
         #[rustfmt::skip]
         let steps = [
-            (true, "do='user-add',user='root',password='root-1';do='grant-role',user='root',role='root';do='put',key='a/k',value='0'"),
+            (true, "do='user-add',user='root',password='root-1';do='put',key='a/k',value='0'"),
+            (!self.call.is_v2(), "do='grant-role',user='root',role='root'"),
+            // Otherwise the v2 API would create this role, and give it all keys.
+            (self.call.is_v2(), "do='role-add',role='guest'"),
             (true, "do='role-add',role='app';do='grant-permission',role='app',grant={kind='readwrite',key='a/',range_end='a0'}"),
             (role.contains(':'), "do='role-add',role='ROLE'"),
             (change != "new-user", "do='user-add',user='alice',password='alice-1'"),
@@ -214,7 +248,7 @@ impl Cell {
     }
 
     fn faults(&self) -> Vec<String> {
-        let situation = situation(self.state);
+        let situation = situation(self);
         if self.has_state_first() {
             return vec![match self.state {
                 State::Joined => "kind='join',member=4,wait_for='prepared'".to_owned(),
@@ -234,7 +268,7 @@ impl Cell {
         let mut faults =
             Vec::from_iter(first.chain(situation.later_faults.iter().map(|it| (*it).to_owned())));
         match (self.state, self.phase) {
-            (State::CutOff, Phase::Open) => {
+            (State::CutOff, Phase::Open) if self.has_call_first() => {
                 faults.push("kind='heal',wait_for='done',at_ms=300".to_owned())
             }
             // The call is repeated when the member has stored the change, and has restarted once more.
@@ -249,11 +283,12 @@ impl Cell {
     fn holds(&self) -> Vec<String> {
         let begin = |stage| format!("step='begin',at='arrival',until='call',is='{stage}'");
         match (self.phase, self.call.kind) {
-            (Phase::After, _) => Vec::new(),
+            _ if !self.has_call_first() => Vec::new(),
             (Phase::Held, _) => vec![
                 begin("checked"),
                 format!("step='call',at='{}',until='done'", self.call.hold_point()),
             ],
+            _ if self.call.is_v2() => vec![begin("checked")],
             (_, Kind::Waiter(_)) => vec![begin("committed")],
             _ => vec![begin("answered")],
         }
@@ -261,8 +296,9 @@ impl Cell {
 
     /// Returns the time from the step `begin` to the change.
     fn pause_ms(&self) -> u64 {
-        let is_hashing = self.call.kind == Kind::Login && self.phase == Phase::Held;
-        let state_ms = (situation(self.state).before_ms).max(if is_hashing { HASH_MS } else { 0 });
+        let has_password = self.call.kind == Kind::Login || self.call.is_v2();
+        let is_hashing = has_password && self.has_call_first();
+        let state_ms = (situation(self).before_ms).max(if is_hashing { HASH_MS } else { 0 });
         let change_ms = self.change.wait_ms;
         if self.state == State::CutOff {
             state_ms.max(change_ms)
@@ -272,7 +308,7 @@ impl Cell {
     }
 
     fn admin_steps(&self) -> Vec<String> {
-        let (situation, is_first) = (situation(self.state), self.has_state_first());
+        let (situation, is_first) = (situation(self), self.has_state_first());
         let mut steps = vec![format!(
             "{},label='root'",
             if self.starts_without_auth() {
@@ -281,9 +317,9 @@ impl Cell {
                 ROOT_LOGIN
             }
         )];
-        steps.push(match self.phase {
-            Phase::After => format!("{MARKER},wait_for='warm',label='begin'"),
-            _ => format!("{MARKER},wait_for_start='call',label='begin'"),
+        steps.push(match self.has_call_first() {
+            true => format!("{MARKER},wait_for_start='call',label='begin'"),
+            false => format!("{MARKER},wait_for='warm',label='begin'"),
         });
         // The one entry that waits on the connection must not be the change.
         let filler = if self.starts_without_auth() {
@@ -323,22 +359,24 @@ impl Cell {
 
     /// Returns the steps that alice's client makes as root, because a resignation needs the response to its campaign.
     fn preparation(&self) -> Vec<String> {
-        let numbers: &[&str] = if self.has_warm_up() {
-            &["1", "2"]
-        } else {
-            &["2"]
+        let waits = self.phase == Phase::Open && matches!(self.call.kind, Kind::Waiter(_));
+        let numbers: &[&str] = match self.has_warm_up() {
+            // A v2 watch waits as long as its key has no history.
+            true if waits && self.call.is_v2() => &["1"],
+            true => &["1", "2"],
+            false => &["2"],
         };
         let texts = numbers
             .iter()
             .map(|number| self.call.preparation.replace('#', number));
         let mut steps = Vec::from_iter(texts.flat_map(|text| Vec::from_iter(split(&text))));
-        if self.phase == Phase::Open && matches!(self.call.kind, Kind::Waiter(_)) {
+        if waits && !self.call.is_v2() {
             steps.extend(split(
                 "do='lease-grant',lease=3,ttl=600;do='lock',name='a/2',lease=3",
             ));
         }
         if self.has_state_first() {
-            steps.extend(split(situation(self.state).steps));
+            steps.extend(split(situation(self).steps));
         }
         let token = if self.starts_without_auth() {
             "wait_for='root'"
@@ -358,7 +396,7 @@ impl Cell {
                 "{MARKER},issue={{user='alice',provider=true,ttl_s={}}}",
                 self.jwt_ttl_s()
             ),
-            Credential::Certificate => "do='health',probe='livez'".to_owned(),
+            Credential::Certificate | Credential::Password => PROBE.to_owned(),
             _ if self.starts_without_auth() || self.gets_new_token() => MARKER.to_owned(),
             _ => "do='login',user='alice',password='alice-1'".to_owned(),
         });
@@ -369,7 +407,7 @@ impl Cell {
         steps.push(if self.has_warm_up() {
             self.call_step('1', 10)
         } else {
-            "do='health',probe='livez'".to_owned()
+            PROBE.to_owned()
         });
         amend(
             &mut steps,
@@ -380,7 +418,7 @@ impl Cell {
             },
         );
         let listening_ms = match self.phase {
-            Phase::Open => self.pause_ms() + situation(self.state).after_ms + 1_500,
+            Phase::Open => self.pause_ms() + situation(self).after_ms + 1_500,
             _ => 300,
         };
         let mut call = self.call_step('2', listening_ms);
@@ -391,10 +429,10 @@ impl Cell {
         };
         steps.push(format!(
             "{call},label='call'{}",
-            if self.phase == Phase::After {
-                ",wait_for='done'"
-            } else {
+            if self.has_call_first() {
                 ""
+            } else {
+                ",wait_for='done'"
             }
         ));
         if (self.state, self.phase) == (State::Restarted, Phase::After) {
@@ -404,17 +442,16 @@ impl Cell {
     }
 
     fn call_step(&self, number: char, listening_ms: u64) -> String {
-        let mut step = format!(
-            "{},timeout_ms={TIMEOUT_MS}",
-            self.call.step.replace('#', &number.to_string())
-        );
-        if let Kind::Stream(_) = self.call.kind {
-            step += &format!(",for_ms={listening_ms}");
-        }
-        step + if self.transport == Transport::Json {
-            ",json=true"
-        } else {
-            ""
-        }
+        let listening = format!(",for_ms={listening_ms}");
+        #[rustfmt::skip]
+        let options = [
+            (matches!(self.call.kind, Kind::Stream(_)), listening.as_str()),
+            (self.keeps_stream(), ",keep_stream=true"),
+            (self.transport == Transport::Json && !self.call.is_v2(), ",json=true"),
+            (self.credential == Credential::Password, ",user='alice',password='alice-1'"),
+        ];
+        let options = String::from_iter(options.iter().filter(|it| it.0).map(|it| it.1));
+        let step = self.call.step.replace('#', &number.to_string());
+        format!("{step},timeout_ms={TIMEOUT_MS}{options}")
     }
 }

@@ -23,7 +23,12 @@ fn combinations(cell: &Cell) -> Vec<[&'static str; 3]> {
 /// Returns the slice, in the order of the whole matrix. In it, every call meets every state and every phase, every triple of
 /// change, state and credential occurs, and every stream or waiting call is open across every loss.
 pub fn slice() -> Vec<Cell> {
-    let mut cells = Vec::from_iter(all().into_iter().enumerate());
+    slice_of(all())
+}
+
+/// Returns those of `cells` that cover all their combinations.
+pub fn slice_of(cells: Vec<Cell>) -> Vec<Cell> {
+    let mut cells = Vec::from_iter(cells.into_iter().enumerate());
     // In the order of the tables, the first calls would get all the triples.
     let mut rng = Rng::new(0, RngPurpose::Plan(0));
     cells.sort_by_cached_key(|_| rng.draw());

@@ -10,12 +10,12 @@ fn projection(cells: &[Cell], positions: &[usize]) -> BTreeSet<Vec<&'static str>
 }
 
 #[test]
-fn every_rpc_that_a_plan_can_call_has_cells() {
+fn every_rpc_has_cells() {
     let covered = BTreeSet::from_iter(slice().iter().map(|cell| cell.call.rpc));
     let rpcs = gatehouse::state::CALLS.into_iter().map(|(rpc, _)| rpc);
     assert_eq!(
         Vec::from_iter(rpcs.filter(|rpc| !covered.contains(rpc))),
-        ["Downgrade"]
+        [""; 0]
     );
 }
 
@@ -81,5 +81,5 @@ fn slice_has_every_pair_of_call_and_state_or_phase_and_every_triple() {
         projection(&slice, &[0, 2]).len(),
         CALLS.len() * State::ALL.len()
     );
-    assert!(slice.len() < 600, "{}", slice.len());
+    assert!(slice.len() < 700, "{}", slice.len());
 }

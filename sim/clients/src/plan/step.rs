@@ -81,6 +81,10 @@ pub struct StepOptions {
     /// Whether to send the call through the JSON gateway.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub json: bool,
+    /// Whether this renewal leaves its keep-alive stream open. The client's next such step uses that stream if it has the
+    /// same member, token and transport.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub keep_stream: bool,
     /// Forgery with which the client replaces its session's simple token if this login is rejected. The history
     /// attributes the forged token to the rejected login, so the checker knows that the cluster never issued it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -128,7 +132,7 @@ pub enum TokenForgery {
 }
 
 /// Names of all fields of [`StepOptions`]. A test checks that this list is complete.
-const OPTION_FIELDS: [&str; 18] = [
+const OPTION_FIELDS: [&str; 19] = [
     "after_ms",
     "label",
     "wait_for",
@@ -144,6 +148,7 @@ const OPTION_FIELDS: [&str; 18] = [
     "in_flight",
     "resume",
     "json",
+    "keep_stream",
     "forge_token",
     "at_revision",
     "unread_ms",
@@ -261,15 +266,9 @@ impl PlanStep {
 
     /// Returns whether the step's call can be sent through the JSON gateway ([`StepOptions::json`]).
     pub(crate) fn has_json_form(&self) -> bool {
-        matches!(
+        !matches!(
             self.op,
-            Op::Put { .. }
-                | Op::Get {
-                    in_parts: false,
-                    ..
-                }
-                | Op::Status {}
-                | Op::MemberList { .. }
+            Op::Get { in_parts: true, .. } | Op::Health { .. } | Op::V2 { .. } | Op::V2Extended(_)
         )
     }
 
@@ -323,6 +322,7 @@ mod tests {
             in_flight: Some(5),
             resume: true,
             json: true,
+            keep_stream: true,
             forge_token: Some(TokenForgery::FutureIndex),
             at_revision: Some(RelativeRevision::Latest(-1)),
             unread_ms: Some(6),

@@ -433,6 +433,7 @@ fn is_protected_read(op: &Op) -> bool {
             | Op::Resign { .. }
             | Op::MoveLeader { .. }
             | Op::Defragment {}
+            | Op::Downgrade {}
             | Op::Hash {}
             | Op::HashKv {}
             | Op::HashKvAt { .. }

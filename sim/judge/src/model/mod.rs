@@ -154,6 +154,9 @@ impl ReferenceModel {
     /// Preconditions that concern the cluster's membership are not checked. The membership is unknown in a history that
     /// contains only the clients' calls.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
+        if let Op::Downgrade {} = op {
+            return Err(Refusal::NoDowngrade);
+        }
         self.keys.check(op)?;
         self.accounts.check(op)
     }
@@ -268,6 +271,7 @@ impl ReferenceModel {
             | Op::Alarms {}
             | Op::MoveLeader { .. }
             | Op::Defragment {}
+            | Op::Downgrade {}
             | Op::Hash {}
             | Op::HashKv {}
             | Op::HashKvAt { .. }

@@ -82,11 +82,13 @@ pub enum Refusal {
     NoPasswordUser,
     /// UserAdd or UserChangePassword presented a password of more than 72 bytes.
     PasswordTooLong,
+    /// Downgrade was asked to cancel a downgrade, but none is in progress.
+    NoDowngrade,
 }
 
 impl Refusal {
     /// All variants of this enum.
-    pub const ALL: [Refusal; 36] = [
+    pub const ALL: [Refusal; 37] = [
         Refusal::UserEmpty,
         Refusal::InvalidToken,
         Refusal::OldRevision,
@@ -123,6 +125,7 @@ impl Refusal {
         Refusal::NobodyElected,
         Refusal::NoPasswordUser,
         Refusal::PasswordTooLong,
+        Refusal::NoDowngrade,
     ];
 
     /// Returns whether the error is caused only by the state of the cluster's members. That state consists of the
@@ -190,6 +193,7 @@ impl Refusal {
                 "authentication failed, password was given for no password user"
             }
             Refusal::PasswordTooLong => "bcrypt: password length exceeds 72 bytes",
+            Refusal::NoDowngrade => "no inflight downgrade job",
             Refusal::NotLeader => "not leader",
             Refusal::BadTransferee => "bad leader transferee",
             Refusal::VerifyOnly => "token signing attempted with verify-only key",

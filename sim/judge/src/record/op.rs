@@ -416,6 +416,8 @@ pub enum Op {
         #[serde(default, skip_serializing_if = "is_zero")]
         second_url: u8,
     },
+    /// Downgrade: cancels a downgrade. None is ever in progress, so a caller with access gets that error.
+    Downgrade {},
 }
 
 /// An endpoint that reports a member's health.
@@ -554,6 +556,7 @@ impl Op {
                 | Op::Alarms {}
                 | Op::MoveLeader { .. }
                 | Op::Defragment {}
+                | Op::Downgrade {}
                 | Op::Hash {}
                 | Op::HashKv {}
                 | Op::HashKvAt { .. }

@@ -66,6 +66,7 @@ pub fn op_name(op: &Op) -> &'static str {
         Op::Alarms {} => "alarms",
         Op::MoveLeader { .. } => "move-leader",
         Op::Defragment {} => "defragment",
+        Op::Downgrade {} => "downgrade",
         Op::Watch { .. } => "watch",
         Op::V2 { .. } => "v2",
         Op::V2Extended(_) => "v2-extended",
@@ -194,6 +195,7 @@ fn describe_without_options(op: &Op) -> String {
         | Op::Snapshot {}
         | Op::Hash {}
         | Op::HashKv {}
+        | Op::Downgrade {}
         | Op::Defragment {} => kind.to_owned(),
     }
 }

@@ -166,7 +166,7 @@ pub(super) fn load(file: &Path, args: &ValidatedArgs) -> Result<Scenario, Comman
                 cell.name()
             )));
         }
-        let (file, plan) = (file.to_owned(), Arc::new(cell.plan()));
+        let (file, plan) = (file.to_owned(), Arc::new(args.plan_of(&cell)));
         return Ok(Scenario { file, plan });
     }
     let (profile, seed) = split_profile(file.to_str().unwrap_or_default());

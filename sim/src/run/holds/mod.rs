@@ -7,7 +7,7 @@
 mod conditions;
 mod progress;
 
-use super::recorder::{HistoryRecorder, Obstacle, parse_call_number};
+use super::recorder::{HistoryRecorder, Obstacle};
 use conditions::{Condition, Milestone, Point, describe_milestone};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -144,7 +144,7 @@ impl Holds {
 
     /// Returns the label of the step whose call has the `x-request-id` `id`.
     fn label_of(&self, id: &str) -> Option<String> {
-        let call = parse_call_number(id.strip_prefix("v2-").unwrap_or(id))?;
+        let call = self.recorder.call_number(id)?;
         self.progress().label_of(call)
     }
 

@@ -2,7 +2,7 @@
 //! if the client had sent it as a call of its own. The history therefore shows the step as a call by a separate
 //! pseudo-client, with an unknown outcome.
 
-use super::{RecordedRun, parse_call_number};
+use super::RecordedRun;
 use gatehouse::state;
 use gatehouse_judge::record::{Compare, CompareTargetValue, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::text::Text;
@@ -18,8 +18,12 @@ impl RecordedRun {
         request_id: u64,
         op: &state::Op,
     ) {
-        let origin =
-            parse_call_number(call_id).and_then(|call_id| self.lock_calls.get(&call_id).cloned());
+        let origin = self
+            .collector
+            .notes
+            .call_ids
+            .v3_number(call_id)
+            .and_then(|call_id| self.lock_calls.get(&call_id).cloned());
         // A step that cannot be recorded leaves a log entry without a call, which the checker reports.
         let (Some((client, token)), Some(op)) = (origin, to_history_op(op)) else {
             return;

@@ -6,6 +6,7 @@
 
 mod activity;
 mod applied;
+mod call_ids;
 mod deletions;
 mod digest;
 mod etcd;
@@ -488,7 +489,7 @@ impl Observer for MemberEventRecorder {
     }
 
     fn audited_call_received(&self, call: &str) {
-        if let Some(call) = parse_call_number(call.strip_prefix("v2-").unwrap_or(call)) {
+        if let Some(call) = self.recorder.call_number(call) {
             let member = self.member;
             self.recorder
                 .event(HistoryEventKind::Received { member, call });
@@ -534,7 +535,7 @@ impl MemberEventRecorder {
                 });
             }
             ObservedEvent::Proposed { call, request_id } => {
-                if let Some(call) = parse_call_number(call) {
+                if let Some(call) = record.collector.notes.call_ids.v3_number(call) {
                     record.push(HistoryEventKind::Proposed {
                         member,
                         call,
@@ -548,7 +549,7 @@ impl MemberEventRecorder {
                 op,
             } => record.record_lock_step(member, call, request_id, op),
             ObservedEvent::Served { call, index } => {
-                if let Some(call) = parse_call_number(call.strip_prefix("v2-").unwrap_or(call)) {
+                if let Some(call) = record.collector.notes.call_ids.number(call) {
                     record.push(HistoryEventKind::Served {
                         member,
                         call,
@@ -643,16 +644,4 @@ impl RecordedRun {
             (false, _) => {}
         }
     }
-}
-
-/// Returns the number of the client call that has the `x-request-id` value `call`. Simulated clients send the call's
-/// number in that header, and members include it in the events that they report. Returns `None` if the id did not come
-/// from a simulated client.
-pub(crate) fn parse_call_number(call: &str) -> Option<u64> {
-    // Renewals on one keep-alive stream have ids of the form `FIRST/POSITION`, and consecutive call numbers.
-    let (first, position) = call.split_once('/').unwrap_or((call, "0"));
-    first
-        .parse::<u64>()
-        .ok()?
-        .checked_add(position.parse().ok()?)
 }

@@ -176,6 +176,19 @@ impl HistoryRecorder {
         record.collector.notes.steps.push((step, record.calls));
     }
 
+    /// Returns the number of the call that a member knows by the request ID `id`.
+    pub(crate) fn call_number(&self, id: &str) -> Option<u64> {
+        self.record().collector.notes.call_ids.number(id)
+    }
+
+    pub(crate) fn note_renewal(&self, first: u64, position: u64, call: u64) {
+        self.record()
+            .collector
+            .notes
+            .call_ids
+            .add_renewal(first, position, call);
+    }
+
     /// Returns the member that has been chosen for `fault`. If there is none yet, `candidate` becomes that member.
     pub(crate) fn fault_target_or(&self, fault: usize, candidate: u64) -> u64 {
         let targets = &mut self.record().collector.fault_targets;

@@ -2,6 +2,7 @@
 //! the plan's `variation` that took effect, and the members' states at a chosen time. The commands that explain a run
 //! print this data.
 
+use super::call_ids::CallIds;
 use gatehouse::state::State;
 use gatehouse_clients::environment::FinishedStep;
 use gatehouse_clients::findings::PlanFailure;
@@ -31,6 +32,7 @@ pub struct RunDiagnostics {
     pub order: Option<ObservedOrder>,
     /// The caller's answer, if the run proves a cell of the matrix.
     pub cell_answer: Option<CellAnswer>,
+    pub(crate) call_ids: CallIds,
     /// The first reason why a condition of the run's order was given up.
     pub(crate) obstacle: Option<Obstacle>,
     /// The holds that were never reached or ran out, by their position in the plan, each with the reason.

@@ -25,6 +25,7 @@ use axum::routing::any;
 use call::JsonGatewayCall;
 use dispatch::dispatch_call;
 use http::{Method, StatusCode};
+pub use paths::gateway_route;
 use std::sync::Arc;
 
 /// State of the JSON gateway. It holds the member's `Api`, and the gRPC services to which the gateway forwards

@@ -76,6 +76,13 @@ pub(super) fn find(path: &str) -> Option<MethodDescriptor> {
     descriptors::method(service, name)
 }
 
+/// Returns the first path of the RPC with this gRPC path, such as `/etcdserverpb.KV/Put`, and its descriptor.
+pub fn gateway_route(grpc_path: &str) -> Option<(&'static str, MethodDescriptor)> {
+    let rpc = grpc_path.strip_prefix('/')?.split_once('/')?;
+    let (path, ..) = PATHS.iter().find(|it| (it.1, it.2) == rpc)?;
+    Some((path, find(path)?))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

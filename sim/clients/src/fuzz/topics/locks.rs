@@ -59,6 +59,9 @@ const NAME: &str = "queue";
 /// The user and lease ID of each client that competes for the lock or election.
 const WAITERS: [(&str, i64); 4] = [("alice", 1), ("bob", 2), ("boss", 3), ("boss", 4)];
 
+/// Probability that the first waiter has a client certificate instead of a login. It is low because handshakes are slow.
+const CERTIFICATE_SHARE: f64 = 0.15;
+
 /// Adds clients that wait for a lock, or for leadership of an election in etcd's Election service. Also adds a `root`
 /// client that interferes with the waiting clients: it revokes their leases, deletes their keys and changes their
 /// permissions.
@@ -81,6 +84,7 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
             step.when.timeout_ms = Some(timeout_ms);
         }
     }
+    let first_waiter = builder.plan.clients.len() - WAITERS.len();
     let ops = (0..rng.between(2, 8))
         .flat_map(|_| interference(rng))
         .collect();
@@ -100,6 +104,12 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
         };
         let user = rng.one_of(&["boss", "alice", "alice"]);
         builder.add_client(user, builder.random_member(rng), vec![observe]);
+    }
+    if rng.chance(CERTIFICATE_SHARE) {
+        builder.plan.cluster.tls = true;
+        let waiter = &mut builder.plan.clients[first_waiter];
+        waiter.steps.remove(0);
+        waiter.certificate = Some(WAITERS[0].0.to_owned());
     }
 }
 

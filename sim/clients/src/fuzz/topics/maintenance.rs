@@ -21,6 +21,7 @@ pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: 
         },
         Op::MoveLeader { to: 2 },
         Op::Defragment {},
+        Op::Downgrade {},
         Op::Alarms {},
         Op::AlarmRaise { of: 1 },
         Op::AlarmDisarm { of: 1 },

@@ -61,12 +61,6 @@ impl Plan {
             if !self.cluster.tls {
                 return invalid(field, "requires cluster.tls = true");
             }
-            if client.steps.iter().any(|step| step.op.place().is_some()) {
-                return invalid(
-                    field,
-                    "a client with a certificate cannot use locks or elections",
-                );
-            }
             if !CERTIFICATES.contains(&name.as_str()) {
                 let known = CERTIFICATES.join(", ");
                 return invalid(

@@ -42,6 +42,12 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
             );
         }
     }
+    if when.keep_stream
+        && (when.in_flight.is_some() || !matches!(step.op, Op::LeaseKeepAlive { .. }))
+    {
+        let problem = "needs a `lease-keep-alive` without `in_flight`";
+        return invalid(format!("{field}, keep_stream"), problem);
+    }
     if when.resume && !step.op.is_watch() {
         return invalid(format!("{field}, resume"), "only a watch can be resumed");
     }
@@ -66,7 +72,7 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
     if when.json && !step.has_json_form() {
         return invalid(
             format!("{field}, json"),
-            "only `put`, `get` without `in_parts`, `status` and `member-list` can be sent as JSON",
+            "the JSON gateway has no path for `get` with `in_parts`, health checks and the v2 API",
         );
     }
     if when.json && client.is_some_and(|client| client.certificate.is_some()) {

@@ -12,7 +12,7 @@ impl<'h> Call<'h> {
     /// client's Lock or Election call. Returns `None` for a call that a client sent itself.
     ///
     /// A history records such an internal request under the client name `CLIENT by nMEMBER`.
-    fn step_client(&self) -> Option<&'h str> {
+    pub(super) fn step_client(&self) -> Option<&'h str> {
         self.client.rsplit_once(" by n").map(|(client, _)| client)
     }
 

@@ -235,7 +235,7 @@ impl<'h> ClientCallTable<'h> {
     }
 
     fn invoke(&mut self, call: Call<'h>) {
-        let Call { client, token, .. } = call;
+        let (client, token) = (call.step_client().unwrap_or(call.client), call.token);
         let call = ClientCall {
             call,
             credential: token.or(self.client_certificates.get(client).copied()),

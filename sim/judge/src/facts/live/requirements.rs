@@ -56,6 +56,7 @@ impl CallAuthorisationCategory {
             }
             Op::Snapshot {} => CallAuthorisationCategory::Administration(causes::SNAPSHOT),
             Op::Defragment {}
+            | Op::Downgrade {}
             | Op::Hash {}
             | Op::HashKv {}
             | Op::HashKvAt { .. }

@@ -127,9 +127,11 @@ impl<'h> AnswerChecker<'h> {
             "Unavailable" => request_timeout_ms(self.limits),
             _ => self.limits.timeout_ms,
         };
+        // In the v2 API, the HTTP status comes first.
+        let is_from_member = message.contains("etcdserver: ");
         let is_wrong = if is_timeout && end_us.saturating_sub(call.sent_us) / 1_000 >= timeout_ms {
             is_late
-        } else if is_timeout || code != "Internal" && message.starts_with("etcdserver: ") {
+        } else if is_timeout || code != "Internal" && is_from_member {
             // `login_timeouts` checks a login that its member gives up.
             let is_given_up =
                 code == "Unavailable" && is_timeout && matches!(call.op, Op::Login { .. });
@@ -170,7 +172,9 @@ impl<'h> AnswerChecker<'h> {
             is_membership_change(call.op) || matches!(call.op, Op::MoveLeader { .. });
         let is_answer = match (message.as_str(), Refusal::from_message(message)) {
             (SESSION_EXPIRED | NOT_LEADER, _) => call.op.place().is_some(),
-            (notes::V2_DELETION | notes::V2_NO_VALUE, _) => may_wait(call),
+            (notes::V2_DELETION | notes::V2_NO_VALUE | notes::NO_LEADER_OBSERVED, _) => {
+                may_wait(call)
+            }
             (notes::EARLIER_RENEWAL_FAILED, _) => true,
             ("etcdserver: unhealthy cluster", _) => is_about_members,
             (text, _) if text.contains("etcdserver: not capable") => self.has_old_versions,
@@ -207,7 +211,12 @@ fn has_password(call: &Call<'_>) -> bool {
 /// Whether `call` may last beyond the deadline of a response.
 fn may_wait(call: &Call<'_>) -> bool {
     let is_stream = call.op.is_watch() || matches!(call.op, Op::Observe { .. });
-    waits_for_answer(call.op) || is_stream && call.outcome.is_none_or(|_| call.reply().is_some())
+    let has_failed = |outcome: &Outcome| match outcome {
+        Outcome::Ok(_) => false,
+        Outcome::Refused { .. } => true,
+        Outcome::Unknown { message, .. } => message != notes::NO_LEADER_OBSERVED,
+    };
+    waits_for_answer(call.op) || is_stream && !call.outcome.is_some_and(has_failed)
 }
 
 /// Whether the time of the answer to `op` depends on other clients or on the size of the store.

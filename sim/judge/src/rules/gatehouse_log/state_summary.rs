@@ -85,6 +85,7 @@ impl<'h> UsersRolesAndKeysToShow<'h> {
             | Op::Alarms {}
             | Op::MoveLeader { .. }
             | Op::Defragment {}
+            | Op::Downgrade {}
             | Op::Hash {}
             | Op::HashKv {}
             | Op::HashKvAt { .. }

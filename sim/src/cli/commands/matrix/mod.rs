@@ -38,14 +38,14 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let cells = select(command)?;
+    let cells = select(command, args)?;
     if command.list {
         (cells.iter()).try_for_each(|cell| writeln!(out, "{}", cell.name()))?;
         return Ok(ExitStatus::Success);
     }
     let options = args.options(single_bug(args, "matrix")?);
     let spec = |cell: &Cell, brief| RunSpec {
-        plan: cell.plan().into(),
+        plan: args.plan_of(cell).into(),
         seed: command.seed,
         options: RunOptions {
             brief,
@@ -157,7 +157,7 @@ fn store(
     Ok((run, history))
 }
 
-fn select(command: &MatrixArgs) -> Result<Vec<Cell>, CommandError> {
+fn select(command: &MatrixArgs, args: &ValidatedArgs) -> Result<Vec<Cell>, CommandError> {
     let values = matrix::values();
     if let Some(unknown) = command
         .filter
@@ -176,10 +176,12 @@ fn select(command: &MatrixArgs) -> Result<Vec<Cell>, CommandError> {
     }
     let is_given = |value: &&str| command.filter.iter().any(|it| it == value);
     let is_filtered = values.map(|all| all.iter().any(is_given));
-    let mut cells = match command.all || !command.filter.is_empty() {
-        true => matrix::all(),
-        false => matrix::slice(),
-    };
+    let mut cells = matrix::all_that(|cell| {
+        args.etcd.is_none() || args.adapted(&cell.plan_for_etcd().into()).is_ok()
+    });
+    if !command.all && command.filter.is_empty() {
+        cells = matrix::slice_of(cells);
+    }
     cells.retain(|cell| {
         cell.values()
             .iter()

@@ -1,0 +1,131 @@
+//! Compares the table "When a revocation takes effect" of `docs/auth.md` with what the callers of the matrix get.
+
+use gatehouse_sim::matrix::{Cell, Credential, Phase, Staleness, State};
+use gatehouse_sim::run::{CellAnswer, RunOptions, run};
+
+/// A row of the table: its first words, the cells in which it lets access last, and cells in which access must last.
+type Row = (&'static str, fn(&Cell) -> bool, &'static [&'static str]);
+
+#[rustfmt::skip]
+const ROWS: [Row; 14] = [
+    ("a write, a linearizable read", |_| false, &[]),
+    ("lease, lock, election", |_| false, &[]),
+    ("a serializable read or MemberList", |it| is_new(it) && is_local(it) && is_stale(it), &[
+        "serializable-get--role-revoked--cut-off--after--simple", "serializable-txn--role-revoked--lagging--after--jwt",
+        "serializable-range-stream--role-revoked--deposed--after--simple", "serializable-member-list--user-deleted--cut-off--after--simple",
+        "status--user-deleted--cut-off--after--simple", "watch--role-revoked--cut-off--after--simple",
+    ]),
+    ("a backup from a member", |it| is_new(it) && (it.call.name, it.change.name) == ("snapshot", "auth-enabled") && is_stale(it), &["snapshot--auth-enabled--cut-off--after--simple"]),
+    ("v2 requests", |_| false, &[]),
+    ("an open watch, Observe", |_| false, &[]),
+    ("a waiting Lock or Campaign", |_| false, &[]),
+    ("a watch with `--watch-auth=create`", |_| false, &["defragment--role-revoked--leader--held--simple", "move-leader--role-revoked--leader--held--simple"]),
+    ("a simple token that nobody uses", |_| false, &[]),
+    ("a JWT that expires", |_| false, &["put--key-removed--leader--held--jwt"]),
+    ("a running call whose token expires", |it| it.change.name == "token-expired" && !is_new(it) && it.credential != Credential::ProviderToken, &[
+        "watch--token-expired--leader--open--jwt", "lock--token-expired--follower--open--simple",
+    ]),
+    ("a token that its [identity provider]", |_| false, &["put--new-password--leader--after--provider"]),
+    ("a client certificate that expires", |_| false, &["put--new-password--leader--after--certificate"]),
+    ("a change that the data of", |_| false, &[]),
+];
+
+/// Phrases with which a row lets a call succeed after the change.
+const LASTING: [&str; 7] = [
+    "Access lasts",
+    "The backup has the password hashes",
+    "runs to its end",
+    "A call that was accepted may finish",
+    "continues",
+    "does not end it",
+    "a new password does not",
+];
+
+fn is_new(cell: &Cell) -> bool {
+    !cell.has_call_first()
+}
+
+fn is_local(cell: &Cell) -> bool {
+    cell.call.name.starts_with("serializable") || ["status", "watch"].contains(&cell.call.name)
+}
+
+/// Whether the member lacks the change, and may serve from its state. Each such member lags for longer than the bound.
+fn is_stale(cell: &Cell) -> bool {
+    let is_behind = matches!(cell.state, State::Lagging | State::CutOff | State::Deposed);
+    is_behind && cell.staleness == Staleness::Unbounded
+}
+
+/// Returns the rows that let access last, after checking that [`ROWS`] has those of the manual.
+fn lasting_rows() -> Vec<Row> {
+    let page = include_str!("../../../docs/auth.md");
+    let section = page
+        .split("## When a revocation takes effect")
+        .nth(1)
+        .unwrap();
+    let lines = section
+        .lines()
+        .skip_while(|it| !it.starts_with("|---"))
+        .skip(1);
+    let lines = Vec::from_iter(lines.take_while(|it| it.starts_with('|')));
+    assert_eq!(lines.len(), ROWS.len());
+    let rows = ROWS
+        .into_iter()
+        .zip(lines)
+        .filter(|((start, _, witnesses), line)| {
+            let columns = Vec::from_iter(line.split('|').map(str::trim));
+            assert!(columns[1].starts_with(start), "{line}");
+            let lasts = LASTING.iter().any(|it| columns[2].contains(it));
+            assert_eq!(lasts, !witnesses.is_empty(), "{line}");
+            lasts
+        });
+    rows.map(|(row, _)| row).collect()
+}
+
+fn answer(cell: &Cell) -> Option<CellAnswer> {
+    let options = RunOptions {
+        brief: true,
+        ..RunOptions::default()
+    };
+    run(&cell.plan().into(), 1, &options).notes.cell_answer
+}
+
+/// Returns the cell in which the same call begins after the change, at the leader.
+fn control(cell: &Cell) -> Cell {
+    let mut control = *cell;
+    (control.state, control.phase) = (State::Leader, Phase::After);
+    control
+}
+
+/// Returns those of the `allowed` cells in which access has outlasted a change, although no row says so.
+pub(super) fn unexcused(allowed: &[Cell]) -> Vec<String> {
+    let rows = lasting_rows();
+    let cells = allowed.iter().filter(|cell| {
+        // The table does not concern a single request that began before the change.
+        !cell.change.is_gain
+            && cell.phase != Phase::Held
+            && !rows.iter().any(|(_, describes, _)| describes(cell))
+            && answer(&control(cell)) != Some(CellAnswer::Allowed)
+    });
+    cells.map(Cell::name).collect()
+}
+
+#[test]
+fn each_access_that_a_row_lets_last_does_last() {
+    for name in lasting_rows().iter().flat_map(|row| row.2) {
+        let cell = Cell::named(&format!("{name}--grpc--unbounded")).unwrap();
+        let mut control = control(&cell);
+        if cell.change.name == "new-password" {
+            control.credential = Credential::SimpleToken;
+        }
+        let expected = [CellAnswer::Allowed, CellAnswer::Denied].map(Some);
+        assert_eq!([answer(&cell), answer(&control)], expected, "{name}");
+    }
+}
+
+#[test]
+fn access_that_no_row_allows_is_reported() {
+    let names = ["put", "status"]
+        .map(|call| format!("{call}--user-deleted--cut-off--after--simple--grpc--unbounded"));
+    let cells = names.each_ref().map(|it| Cell::named(it).unwrap());
+    assert_eq!(unexcused(&cells), names[..1]);
+}
