@@ -169,6 +169,8 @@ bugs! {
     TokenLifetimeE = "token-lifetime/e" [P17],
     /// A restarted member does not learn the age of the tokens from its peers, so rolling restarts keep a token alive.
     TokenLifetimeF = "token-lifetime/f" [P17],
+    /// A member that reports the use of one token also refreshes the idle tokens that it has issued or accepted.
+    TokenLifetimeG = "token-lifetime/g" [P17],
     /// A member sends responses before the data that they acknowledge is durable.
     CommitSkipsSync = "commit-skips-sync" [P9 P11],
     /// When a new leader replaces a member's conflicting log entries with fewer entries, the stale ones beyond the new

@@ -1,7 +1,7 @@
 //! Checks the lifetimes of simple tokens in virtual time.
 //!
-//! A token must not expire too early after its last refresh or its last use (P7). Each use of it must
-//! be followed in time by a `token-refresh` log entry (P7), and an unused token must expire (P17). All limits allow for
+//! A token must not expire too early after its last refresh or its last use (P7). Each use of it must be followed in time
+//! by a `token-refresh` log entry (P7). An unused token must not be refreshed, and must expire (P17). All limits allow for
 //! clock drift. Only the [`IdleLimit`] applies while the cluster is unstable, for example during a fault.
 
 use super::idle_limit::IdleLimit;
@@ -13,10 +13,14 @@ use crate::facts::evidence::{
 };
 use crate::model::{IssuedToken, TokenInvalidationCause};
 use crate::property::Property;
-use crate::record::{RefreshedOrExpiredToken, SimpleTokenSettings};
+use crate::record::{HistoryEventKind, RefreshedOrExpiredToken, SimpleTokenSettings};
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
 use std::collections::BTreeMap;
+
+/// Time after which a member repeats a report whose outcome it has not learned, in microseconds. It covers the request
+/// timeout, apart from the election timeouts in it.
+const REPORT_TIMEOUT_US: u64 = 10_000_000;
 
 /// Limits on when a simple token must be refreshed and when it may or must expire. They are derived from the token TTL
 /// and the clock drift. All values are in microseconds of virtual time.
@@ -89,6 +93,7 @@ pub(crate) fn check<'u>(
         idle: IdleLimit::of(pass.evidence),
     };
     traffic::check(pass, &timeline.refreshes, findings);
+    timeline.check_refreshes_follow_uses(pass.evidence, findings);
     for TokenUse { call, index } in uses {
         let call = pass.evidence.run.call(*call);
         let missing_refresh = timeline.check_refreshed(pass, call, findings);
@@ -116,6 +121,69 @@ struct TokenTimeline<'e> {
 }
 
 impl TokenTimeline<'_> {
+    /// Reports each token that was refreshed although no call had recently presented it. The other checks count a token's
+    /// idle time from its last refresh, so they would accept such an extension.
+    fn check_refreshes_follow_uses(
+        &self,
+        evidence: &IndexedHistory<'_>,
+        findings: &mut CheckFindings,
+    ) {
+        // Without the limits of the run, the delay of a report has no known bound.
+        if evidence.history.header.limits.is_none() {
+            return;
+        }
+        let mut periods: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
+        for call in evidence.run.calls.values() {
+            if let Some(login) = call
+                .token
+                .filter(|login| self.refreshes.contains_key(login))
+            {
+                let period = (call.sent_us, self.last_report_us(evidence, call));
+                periods.entry(login).or_default().push(period);
+            }
+        }
+        // After the faults are healed, the liveness check logs in, and makes calls that the history does not record.
+        let events = &evidence.history.events;
+        let healed = events
+            .iter()
+            .find(|event| event.what == HistoryEventKind::Healed);
+        for (login, times) in &self.refreshes {
+            let periods = periods.get(login).map_or(&[][..], Vec::as_slice);
+            let is_unused = |at_us: &&u64| {
+                !periods
+                    .iter()
+                    .any(|(from_us, to_us)| (from_us..=to_us).contains(at_us))
+            };
+            // The first time is that of the login.
+            if healed.is_none_or(|healed| times[0] < healed.at_us)
+                && let Some(&at_us) = times[1..].iter().find(is_unused)
+            {
+                let event = events.partition_point(|event| event.at_us < at_us);
+                let sentence = format!(
+                    "the token from login call {login} was refreshed at {}, although no call had recently presented it; \
+                     only a use may extend the lifetime of a token",
+                    describe::time(HistoryEventNumberAndTime { event, at_us })
+                );
+                findings.violation(event, Property::P17, &sentence, vec![*login]);
+            }
+        }
+    }
+
+    /// Returns the latest time at which a log entry can report that `call` has used its token.
+    fn last_report_us(&self, evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> u64 {
+        let deadlines = &evidence.deadlines;
+        let response = deadlines.response(call.member);
+        let used_us = response.due(handled_us(evidence, call));
+        let due_us = response.due_after(used_us, self.limits.max_refresh_delay_us);
+        if response.is_calm(call.sent_us, due_us) {
+            return due_us;
+        }
+        response.due_after(
+            due_us,
+            REPORT_TIMEOUT_US.saturating_add(deadlines.token_grace_us),
+        )
+    }
+
     /// Returns a violation if the call used a simple token and no log entry refreshed that token in time.
     fn check_refreshed(
         &self,
@@ -350,12 +418,7 @@ fn presentation_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, Vec<(u64, 
     let mut presented: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
     for call in evidence.run.calls.values() {
         if let Some(login) = call.token {
-            // A request can reach a member after its client has given up.
-            let answered = match call.known_outcome() {
-                Some(_) => call.ended_us,
-                None => evidence.deadlines.delivery(call.member).due(call.ended_us),
-            };
-            let times = (call.sent_us, answered);
+            let times = (call.sent_us, handled_us(evidence, call));
             presented.entry(login).or_default().push(times);
         }
     }
@@ -363,6 +426,14 @@ fn presentation_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, Vec<(u64, 
         times.sort_unstable();
     }
     presented
+}
+
+/// Returns the time by which `call` has reached its member, if it ever does. That can be after its client has given up.
+fn handled_us(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> u64 {
+    match call.known_outcome() {
+        Some(_) => call.ended_us,
+        None => evidence.deadlines.delivery(call.member).due(call.ended_us),
+    }
 }
 
 /// Returns the log entry at which the token from the call `login` expired, if it did.
