@@ -94,6 +94,8 @@ bugs! {
     AuthRevisionIgnoredB = "auth-revision-ignored/b" [P1 P4],
     /// An expired JWT is still accepted, as it would be by a token cache that never checks the clock (nomad #14922).
     ClaimExpiryIgnored = "claim-expiry-ignored" [P17],
+    /// A client that has given up waiting for a lock can repeat the call after its JWT has expired.
+    RepeatedLockIgnoresExpiry = "repeated-lock-ignores-expiry" [P17],
     /// A lagging member that has not yet seen auth being enabled ignores a caller's JWT. The call is later authorised
     /// as anonymous, although auth is enabled by then.
     ClaimIgnoredWhileOff = "claim-ignored-while-off" [P8],

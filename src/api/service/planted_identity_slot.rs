@@ -1,4 +1,4 @@
-//! State for the planted bugs `shared-identity-slot`, in which all calls of a member share one caller identity.
+//! State for the planted bugs, such as `shared-identity-slot`, in which the calls of a member share one caller identity.
 
 use crate::state::Caller;
 use std::sync::{Mutex, PoisonError};

@@ -186,7 +186,12 @@ impl LockAcquisitionTask {
             Some(header) => Ok(header),
             None => tokio::select! {
                 biased;
-                () = reply.closed() => return true,
+                () = reply.closed() => {
+                    if planted(Bug::RepeatedLockIgnoresExpiry) {
+                        api.planted_identity_slot.set(&self.caller);
+                    }
+                    return true;
+                }
                 () = validity.ended() => Err(invalid_token()),
                 // The clock may have jumped past the expiry without waking the branch above.
                 waited = self.wait_until_first(entry) => validity.check().map_err(|_| invalid_token()).and(waited),

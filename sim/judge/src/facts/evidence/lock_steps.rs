@@ -71,6 +71,13 @@ impl<'h> Call<'h> {
     }
 }
 
+impl ClientCall<'_> {
+    /// Whether the member may still execute this call at the later event `at`.
+    fn may_run_at(&self, at: HistoryEventNumberAndTime) -> bool {
+        self.known_outcome().is_none_or(|(end, _)| end > at)
+    }
+}
+
 impl IndexedHistory<'_> {
     /// Returns the earliest history event at which the member may have checked the token of `call`.
     pub(crate) fn token_presented_at(&self, call: &ClientCall<'_>) -> HistoryEventNumberAndTime {
@@ -84,14 +91,26 @@ impl IndexedHistory<'_> {
         let client = call.step_client()?;
         let calls = self.run.calls.values();
         let earlier = calls.take_while(|origin| origin.invoked() < call.invoked());
-        let origins = earlier.filter(|origin| {
-            (origin.client, origin.member, origin.token) == (client, call.member, call.token)
-                && origin.op.place().is_some()
-                && origin
-                    .known_outcome()
-                    .is_none_or(|(end, _)| end > call.invoked())
-        });
-        origins.min_by_key(|origin| origin.invoked())
+        let (mut origins, mut executed) = (Vec::new(), None);
+        for other in earlier.filter(|it| (it.member, it.token) == (call.member, call.token)) {
+            if other.client == client && other.op.place().is_some() {
+                origins.push(other);
+            } else if other.client == call.client
+                && !other.is_queue_cleanup()
+                && !call.is_queue_cleanup()
+            {
+                // A call has one step apart from its cleanup, so it cannot stand in for a later call that repeats it.
+                origins.retain(|origin| origin.may_run_at(other.invoked()));
+                if origins.len() == 1 {
+                    executed = origins.pop();
+                }
+            }
+        }
+        // An earlier release may have repeated a step.
+        origins
+            .into_iter()
+            .chain(executed)
+            .find(|origin| origin.may_run_at(call.invoked()))
     }
 
     /// Returns the log entry with which a member began to execute the Lock or Election call `call`.

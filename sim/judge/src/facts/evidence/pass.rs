@@ -13,12 +13,23 @@ pub(crate) struct AuthChange {
     pub(crate) call: u64,
 }
 
-/// One successful use of a token: a call that needed its token and was accepted.
+/// One use of a token: a call that needed its token, and whose member accepted it. The call may still have failed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TokenUse {
     pub(crate) call: u64,
-    /// Log index of the state in which the call was authorised.
+    /// Log index of the state in which the call was decided.
     pub(crate) index: u64,
+    pub(crate) is_allowed: bool,
+}
+
+impl TokenUse {
+    /// Says how far the call got, such as `was allowed at index 7`.
+    pub(crate) fn describe(self) -> String {
+        match self.is_allowed {
+            true => format!("was allowed at index {}", self.index),
+            false => format!("passed authentication and failed at index {}", self.index),
+        }
+    }
 }
 
 /// State that the checker keeps while it replays the raft log. A replay applies each log entry in turn to the reference
@@ -32,7 +43,7 @@ pub(crate) struct RaftLogReplayState<'e> {
     pub(crate) changes: Vec<AuthChange>,
     /// Highest log index, among those replayed so far, at which auth was off.
     pub(crate) last_auth_disabled: u64,
-    /// The calls that successfully used a token, among the log entries replayed so far. A call is listed only if it
+    /// The calls whose token was accepted, among the log entries replayed so far. A call is listed only if it
     /// needed its token.
     pub(crate) uses: Vec<TokenUse>,
     /// First log index that was not replayed. The replay stops there because the known log ends, or because the

@@ -50,7 +50,7 @@ pub(crate) struct ReadResponseChecker {
     /// Serializable reads that succeeded although the caller's access had already been revoked when the read was sent.
     /// The revocation either removed a permission or invalidated the caller's token.
     pub(crate) stale: Vec<ReadAfterRevocation>,
-    /// The calls that successfully used a token, among the calls that this checker has examined so far. A call is
+    /// The calls whose token was accepted, among the calls that this checker has examined so far. A call is
     /// listed only if it needed its token.
     pub(crate) uses: Vec<TokenUse>,
     /// RangeStream calls whose error no state has justified yet, with the violation to report if none does.
@@ -245,9 +245,13 @@ impl ReadResponseChecker {
             reported,
         };
         let violation = if decision.expected == reported {
-            if reported.is_ok() && pass.needs_token(call) {
-                let call = call.number;
-                self.uses.push(TokenUse { call, index });
+            if pass.needs_token(call) {
+                let (call, is_allowed) = (call.number, reported.is_ok());
+                self.uses.push(TokenUse {
+                    call,
+                    index,
+                    is_allowed,
+                });
             }
             responses::compare(pass, call, index, &expected)
         } else {

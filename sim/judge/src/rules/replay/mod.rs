@@ -185,9 +185,15 @@ impl<'e> LogReplayer<'_, 'e> {
             self.findings.record(violation);
             return Err(ModelDivergence);
         }
-        if reported.is_ok() && needs_token && !is_cleanup {
-            let call = call.number;
-            self.pass.uses.push(TokenUse { call, index });
+        let is_authenticated =
+            !matches!(caller, Caller::Anonymous) && reported != Err(Refusal::InvalidToken);
+        if is_authenticated && needs_token && !is_cleanup {
+            let (call, is_allowed) = (call.number, reported.is_ok());
+            self.pass.uses.push(TokenUse {
+                call,
+                index,
+                is_allowed,
+            });
         }
         // Only the deciding entry produces the client's response. A duplicate entry does not.
         let decisive = self.pass.evidence.log.deciding_entry(call.number);

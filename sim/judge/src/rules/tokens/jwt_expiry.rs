@@ -66,12 +66,9 @@ pub(crate) fn check<'u>(
     }
 }
 
-/// Returns a violation if a call was accepted although its JWT was expired throughout the call.
-fn check_use(
-    pass: &RaftLogReplayState<'_>,
-    TokenUse { call, index }: TokenUse,
-) -> Option<PropertyViolation> {
-    let call = pass.evidence.run.call(call);
+/// Returns a violation if a member accepted a JWT that was expired throughout the call.
+fn check_use(pass: &RaftLogReplayState<'_>, used: TokenUse) -> Option<PropertyViolation> {
+    let call = pass.evidence.run.call(used.call);
     let signed = pass.evidence.run.signed.get(&call.token?)?;
     let entry = pass.evidence.log.deciding_entry(call.number);
     let detected_at = entry.map(|entry| entry.first_applied);
@@ -84,9 +81,10 @@ fn check_use(
     }
     let expired_ms = earliest.saturating_sub(signed.expires_us) / 1_000;
     let sentence = format!(
-        "{} was allowed at index {index}, but its JWT (from call {}) had expired {expired_ms} ms earlier on n{}'s \
+        "{} {}, but its JWT (from call {}) had expired {expired_ms} ms earlier on n{}'s \
          clock",
         describe::call(call),
+        used.describe(),
         signed.call,
         call.member
     );

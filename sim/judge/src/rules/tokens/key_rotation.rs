@@ -65,11 +65,8 @@ fn is_untrusted(
 
 /// Returns a violation if a member accepted a JWT that was signed with an untrusted key. The key counts as untrusted
 /// only if the member did not trust it at any time during the call.
-fn check_use(
-    evidence: &IndexedHistory<'_>,
-    TokenUse { call, index }: TokenUse,
-) -> Option<PropertyViolation> {
-    let call = evidence.run.call(call);
+fn check_use(evidence: &IndexedHistory<'_>, used: TokenUse) -> Option<PropertyViolation> {
+    let call = evidence.run.call(used.call);
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
     let entry = evidence.log.deciding_entry(call.number);
     let decided = entry.map(|entry| entry.first_applied);
@@ -79,9 +76,10 @@ fn check_use(
         event: decided.event,
         property: Property::P6,
         sentence: format!(
-            "{} was allowed at index {index}, but its JWT (from call {token}) was signed with key {key}, which was not \
+            "{} {}, but its JWT (from call {token}) was signed with key {key}, which was not \
              in the key files that n{} had loaded",
             describe::call(call),
+            used.describe(),
             call.member
         ),
         subjects: vec![call.number, token].into(),

@@ -94,11 +94,15 @@ pub(crate) fn check<'u>(
     };
     traffic::check(pass, &timeline.refreshes, findings);
     timeline.check_refreshes_follow_uses(pass.evidence, findings);
-    for TokenUse { call, index } in uses {
-        let call = pass.evidence.run.call(*call);
-        let missing_refresh = timeline.check_refreshed(pass, call, findings);
-        let missing_refresh = missing_refresh.or_else(|| timeline.check_survives(pass, call));
-        let overdue = timeline.check_not_overdue(pass, call, *index, findings);
+    // Histories without limits are from releases whose failed calls were not held to the idle limit.
+    let has_limits = pass.evidence.history.header.limits.is_some();
+    for used in uses.filter(|used| used.is_allowed || has_limits) {
+        let call = pass.evidence.run.call(used.call);
+        let missing_refresh = Some(call).filter(|_| used.is_allowed).and_then(|call| {
+            let missing = timeline.check_refreshed(pass, call, findings);
+            missing.or_else(|| timeline.check_survives(pass, call))
+        });
+        let overdue = timeline.check_not_overdue(pass, call, *used, findings);
         for violation in missing_refresh.into_iter().chain(overdue) {
             findings.record(violation);
         }
@@ -309,7 +313,7 @@ impl TokenTimeline<'_> {
         &self,
         pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
-        index: u64,
+        used: TokenUse,
         findings: &mut CheckFindings,
     ) -> Option<PropertyViolation> {
         let login = call.token?;
@@ -354,9 +358,10 @@ impl TokenTimeline<'_> {
         let detected_at = entry.map(|entry| entry.first_applied);
         let detected_at = detected_at.or(call.known_outcome().map(|(end, _)| end))?;
         let sentence = format!(
-            "{} was allowed at index {index}, but the token from login call {login} should have expired. The token \
+            "{} {}, but the token from login call {login} should have expired. The token \
              had not been used for {} ms; {limit}",
             describe::call(call),
+            used.describe(),
             sent_us.saturating_sub(last_us) / 1000,
         );
         Some(violation_at(

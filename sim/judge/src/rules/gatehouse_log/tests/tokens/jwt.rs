@@ -404,3 +404,14 @@ fn idle_watch_must_end_when_the_key_of_its_jwt_is_removed() {
         &["was still open", "removed key 1"],
     );
 }
+
+#[test]
+fn call_with_an_expired_jwt_must_not_fail_for_another_reason() {
+    let (mut script, _, alice) = logged_in();
+    script.execute("alice", 2, Some(alice), put("/other", "1"));
+    assert_passes(&script.clone().history());
+    script.wait_ms(TTL_MS.unsigned_abs() + 100);
+    let late = script.execute("alice", 2, Some(alice), put("/other", "2"));
+    let words = ["passed authentication", "had expired"];
+    assert_violates(&script.history(), "P17", &[late, alice], &words);
+}
