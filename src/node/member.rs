@@ -203,6 +203,7 @@ impl RunningMember {
             lease_keeper: lease_keeper(&config, options, loaded.last_index, &common),
             version_keeper: ClusterVersionUpgrader::new(own, &config, &common.request_ids),
             watches: Arc::clone(&common.watches),
+            auth_changes: Arc::clone(&common.auth_changes),
             queue,
             stop,
             observer: Arc::clone(&observer),

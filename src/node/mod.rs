@@ -6,6 +6,8 @@
 //! ([`ReadView`]) and the [`NodeStatus`]. This module makes no authorisation decisions.
 
 mod apply;
+mod auth_change_subscribers;
+mod auth_changes;
 mod barriers;
 mod compaction;
 mod conf_change;

@@ -1,5 +1,6 @@
 //! State that a member's request handlers share with its event loop.
 
+use super::auth_change_subscribers::AuthChangeSubscribers;
 use super::digests::StateHashHistory;
 use super::freshness::LastBarrier;
 use super::lease::SharedLeaseDeadlines;
@@ -26,6 +27,7 @@ pub(super) struct SharedNodeState {
     pub(super) lease_clock: Arc<SharedLeaseDeadlines>,
     pub(super) peer_tls: Option<ClientTls>,
     pub(super) watches: Arc<OpenWatches>,
+    pub(super) auth_changes: Arc<AuthChangeSubscribers>,
     pub(super) digests: Arc<StateHashHistory>,
     pub(super) metrics: Arc<MemberMetrics>,
     /// Gatehouse version of this member.
@@ -68,6 +70,7 @@ impl SharedNodeState {
                 first,
                 config.watch.rechecks,
             )),
+            auth_changes: Arc::default(),
             metrics: Arc::default(),
             version,
             is_defragmenting: defragments,

@@ -40,6 +40,7 @@ pub(super) fn header(
     header.signed = plan.signed_rules();
     header.leader_restarts_leases = true;
     header.resumes_after_login = etcd.is_none();
+    header.checks_backups_per_entry = etcd.is_none();
     header.versions.clone_from(&plan.cluster.versions);
     header.retention = plan.cluster.retention;
     header.etcd = etcd.map(Etcd::description);

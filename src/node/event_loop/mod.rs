@@ -12,6 +12,7 @@ mod sweep;
 mod tick;
 
 use super::apply::{AppliedBatchResults, LogEntryApplier, SLOW_APPLY};
+use super::auth_change_subscribers::AuthChangeSubscribers;
 use super::barriers::ReadIndexBatcher;
 use super::compaction::sweeper::CompactedVersionRemover;
 use super::conf_change::PendingRemovals;
@@ -56,6 +57,7 @@ pub(super) struct EventLoop {
     pub(super) lease_keeper: LeaseExpirer,
     pub(super) version_keeper: ClusterVersionUpgrader,
     pub(super) watches: Arc<OpenWatches>,
+    pub(super) auth_changes: Arc<AuthChangeSubscribers>,
     pub(super) queue: mpsc::Receiver<EventLoopInput>,
     pub(super) stop: watch::Receiver<bool>,
     pub(super) observer: Arc<dyn Observer>,
@@ -492,6 +494,7 @@ impl EventLoop {
             view,
             &self.view,
         );
+        self.auth_changes.publish(&results.effects);
         self.observer.observe(ObservedEvent::Published { index });
         self.observer.published_state(&self.applier.state);
         // Update the size first, so that the quota check of the caller's next write includes this write.

@@ -146,6 +146,10 @@ pub struct Header {
     /// to 0.7 cancelled it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resumes_after_login: bool,
+    /// Whether a revocation must end a running backup even if its user regains the permission. Releases up to 0.7 could
+    /// miss such a revocation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub checks_backups_per_entry: bool,
     /// Server versions with which the first members began, such as `0.2.0`. All others had the newest version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<String>,

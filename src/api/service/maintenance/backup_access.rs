@@ -33,29 +33,38 @@ const ADMIN_IDLE_MIN: Duration = Duration::from_secs(10);
 /// Result of reading from a backup stream: the next chunk, `None` at the end of the backup, or an error.
 type NextChunk = Result<Option<pb::SnapshotResponse>, ApiError>;
 
+/// A backup whose caller can lose the permission for it.
+pub(super) struct RevocableBackup {
+    pub(super) caller: Caller,
+    /// Log index of the state in the backup.
+    pub(super) index: u64,
+    /// Has every auth change after `index`, and may begin with earlier ones.
+    pub(super) auth_changes: mpsc::UnboundedReceiver<State>,
+}
+
 pub(in crate::api) struct SnapshotRpcResponseStream(mpsc::Receiver<NextChunk>);
 
 impl SnapshotRpcResponseStream {
-    /// Starts sending the backup `chunks`. The stream ends with an error if the caller `revocable` loses the permission
-    /// to take backups. `call` is the Snapshot call.
+    /// Starts sending the backup `chunks`. The stream ends with an error if the caller of `revocable` loses the
+    /// permission to take backups. `call` is the Snapshot call.
     pub(super) fn spawn(
         chunks: BackupChunkStream,
         node: Node,
-        revocable: Option<Caller>,
+        revocable: Option<RevocableBackup>,
         call: &CallContext,
     ) -> SnapshotRpcResponseStream {
         let (call_id, audit) = (call.id().to_owned(), call.audit().clone());
         let (sender, receiver) = mpsc::channel(1);
         preemption::spawn(async move {
-            let denied = async {
-                match &revocable {
-                    Some(caller) => wait_for_denial(&node, caller, &call_id, &audit).await,
-                    None => std::future::pending().await,
-                }
-            };
             let idle_min = revocable
                 .as_ref()
                 .map_or(ADMIN_IDLE_MIN, |_| Duration::ZERO);
+            let denied = async {
+                match revocable {
+                    Some(backup) => wait_for_denial(&node, backup, &call_id, &audit).await,
+                    None => std::future::pending().await,
+                }
+            };
             let error = tokio::select! {
                 biased;
                 error = denied => error,
@@ -118,25 +127,37 @@ async fn forward(
     }
 }
 
-/// Waits until `caller` loses the permission to take backups, or until the member stops. Returns the error with which
-/// the running backup must end.
+/// Waits until the caller of `backup` loses the permission to take backups, or until the member stops. Returns the error
+/// with which the running backup must end.
 async fn wait_for_denial(
     node: &Node,
-    caller: &Caller,
+    mut backup: RevocableBackup,
     call_id: &str,
     audit: &CallAuditRecorder,
 ) -> ApiError {
-    let denied = node.wait_for_view(|view| check_running_backup(&view.state, caller).is_err());
-    let Some(view) = denied.await else {
-        return NodeError::Stopped.into();
+    let is_denied = |state: &State| check_running_backup(state, &backup.caller).is_err();
+    let state = loop {
+        tokio::select! {
+            biased;
+            Some(state) = backup.auth_changes.recv(), if !planted(Bug::RunningBackupC) => {
+                if state.meta().applied_index > backup.index && is_denied(&state) {
+                    break state;
+                }
+            }
+            // A revocation can also arrive in a snapshot.
+            view = node.wait_for_view(|view| is_denied(&view.state)) => match view {
+                Some(view) => break view.state.clone(),
+                None => return NodeError::Stopped.into(),
+            },
+        }
     };
     node.observer().observe(ObservedEvent::Served {
         call: call_id,
-        index: view.applied_index(),
+        index: state.meta().applied_index,
     });
-    let error = check_running_backup(&view.state, caller).err();
+    let error = check_running_backup(&state, &backup.caller).err();
     let error = error.unwrap_or(ApplyError::PermissionDenied);
-    audit.deny_stream(&error, &view.state);
+    audit.deny_stream(&error, &state);
     error.into()
 }
 

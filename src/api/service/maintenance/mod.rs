@@ -17,7 +17,7 @@ use crate::planted::{Bug, planted};
 use crate::platform::blocking;
 use crate::state::{ApplyError, RpcAuthorisationRequirement, Version};
 use alarm::active_alarms;
-use backup_access::SnapshotRpcResponseStream;
+use backup_access::{RevocableBackup, SnapshotRpcResponseStream};
 use backup_chunks::BackupChunkStream;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -182,6 +182,7 @@ impl Api {
             Err(_) => &self.limits.other_backups,
         };
         let share = limits::acquire(limit, call.owner(), 1)?;
+        let auth_changes = self.node.auth_changes();
         let (state, backup) = self.node.backup(call.deadline(), &self.background).await?;
         if state.auth_enabled() && !view.state.auth_enabled() {
             return Ok(None);
@@ -206,7 +207,14 @@ impl Api {
             _share: share,
         };
         // As in etcd, an administrator's backup is sent to the end without further permission checks.
-        let revocable = state.check_admin(&caller).is_err().then_some(caller);
+        let revocable = state
+            .check_admin(&caller)
+            .is_err()
+            .then(|| RevocableBackup {
+                caller,
+                index: state.meta().applied_index,
+                auth_changes,
+            });
         // The stream's task may record a denial at once, which must follow this record.
         self.audit_end(call.audit(), None);
         Ok(Some(SnapshotRpcResponseStream::spawn(

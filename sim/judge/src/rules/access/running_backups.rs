@@ -25,7 +25,7 @@ struct RunningBackup {
     denial_index: Option<u64>,
     /// The caller, once the replay has reached `start_index`. It stays `None` if the rules do not apply to the caller.
     caller: Option<WatcherIdentity>,
-    /// Log index since which the caller may not continue.
+    /// Log index since which the backup may not continue.
     denied_since: Option<u64>,
 }
 
@@ -79,7 +79,8 @@ impl RunningBackupChecker {
                 .as_ref()
                 .filter(|_| *indices.start() <= last_index)
             {
-                let is_denied = pass.model.check_watch(caller, call.op).is_err();
+                let is_denied = pass.model.check_watch(caller, call.op).is_err()
+                    || backup.must_have_ended(pass.evidence, call);
                 backup.denied_since =
                     is_denied.then(|| backup.denied_since.unwrap_or(*indices.start()));
             }
@@ -111,6 +112,19 @@ impl RunningBackupChecker {
 const CHUNK_DELAY_US_MAX: u64 = 1_000_000;
 
 impl RunningBackup {
+    /// Whether the member has applied a revocation without ending the backup. A later grant does not undo that. A member
+    /// that installs a snapshot does not apply the entries in it.
+    fn must_have_ended(&self, evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+        let applied = &evidence.applied_indices;
+        let is_applied = |index| {
+            let reached = applied.first_reaching(call.member, index, call.sent);
+            reached.is_some_and(|at| applied.of_member(call.member, at.event + 1) == index)
+        };
+        evidence.history.header.checks_backups_per_entry
+            && self.denial_index.is_none()
+            && self.denied_since.is_some_and(is_applied)
+    }
+
     /// Describes what is wrong with the `outcome` that `call` got at `end_us`, if anything.
     fn problem(
         &self,

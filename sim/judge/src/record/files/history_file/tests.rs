@@ -318,6 +318,7 @@ fn saved_history_loads_unchanged() {
         retention: Some(RecordedCompactionRetention::TimeMs(u64::MAX)),
         leader_restarts_leases: true,
         resumes_after_login: true,
+        checks_backups_per_entry: true,
         healthy_clients: vec!["alice".into()],
         compares_at_start: true,
         general: true,
