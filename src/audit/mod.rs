@@ -156,7 +156,11 @@ impl AuditLog {
         };
         call::write_identity(&mut line, user, credential);
         line.text("call", name);
-        AuditedRequestResources::of(&command.op).write_to(&mut line);
+        let mut targets = AuditedRequestResources::of(&command.op);
+        if planted(Bug::AuditNamesCallerAsTarget) && targets.user.is_some() && user.is_some() {
+            targets.user = user.cloned();
+        }
+        targets.write_to(&mut line);
         line.text("decision", "allowed");
         line.position(applied.index, meta.auth_revision);
         log.queue.push_change(line, applied.index, applied.index);

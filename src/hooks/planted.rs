@@ -377,6 +377,8 @@ bugs! {
     AuditOmitsRequestOptions = "audit-log/j" [P24 P34],
     /// The audit record of a denied call names its first key as missing, even if the user lacks only a later one.
     AuditNamesWrongPermission = "audit-log/k" [P24],
+    /// The `change` record of a change of a user names the caller as the changed user.
+    AuditNamesCallerAsTarget = "audit-log/l" [P24],
     /// `--force-new-cluster` discards the log entries after the stored commit index. That index can be out of date
     /// after a crash, so entries that the member had already applied are lost.
     RecoveryDropsLogTail = "recovery-drops-log-tail" [P25],

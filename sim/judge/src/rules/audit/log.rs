@@ -7,6 +7,7 @@
 //! Every `change` record must agree with the raft log, so that a reader can recognise a duplicate by its log index. The
 //! log indices of the records must increase, except after a restart or a failed write.
 
+use super::targets::user_and_role;
 use crate::facts::evidence::{AgreedLogEntry, IndexedHistory};
 use crate::finding::Subjects;
 use crate::property::Property;
@@ -14,6 +15,7 @@ use crate::record::{Event, FaultEvent, HistoryEventKind, Op, V2Ask};
 use crate::report::findings::CheckFindings;
 use crate::rules::audit::records::WRITE_DELAY_US;
 use serde::Deserialize;
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -42,6 +44,8 @@ struct AuditRecord {
     event: String,
     call: String,
     user: String,
+    target_user: Value,
+    target_role: Value,
     index: u64,
     auth_revision: u64,
     first_index: u64,
@@ -231,7 +235,7 @@ fn wrong_record(
             "change" => {
                 previous = *index;
                 let difference = match evidence.log.entry(*index) {
-                    Some(entry) => difference(record, entry),
+                    Some(entry) => difference(evidence, record, entry),
                     None => Some("no member applied that index".to_owned()),
                 };
                 if let Some(difference) = difference {
@@ -247,7 +251,11 @@ fn wrong_record(
     None
 }
 
-fn difference(record: &AuditRecord, entry: &AgreedLogEntry<'_>) -> Option<String> {
+fn difference(
+    evidence: &IndexedHistory<'_>,
+    record: &AuditRecord,
+    entry: &AgreedLogEntry<'_>,
+) -> Option<String> {
     let applied = entry.applied;
     let kind = applied.kind.as_str();
     let is_v2 = kind == "v2" && record.call.starts_with("V2");
@@ -269,7 +277,12 @@ fn difference(record: &AuditRecord, entry: &AgreedLogEntry<'_>) -> Option<String
             "the auth revision there is {expected} and not {found}"
         ))
     } else {
-        None
+        let targets = user_and_role(evidence.run.call(entry.call?).op);
+        let mut fields = targets
+            .iter()
+            .zip([&record.target_user, &record.target_role]);
+        let ((name, expected), found) = fields.find(|((_, expected), found)| expected != *found)?;
+        Some(format!("its {name} is {expected} and not {found}"))
     }
 }
 

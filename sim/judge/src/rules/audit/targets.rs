@@ -65,8 +65,8 @@ pub(super) fn rpc_name_and_level(op: &Op) -> Option<(&'static str, AuditLevel)> 
     })
 }
 
-/// Requires the fields of `record` that say what `op` asked for. `is_ok` says whether the call succeeded.
-pub(super) fn require_targets(record: &mut ExpectedRecord, op: &Op, is_ok: bool) {
+/// Returns the fields that name the user and the role on which `op` acts. The value `null` stands for an absent field.
+pub(super) fn user_and_role(op: &Op) -> [(&'static str, Value); 2] {
     let (user, role) = match op {
         Op::UserAdd { user, .. }
         | Op::UserDelete { user }
@@ -80,10 +80,15 @@ pub(super) fn require_targets(record: &mut ExpectedRecord, op: &Op, is_ok: bool)
         | Op::RevokePermission { role, .. } => (None, Some(role)),
         _ => (None, None),
     };
-    record.require([
+    [
         ("target_user", json!(user.map(|user| escaped(user)))),
         ("target_role", json!(role.map(|role| escaped(role)))),
-    ]);
+    ]
+}
+
+/// Requires the fields of `record` that say what `op` asked for. `is_ok` says whether the call succeeded.
+pub(super) fn require_targets(record: &mut ExpectedRecord, op: &Op, is_ok: bool) {
+    record.require(user_and_role(op));
     let list = |items: Vec<Value>| json!(Some(items).filter(|items| !items.is_empty()));
     let place = op.place();
     let executed = place.as_ref().unwrap_or(op);

@@ -27,8 +27,10 @@ fn with_log(mut script: TestHistoryBuilder, lines: &[&str]) -> History {
 }
 
 const START: &str = r#"{"event":"start","level":"auth"}"#;
-const FIRST: &str = r#"{"event":"change","call":"UserAdd","index":2,"auth_revision":2}"#;
-const SECOND: &str = r#"{"event":"change","call":"UserAdd","index":3,"auth_revision":3}"#;
+const FIRST: &str =
+    r#"{"event":"change","call":"UserAdd","target_user":"a","index":2,"auth_revision":2}"#;
+const SECOND: &str =
+    r#"{"event":"change","call":"UserAdd","target_user":"b","index":3,"auth_revision":3}"#;
 
 #[test]
 fn audit_log_must_list_all_auth_changes_in_order() {
@@ -55,6 +57,7 @@ fn audit_record_must_agree_with_its_log_entry() {
             "is 3 and not 4",
         ),
         ("\"call\"", "\"user\":\"eve\",\"call\"", "not \"eve\""),
+        ("\"b\"", "\"a\"", "its target_user is \"b\" and not \"a\""),
     ] {
         let history = with_log(two_changes(false), &[FIRST, &SECOND.replace(from, to)]);
         assert_violates(&history, "P24", &[2], &[words]);
