@@ -151,7 +151,9 @@ impl AuditLog {
         }
         let mut line = log.queue.begin("change");
         let (user, credential) = match &command.op {
-            Op::V2(command) => CredentialKind::of_v2(&command.caller),
+            Op::V2(command) if !planted(Bug::AuditOmitsV2Caller) => {
+                CredentialKind::of_v2(&command.caller)
+            }
             _ => CredentialKind::of(&command.caller),
         };
         call::write_identity(&mut line, user, credential);

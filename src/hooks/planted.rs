@@ -379,6 +379,8 @@ bugs! {
     AuditNamesWrongPermission = "audit-log/k" [P24],
     /// The `change` record of a change of a user names the caller as the changed user.
     AuditNamesCallerAsTarget = "audit-log/l" [P24],
+    /// The `change` record of an auth change through the v2 API has no caller.
+    AuditOmitsV2Caller = "audit-log/m" [P24],
     /// `--force-new-cluster` discards the log entries after the stored commit index. That index can be out of date
     /// after a crash, so entries that the member had already applied are lost.
     RecoveryDropsLogTail = "recovery-drops-log-tail" [P25],

@@ -1,5 +1,8 @@
-//! Checks that each v2 call has its audit record, and that the records name their callers (property P24).
+//! Checks that each v2 call has its audit record, that the records name their callers, and that each `change` record
+//! describes a call that can have caused it (property P24).
 
+use super::call::{V2Response, answer, is_unsent};
+use crate::record::calls::Call;
 use crate::record::words::describe_op;
 use crate::record::{
     History, HistoryEventKind, Op, Outcome, V2Ask, V2ExtendedAsk, V2ExtendedCall, calls,
@@ -8,7 +11,7 @@ use crate::rules::audit::records::{AuditLevel, CallRecords, ExpectedRecord, Rece
 use crate::verdict::Verdict;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Error that a client records if a watch ends without a change. A running member ends a watch in this way when its
 /// caller has lost access.
@@ -16,7 +19,9 @@ const WATCH_ENDED: &str = "the response contains no value";
 
 /// Returns the first violation in the audit records of the v2 calls.
 pub(super) fn check(history: &History) -> Option<Verdict> {
-    check_callers(history).or_else(|| check_calls(history))
+    check_callers(history)
+        .or_else(|| check_calls(history))
+        .or_else(|| check_changes(history))
 }
 
 fn check_calls(history: &History) -> Option<Verdict> {
@@ -185,4 +190,118 @@ fn check_callers(history: &History) -> Option<Verdict> {
         }
     }
     None
+}
+
+/// Returns a violation if a `change` record has a call, target or caller that no running v2 call had when its entry was
+/// first applied. A history does not say which call proposed a v2 entry.
+fn check_changes(history: &History) -> Option<Verdict> {
+    let may_take_effect = |call: &Call<'_>| {
+        call.outcome
+            .is_none_or(|it| !is_unsent(it) && answer(it).is_none_or(|it| it == V2Response::Done))
+    };
+    let sent = Vec::from_iter(calls::in_order(history).filter(may_take_effect));
+    let (mut first_applied, mut certificates) = (BTreeMap::new(), BTreeMap::new());
+    for (number, event) in history.events.iter().enumerate() {
+        match &event.what {
+            HistoryEventKind::Applied(applied) if applied.kind == "v2" => {
+                first_applied.entry(applied.index).or_insert(number);
+            }
+            HistoryEventKind::Certified { client, user } => {
+                certificates.insert(client.as_str(), user.as_str());
+            }
+            HistoryEventKind::AuditLog { member, lines } => {
+                let records = lines
+                    .iter()
+                    .filter_map(|line| serde_json::from_str::<Value>(line).ok());
+                for record in records.filter(|record| record["event"] == "change") {
+                    let Some(&at) = record["index"]
+                        .as_u64()
+                        .and_then(|index| first_applied.get(&index))
+                    else {
+                        continue;
+                    };
+                    let running = sent
+                        .iter()
+                        .filter(|call| call.sent < at && !has_ended(call, at));
+                    let is_cause = |call: &Call<'_>| {
+                        let certificate = certificates.get(call.client).copied();
+                        describes(
+                            &record,
+                            call.op,
+                            certificate,
+                            is_auth_on(&sent, call.sent, at),
+                        )
+                    };
+                    if !running.clone().any(is_cause) {
+                        let fields = ["call", "target_user", "target_role", "credential", "user"];
+                        let fields = fields.iter().filter(|name| !record[name].is_null());
+                        let fields =
+                            Vec::from_iter(fields.map(|name| format!("{name} {}", record[name])));
+                        let sentence = format!(
+                            "the audit log of n{member} has a change at index {} with {}, but no such v2 call was running",
+                            record["index"],
+                            fields.join(", ")
+                        );
+                        let changes = running.filter(|call| {
+                            matches!(
+                                user_and_request(call.op),
+                                Some((_, (_, AuditLevel::Auth, _)))
+                            )
+                        });
+                        return Some(Verdict::violation(
+                            "P24",
+                            sentence,
+                            changes.map(|call| call.number).collect(),
+                        ));
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    None
+}
+
+/// Whether `call` was answered before the event `at`. A call with an unknown outcome can take effect at any later time.
+fn has_ended(call: &Call<'_>, at: usize) -> bool {
+    call.ended < at && call.outcome.and_then(answer).is_some()
+}
+
+/// Whether v2 authentication was certainly on from the event `from` to the event `to`. `sent` has the calls that may have
+/// taken effect.
+fn is_auth_on(sent: &[Call<'_>], from: usize, to: usize) -> bool {
+    let asking = |wanted: V2Ask| {
+        sent.iter()
+            .filter(move |call| matches!(call.op, Op::V2 { ask, .. } if *ask == wanted))
+    };
+    let last_enabling = asking(V2Ask::Enable {}).rfind(|call| has_ended(call, from));
+    last_enabling.is_some_and(|enabling| {
+        asking(V2Ask::Disable {}).all(|call| call.sent > to || has_ended(call, enabling.sent))
+    })
+}
+
+/// Whether the `change` record has the call, the target and the caller of `op`. `certificate` is the user in the client's
+/// certificate, if it has one.
+fn describes(record: &Value, op: &Op, certificate: Option<&str>, is_auth_on: bool) -> bool {
+    let Some((user, (name, AuditLevel::Auth, target))) = user_and_request(op) else {
+        return false;
+    };
+    // Enabling authentication may create the role `guest`.
+    let guest = Some(("target_role", json!("guest")));
+    let target =
+        target.or(guest.filter(|(field, role)| name == "V2AuthEnable" && record[field] == *role));
+    let has_target = ["target_user", "target_role"].iter().all(|field| {
+        let expected = target.as_ref().filter(|(name, _)| name == field);
+        record[field] == *expected.map_or(&Value::Null, |(_, value)| value)
+    });
+    let certificate = certificate.filter(|_| user.is_empty());
+    let has_caller = match record["credential"].as_str() {
+        Some("password") => !user.is_empty() && record["user"] == escaped(user),
+        Some("certificate") => certificate.is_some_and(|user| record["user"] == escaped(user)),
+        Some("none") => record["user"].is_null() && certificate.is_none() && !is_auth_on,
+        // The entries of `--v2-auth=receiver` have no caller.
+        Some("unknown") => record["user"].is_null(),
+        _ => false,
+    };
+    record["call"] == name && has_target && has_caller
 }

@@ -1,6 +1,7 @@
 //! Calls and responses of the v2 model.
 
 use super::request::V2Request;
+use crate::record::Outcome;
 use crate::text::Text;
 use std::collections::BTreeSet;
 
@@ -51,4 +52,23 @@ pub(super) enum V2Response {
     /// The request was refused because it is invalid in the current state. For example, it creates a role that already
     /// exists, or deletes a user that does not exist.
     Refused,
+}
+
+pub(super) fn is_unsent(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Refused { message, .. } if message.starts_with("not sent: "))
+}
+
+/// Converts a call's outcome to a v2 response. Returns `None` if the outcome is unknown or the member was unavailable.
+pub(super) fn answer(outcome: &Outcome) -> Option<V2Response> {
+    match outcome {
+        // The keys of a directory listing are details of the response.
+        Outcome::Ok(reply) => match reply.kvs.first().filter(|_| reply.names.is_empty()) {
+            Some(pair) => Some(V2Response::Value(pair.value.clone())),
+            None => Some(V2Response::Done),
+        },
+        Outcome::Refused { code, .. } if code == "PermissionDenied" => Some(V2Response::Denied),
+        Outcome::Refused { code, .. } if code == "Unavailable" => None,
+        Outcome::Refused { .. } => Some(V2Response::Refused),
+        Outcome::Unknown { .. } => None,
+    }
 }

@@ -30,7 +30,9 @@ use crate::record::{Event, GrantKind, History, HistoryEventKind, Op, Outcome, Re
 use crate::report::coverage::{Rule, RuleCoverage};
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
-use call::{AuthChangesCompletedBeforeCall, V2Call, V2DetailedResponse, V2Response};
+use call::{
+    AuthChangesCompletedBeforeCall, V2Call, V2DetailedResponse, V2Response, answer, is_unsent,
+};
 use model::V2Model;
 use request::V2Request;
 use std::collections::{BTreeMap, BTreeSet};
@@ -230,25 +232,6 @@ struct PendingV2Call {
     member: u64,
     is_read: bool,
     is_auth_change: bool,
-}
-
-fn is_unsent(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Refused { message, .. } if message.starts_with("not sent: "))
-}
-
-/// Converts a call's outcome to a v2 response. Returns `None` if the outcome is unknown or the member was unavailable.
-fn answer(outcome: &Outcome) -> Option<V2Response> {
-    match outcome {
-        // The keys of a directory listing are details of the response.
-        Outcome::Ok(reply) => match reply.kvs.first().filter(|_| reply.names.is_empty()) {
-            Some(pair) => Some(V2Response::Value(pair.value.clone())),
-            None => Some(V2Response::Done),
-        },
-        Outcome::Refused { code, .. } if code == "PermissionDenied" => Some(V2Response::Denied),
-        Outcome::Refused { code, .. } if code == "Unavailable" => None,
-        Outcome::Refused { .. } => Some(V2Response::Refused),
-        Outcome::Unknown { .. } => None,
-    }
 }
 
 /// Returns the details of a v2 response, in the form of [`V2DetailedResponse::details`].
