@@ -1,32 +1,59 @@
-//! Passes the state after each auth change to running calls. A view shows only the end of a batch of entries, so it hides
-//! a revocation that the same batch undoes.
+//! Shows running calls the state after each auth change. A view shows only the end of a batch of entries, so it hides a
+//! revocation that the same batch undoes.
 
 use super::watch::AppliedEntryEffects;
+use crate::platform::{WatchChannelSender, watched};
 use crate::state::State;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 #[derive(Default)]
-pub(super) struct AuthChangeSubscribers(Mutex<Vec<UnboundedSender<State>>>);
+pub(crate) struct AuthChangeSubscribers(Mutex<Vec<Weak<AuthChangeSubscription>>>);
+
+/// Keeps the newest state that follows an auth change and meets a condition.
+pub(crate) struct AuthChangeSubscription {
+    condition: Box<dyn Fn(&State) -> bool + Send + Sync>,
+    newest: WatchChannelSender<Option<State>>,
+}
 
 impl AuthChangeSubscribers {
-    /// Sends the state after each auth change among `effects` to all subscribers.
     pub(super) fn publish(&self, effects: &[AppliedEntryEffects]) {
         for state in effects.iter().filter_map(|it| it.auth.as_ref()) {
-            self.senders().retain(|it| it.send(state.clone()).is_ok());
+            for subscription in self.list().iter().filter_map(Weak::upgrade) {
+                if (subscription.condition)(state) {
+                    subscription.newest.set(Some(state.clone()));
+                }
+            }
         }
     }
 
-    pub(super) fn subscribe(&self) -> UnboundedReceiver<State> {
-        let (sender, receiver) = unbounded_channel();
-        let mut senders = self.senders();
-        senders.retain(|it| !it.is_closed());
-        senders.push(sender);
-        receiver
+    /// The event loop evaluates `condition`, so it must be cheap.
+    pub(crate) fn subscribe(
+        &self,
+        condition: impl Fn(&State) -> bool + Send + Sync + 'static,
+    ) -> Arc<AuthChangeSubscription> {
+        let subscription = Arc::new(AuthChangeSubscription {
+            condition: Box::new(condition),
+            newest: watched(None).0,
+        });
+        let mut list = self.list();
+        list.retain(|it| it.strong_count() > 0);
+        list.push(Arc::downgrade(&subscription));
+        subscription
     }
 
-    fn senders(&self) -> MutexGuard<'_, Vec<UnboundedSender<State>>> {
+    fn list(&self) -> MutexGuard<'_, Vec<Weak<AuthChangeSubscription>>> {
         // Poisoning is ignored: the list is valid after a panic in any of its updates.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl AuthChangeSubscription {
+    /// Waits for a state after the log index `index` that meets the condition.
+    pub(crate) async fn after(&self, index: u64) -> Option<State> {
+        let is_later = |it: &Option<State>| {
+            it.as_ref()
+                .is_some_and(|it| it.meta().applied_index > index)
+        };
+        self.newest.watched().wait_for(is_later).await?
     }
 }

@@ -47,6 +47,7 @@ mod tests;
 
 pub use crate::storage::BackupStream;
 pub use crate::wire::entry::EntryDecodeError;
+pub(crate) use auth_change_subscribers::AuthChangeSubscription;
 pub use compaction::AutoCompactor;
 pub use conf_change::ProposalRejection;
 pub use corruption_check::CorruptionChecker;

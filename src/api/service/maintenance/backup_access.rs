@@ -8,13 +8,14 @@ use super::backup_chunks::BackupChunkStream;
 use crate::api::service::call::CallContext;
 use crate::api::service::error::ApiError;
 use crate::audit::CallAuditRecorder;
-use crate::node::{Node, NodeError};
+use crate::node::{AuthChangeSubscription, Node, NodeError};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::preemption;
 use crate::state::{ApplyError, Caller, RpcAuthorisationRequirement, State};
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -38,8 +39,14 @@ pub(super) struct RevocableBackup {
     pub(super) caller: Caller,
     /// Log index of the state in the backup.
     pub(super) index: u64,
-    /// Has every auth change after `index`, and may begin with earlier ones.
-    pub(super) auth_changes: mpsc::UnboundedReceiver<State>,
+    /// From [`follow_denials`], called before the backup was taken.
+    pub(super) denials: Arc<AuthChangeSubscription>,
+}
+
+/// Starts to look for auth changes after which `caller` may not continue a backup.
+pub(super) fn follow_denials(node: &Node, caller: Caller) -> Arc<AuthChangeSubscription> {
+    let is_denied = move |state: &State| check_running_backup(state, &caller).is_err();
+    node.auth_changes().subscribe(is_denied)
 }
 
 pub(in crate::api) struct SnapshotRpcResponseStream(mpsc::Receiver<NextChunk>);
@@ -131,25 +138,18 @@ async fn forward(
 /// with which the running backup must end.
 async fn wait_for_denial(
     node: &Node,
-    mut backup: RevocableBackup,
+    backup: RevocableBackup,
     call_id: &str,
     audit: &CallAuditRecorder,
 ) -> ApiError {
-    let is_denied = |state: &State| check_running_backup(state, &backup.caller).is_err();
-    let state = loop {
-        tokio::select! {
-            biased;
-            Some(state) = backup.auth_changes.recv(), if !planted(Bug::RunningBackupC) => {
-                if state.meta().applied_index > backup.index && is_denied(&state) {
-                    break state;
-                }
-            }
-            // A revocation can also arrive in a snapshot.
-            view = node.wait_for_view(|view| is_denied(&view.state)) => match view {
-                Some(view) => break view.state.clone(),
-                None => return NodeError::Stopped.into(),
-            },
-        }
+    let state = tokio::select! {
+        biased;
+        Some(state) = backup.denials.after(backup.index), if !planted(Bug::RunningBackupC) => state,
+        // A revocation can also arrive in a snapshot.
+        view = node.wait_for_view(|view| check_running_backup(&view.state, &backup.caller).is_err()) => match view {
+            Some(view) => view.state.clone(),
+            None => return NodeError::Stopped.into(),
+        },
     };
     node.observer().observe(ObservedEvent::Served {
         call: call_id,

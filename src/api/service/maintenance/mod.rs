@@ -17,7 +17,7 @@ use crate::planted::{Bug, planted};
 use crate::platform::blocking;
 use crate::state::{ApplyError, RpcAuthorisationRequirement, Version};
 use alarm::active_alarms;
-use backup_access::{RevocableBackup, SnapshotRpcResponseStream};
+use backup_access::{RevocableBackup, SnapshotRpcResponseStream, follow_denials};
 use backup_chunks::BackupChunkStream;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -182,7 +182,7 @@ impl Api {
             Err(_) => &self.limits.other_backups,
         };
         let share = limits::acquire(limit, call.owner(), 1)?;
-        let auth_changes = self.node.auth_changes();
+        let denials = follow_denials(&self.node, caller.clone());
         let (state, backup) = self.node.backup(call.deadline(), &self.background).await?;
         if state.auth_enabled() && !view.state.auth_enabled() {
             return Ok(None);
@@ -213,7 +213,7 @@ impl Api {
             .then(|| RevocableBackup {
                 caller,
                 index: state.meta().applied_index,
-                auth_changes,
+                denials,
             });
         // The stream's task may record a denial at once, which must follow this record.
         self.audit_end(call.audit(), None);
