@@ -272,3 +272,22 @@ fn check_command_applies_the_rule_set_named_in_the_history_header() {
         assert!(stdout(&output).contains(line), "{}", stdout(&output));
     }
 }
+
+#[test]
+fn counterexample_shows_the_failing_call_and_a_failed_write_that_explains_it() {
+    let call = |process, f, value, end| {
+        format!("{process} :invoke :{f} {value}\n{process} :{end} :{f} {value}\n")
+    };
+    let writes = String::from_iter((0..300).map(|it| call(0, "write", it % 3, "ok")));
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("history.txt");
+    for (end, read, expected) in [
+        ("ok", 1, "\n      process 7: read 1 (lines 603 to 604)"),
+        ("fail", 9, "process 5: write 9 (line 601) would explain it"),
+    ] {
+        let last = call(5, "write", 9, end) + &call(7, "read", read, "ok");
+        std::fs::write(&file, writes.clone() + &last).unwrap();
+        let text = stdout(&simulate(folder.path(), &["check", file.to_str().unwrap()]));
+        assert!(text.contains(expected), "{text}");
+    }
+}

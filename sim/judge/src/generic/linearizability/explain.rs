@@ -45,7 +45,41 @@ pub(super) fn explain<M: Model>(
         "no order of the calls{of_part} explains the responses: {}",
         describe_blocked_call(&describe_call(model, history, call), &states_seen)
     );
-    violation(model, history, "LIN", sentence, &counterexample)
+    let mut verdict = violation(model, history, "LIN", sentence, &counterexample, Some(id));
+    // Other counterexamples have their own cause, and most histories have many failed calls.
+    if counterexample.ids == [id] {
+        let hint = failed_cause(model, history, call, states).map(|cause| {
+            // A model describes a call without a response as unanswered.
+            let cause = describe_call(model, history, cause).replace(", never answered", "");
+            format!("{cause} would explain it, but is recorded as failed; if it may have taken effect, record its outcome as unknown")
+        });
+        verdict.explanation.extend(hint);
+    }
+    verdict
+}
+
+/// Returns the last failed call whose effect on one of `states` would make the response to `blocked` possible.
+fn failed_cause<'h, M: Model>(
+    model: &M,
+    history: &'h History<M>,
+    blocked: &RecordedCall<M>,
+    states: &[M::State],
+) -> Option<&'h RecordedCall<M>> {
+    let initial = model.begin();
+    history.calls.iter().rfind(|failed| {
+        let explains = |state| {
+            let after = model.step(state, &failed.call, None);
+            after.is_some_and(|after| {
+                model
+                    .step(&after, &blocked.call, blocked.answer())
+                    .is_some()
+            })
+        };
+        failed.is_withdrawn()
+            && failed.sent < blocked.interval().returned
+            && model.part(&failed.call) == model.part(&blocked.call)
+            && states.iter().chain([&initial]).any(explains)
+    })
 }
 
 /// Returns a violation of `property` whose explanation lists the calls `ids`.
@@ -58,7 +92,7 @@ pub(crate) fn violation_of_calls<M: Model>(
 ) -> Verdict {
     let (ids, is_minimal) = (ids.iter().copied().collect(), false);
     let counterexample = Counterexample { ids, is_minimal };
-    violation(model, history, property, sentence, &counterexample)
+    violation(model, history, property, sentence, &counterexample, None)
 }
 
 fn violation<M: Model>(
@@ -67,13 +101,14 @@ fn violation<M: Model>(
     property: &str,
     sentence: String,
     counterexample: &Counterexample,
+    blocked: Option<usize>,
 ) -> Verdict {
     let calls = counterexample
         .ids
         .iter()
         .map(|id| history.calls[*id].sent_position);
     Verdict {
-        explanation: list_counterexample(model, history, counterexample),
+        explanation: list_counterexample(model, history, counterexample, blocked),
         ..Verdict::violation(property, sentence, calls.collect())
     }
 }
@@ -95,11 +130,12 @@ fn describe_blocked_call(call: &str, states_seen: &[String]) -> String {
     format!("{call} has no place in the order: the state was {states} at that time")
 }
 
-/// Lists the calls of a counterexample, one per line.
+/// Lists the calls of a counterexample, one per line. Of a long one, it lists the call `blocked` and the latest calls.
 fn list_counterexample<M: Model>(
     model: &M,
     history: &History<M>,
     counterexample: &Counterexample,
+    blocked: Option<usize>,
 ) -> Vec<String> {
     let count = counterexample.ids.len();
     let mut lines = vec![match (count, counterexample.is_minimal) {
@@ -109,13 +145,17 @@ fn list_counterexample<M: Model>(
         ),
         (_, false) => format!("{count} calls cannot be put in order:"),
     }];
-    let shown = counterexample.ids.iter().take(LISTED_MAX);
-    lines.extend(
-        shown.map(|id| format!("  {}", describe_call(model, history, &history.calls[*id]))),
-    );
-    if count > LISTED_MAX {
-        lines.push(format!("  and {} more", count - LISTED_MAX));
+    let (mut shown, mut hidden) = (counterexample.ids.clone(), count.saturating_sub(LISTED_MAX));
+    if hidden > 0 {
+        lines.push(format!("  ({hidden} of the earliest are not shown)"));
     }
+    shown.retain(|id| {
+        let is_hidden = hidden > 0 && Some(*id) != blocked;
+        hidden -= usize::from(is_hidden);
+        !is_hidden
+    });
+    let describe = |id: &usize| format!("  {}", describe_call(model, history, &history.calls[*id]));
+    lines.extend(shown.iter().map(describe));
     lines
 }
 
