@@ -69,6 +69,8 @@ fn check_command_exits_with_the_worst_result_of_several_histories() {
     // An unreadable file is reported, and the remaining files are still checked.
     let broken = report.path().join("broken.edn");
     std::fs::write(&broken, "{:process 0\n :type}").unwrap();
+    std::fs::write(report.path().join("empty.edn"), "").unwrap();
+    std::fs::write(report.path().join("jepsen.log"), "INFO jepsen.core - Run").unwrap();
     let correct = format!("{EXAMPLES}/late-write.edn");
     let mixed = simulate(report.path(), &["check", report_dir, &correct]);
     assert_eq!(mixed.status.code(), Some(2));
@@ -77,7 +79,7 @@ fn check_command_exits_with_the_worst_result_of_several_histories() {
         broken.display()
     );
     assert!(stderr(&mixed).starts_with(&expected), "{}", stderr(&mixed));
-    let last = "3 histories: 2 ok, 1 unreadable\n";
+    let last = "5 histories: 1 empty, 2 ok, 1 undecided, 1 unreadable\n";
     assert!(stdout(&mixed).ends_with(last), "{}", stdout(&mixed));
     let none = "scenarios: no history in this directory";
     assert_rejected(report.path(), &["check", "scenarios"], none);

@@ -10,7 +10,7 @@ use crate::options::{JepsenOptions, OutputFormat};
 use crate::{CheckError, ExitStatus};
 pub(crate) use files::names;
 pub use files::{RESULTS_SUFFIX, find_histories};
-use gatehouse_judge::history_file::{HeaderCheck, load_history_from};
+use gatehouse_judge::history_file::{HeaderCheck, HistoryError, load_history_from};
 use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::record::{FORMAT, History};
 use gatehouse_judge::verdict::VerdictKind;
@@ -52,7 +52,10 @@ pub fn execute(
                 // Flush so that earlier results appear before the error. A failed write to stderr cannot be reported.
                 out.flush()?;
                 let _ = writeln!(io::stderr(), "{program}: {error}");
-                (ExitStatus::Usage, "unreadable")
+                match error {
+                    HistoryError::Empty { .. } => (ExitStatus::Usage, "empty"),
+                    _ => (ExitStatus::Usage, "unreadable"),
+                }
             }
             Err(other) => return Err(other),
         };
@@ -128,6 +131,10 @@ pub fn read_history(
         prefix,
         reader: input,
     } = Input::open(file)?;
+    if prefix.is_empty() {
+        let file = file.to_owned();
+        return Err(HistoryError::Empty { file }.into());
+    }
     let is_native = native::matches_prefix(&prefix) && !jepsen::is_json(&prefix);
     if is_native && files::is_robustness_file(file) {
         return Err(files::robustness_error(file).into());
@@ -145,7 +152,7 @@ pub fn read_history(
         (Some(_), _) if is_native && has_header => {
             Err(native::model_not_allowed_error(file).into())
         }
-        (None, Some(flag)) if is_native && !prefix.is_empty() => Err(CheckError::Usage(format!(
+        (None, Some(flag)) if is_native => Err(CheckError::Usage(format!(
             "{}: {flag} applies only to Jepsen histories",
             file.display()
         ))),

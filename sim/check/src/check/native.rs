@@ -33,12 +33,12 @@ struct HistoryVerdictJsonLine<'c> {
 }
 
 /// Whether a file appears to be a history in Gatehouse's own format, judging by its first bytes, `bytes`. This is true
-/// if the file starts like a JSON object, and also if it is empty.
+/// if the file starts like a JSON object.
 pub(super) fn matches_prefix(bytes: &[u8]) -> bool {
     // Some programs write a UTF-8 byte order mark.
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     let mut non_blank = bytes.iter().filter(|byte| !byte.is_ascii_whitespace());
-    bytes.is_empty() || (non_blank.next(), non_blank.next()) == (Some(&b'{'), Some(&b'"'))
+    (non_blank.next(), non_blank.next()) == (Some(&b'{'), Some(&b'"'))
 }
 
 /// Returns the error for using `--model` with a Gatehouse history.

@@ -37,6 +37,8 @@ impl HistoryFormat {
             // A tagged map, such as `#jepsen.history.Op{`.
             [Some('#'), Some('a'..='z' | 'A'..='Z'), _] => HistoryFormat::Edn,
             _ if lines::LOGGERS.iter().any(|logger| text.contains(logger)) => HistoryFormat::Log,
+            // The log of a run that ended before its first call.
+            _ if text.contains("jepsen.core") => HistoryFormat::Log,
             _ => return None,
         })
     }

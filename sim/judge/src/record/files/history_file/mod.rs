@@ -52,7 +52,7 @@ pub enum HistoryError {
         cause: io::Error,
     },
     /// The file is empty.
-    #[error("{}:1:1: the file is empty; a history begins with a header line", file.display())]
+    #[error("{}:1:1: the file is empty, so its run has recorded nothing", file.display())]
     Empty {
         /// Path of the file.
         file: PathBuf,

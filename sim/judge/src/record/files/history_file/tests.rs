@@ -390,7 +390,7 @@ fn byte_order_mark_is_ignored() {
 fn file_that_is_not_a_history_is_rejected() {
     assert_eq!(
         error(b""),
-        ":1:1: the file is empty; a history begins with a header line"
+        ":1:1: the file is empty, so its run has recorded nothing"
     );
     assert_error(&["hello"], ":1:1: expected value");
     assert_error(&["{}"], NO_HEADER);
