@@ -22,6 +22,7 @@ mod holds;
 mod judge;
 pub mod log_lines;
 mod observed_order;
+mod open_calls;
 mod options;
 mod preemption;
 mod probes;
@@ -89,6 +90,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         history.header.omitted.extend(lacks);
     }
     let steps = step_outcomes::check(plan, &history, &mut notes);
+    open_calls::add(&mut record.finding, plan, &history);
     // A plan's expectations describe a run that was carried out to its end.
     if record.finding.is_ok() {
         record.finding =

@@ -91,3 +91,29 @@ fn help_fits_80_columns() {
         assert!(help.lines().all(|it| it.chars().count() <= 80), "{help}");
     }
 }
+
+#[test]
+fn stuck_run_names_its_open_calls_and_what_they_wait_for() {
+    let report = tempfile::tempdir().unwrap();
+    let client = |lease, own, other| {
+        format!(
+            "[[client]]\nname = 'c{lease}'\nsteps = [{{ do = 'lease-grant', lease = {lease}, ttl = 600 }},\
+             {{ do = 'lock', name = '{own}', lease = {lease}, label = '{own}' }},\
+             {{ do = 'lock', name = '{other}', lease = {lease}, wait_for = '{other}', timeout_ms = 99000 }}]\n"
+        )
+    };
+    let (file, clients) = (
+        report.path().join("p.toml"),
+        client(1, "x", "y") + &client(2, "y", "x"),
+    );
+    let head = "version = 1\nname = 'p'\nlimit_ms = 60000\ncluster.members = 1";
+    write(&file, format!("{head}\n{clients}")).unwrap();
+    assert_has(
+        &stdout(&simulate(report.path(), &["run", file.to_str().unwrap()])),
+        &[
+            "stuck P17: the run did not finish",
+            "waits for y, which c2 holds",
+            "waits for x, which c1 holds",
+        ],
+    );
+}

@@ -92,10 +92,12 @@ fn verdict_is_undecided_if_a_run_has_too_few_calls() {
 fn verdict_is_stuck_if_the_run_exceeds_its_time_limit() {
     let run = run_plan(UNANSWERED, false);
     assert_eq!(verdict(&run), (VerdictKind::Stuck, Some("P17")));
+    let (limit, open) = run.verdict.sentence.split_once("; call ").unwrap();
     assert_eq!(
-        run.verdict.sentence,
+        limit,
         "the run did not finish within 30000 ms of virtual time (limit_ms)"
     );
+    assert!(open.ends_with(") waits for a response from n1"), "{open}");
     assert!(
         !run.history.events.is_empty(),
         "the events before the time limit must be kept"

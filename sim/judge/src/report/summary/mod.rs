@@ -50,10 +50,13 @@ impl VerdictSummary {
             }
         }
         let split = match (history.header.rules, verdict.kind) {
+            // The property's own headline also covers expiry, and blames a recovery that a run without faults lacks.
+            (_, VerdictKind::Stuck) => {
+                Some((sentence.split("; ").next().unwrap_or_default(), &*sentence))
+            }
             (None, _) => split_headline(&sentence),
             // In the history of a real cluster, the message of a violation begins with its cause and a colon.
-            (Some(_), VerdictKind::Violation) => sentence.split_once(": "),
-            (Some(_), _) => Some((&*sentence, &*sentence)),
+            (Some(_), _) => sentence.split_once(": "),
         };
         let (headline, observed) = split.unwrap_or((property.headline, &sentence));
         let mut details = vec![

@@ -1,0 +1,80 @@
+//! Adds to the verdict of a stuck run the calls that were still open at its end, and what each of them waited for.
+
+use gatehouse_clients::plan::Plan;
+use gatehouse_judge::calls::{self, Call};
+use gatehouse_judge::finding::RunFinding;
+use gatehouse_judge::record::{History, Op, Outcome};
+use gatehouse_judge::verdict::VerdictKind;
+use std::collections::BTreeMap;
+
+const NAMED_CALLS_MAX: usize = 4;
+
+/// Extends `finding` if it is `stuck` and blames no call. The open calls become only related subjects, because any of them
+/// may be a victim, and a smaller plan may be stuck in another.
+pub(super) fn add(finding: &mut RunFinding, plan: &Plan, history: &History) {
+    if finding.verdict.kind != VerdictKind::Stuck || !finding.verdict.calls.is_empty() {
+        return;
+    }
+    let mut calls = calls::read(history);
+    calls.retain(|_, call| {
+        call.client == "setup" || plan.clients.iter().any(|it| it.is_called(call.client))
+    });
+    let open = Vec::from_iter(calls.values().filter(|call| call.outcome.is_none()));
+    let (sentence, subjects) = (&mut finding.verdict.sentence, &mut finding.subjects);
+    for call in open.iter().take(NAMED_CALLS_MAX) {
+        let holder = holder(&calls, call);
+        let awaited = match holder {
+            Some((name, held)) => {
+                format!(
+                    "{name}, which {} holds since call {}",
+                    held.client, held.number
+                )
+            }
+            None => format!("a response from n{}", call.member),
+        };
+        *sentence += &format!("; {call} waits for {awaited}");
+        if let Some(subjects) = subjects {
+            subjects.related_calls.push(call.number);
+            (subjects.related_calls).extend(holder.map(|(_, held)| held.number));
+        }
+    }
+    if open.len() > NAMED_CALLS_MAX {
+        *sentence += &format!("; {} calls are open in all", open.len());
+    }
+}
+
+/// If `waiter` is a lock call or a campaign, returns its name and the last call that acquired it, unless that has been
+/// released.
+fn holder<'c, 'h>(
+    calls: &'c BTreeMap<u64, Call<'h>>,
+    waiter: &Call<'h>,
+) -> Option<(&'h str, &'c Call<'h>)> {
+    let (wanted, own_lease) = acquired(waiter.op)?;
+    let done = calls
+        .values()
+        .filter(|it| matches!(it.outcome, Some(Outcome::Ok(_))));
+    let holders = done
+        .clone()
+        .filter(|it| acquired(it.op).is_some_and(|(name, _)| name == wanted));
+    let held = holders.max_by_key(|it| it.ended_us)?;
+    let (_, held_lease) = acquired(held.op)?;
+    let is_released = done
+        .filter(|it| it.ended_us > held.ended_us)
+        .any(|it| match it.op {
+            Op::Unlock { name, lease } | Op::Resign { name, lease, .. } => {
+                (name.as_str(), *lease) == (wanted, held_lease)
+            }
+            Op::LeaseRevoke { lease } => *lease == held_lease,
+            _ => false,
+        });
+    (!is_released && held_lease != own_lease).then_some((wanted, held))
+}
+
+fn acquired(op: &Op) -> Option<(&str, i64)> {
+    match op {
+        Op::Lock { name, lease } | Op::Campaign { name, lease, .. } => {
+            Some((name.as_str(), *lease))
+        }
+        _ => None,
+    }
+}
