@@ -16,6 +16,8 @@ pub struct Caveats {
     pub untested: BTreeMap<String, String>,
     /// The parts of the plan that every run lacks, such as faults without effect.
     pub omitted: Vec<String>,
+    /// The number of runs in which each watch that expects `ok` was cancelled.
+    pub cancelled_watches: BTreeMap<String, u64>,
     /// The number of calls that showed each behaviour which only etcd's rules allow.
     pub tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
 }
@@ -36,6 +38,9 @@ impl Caveats {
         }
         self.untested.retain(|part, _| untested.contains_key(part));
         self.omitted.retain(|part| omitted.contains(part));
+        for watch in &run.notes.cancelled_watches {
+            *self.cancelled_watches.entry(watch.clone()).or_default() += 1;
+        }
         for (behaviour, calls) in &run.notes.tolerated {
             *self.tolerated.entry(*behaviour).or_default() += calls;
         }
@@ -55,11 +60,17 @@ impl Caveats {
         })
     }
 
-    /// Returns a line for each untested step, and for each tolerated behaviour.
+    /// Returns a line for each untested step, cancelled watch and tolerated behaviour.
     pub fn lines(&self) -> impl Iterator<Item = String> {
         let (untested, tolerated) = (self.untested.iter(), self.tolerated.iter());
         let untested = untested.map(|(part, reason)| abbreviated(&format!("{part}; {reason}")));
-        untested.chain(
+        let cancelled = self.cancelled_watches.iter().map(|(watch, runs)| {
+            let (watch, all) = (abbreviated(watch), self.runs);
+            format!(
+                "{watch} in {runs} of {all} runs; to forbid that, expect \"open\" instead of \"ok\""
+            )
+        });
+        untested.chain(cancelled).chain(
             tolerated.map(|(it, calls)| format!("tolerated by the rules of etcd: {it} ({calls})")),
         )
     }

@@ -15,11 +15,17 @@ use std::collections::BTreeSet;
 /// Returns the first unmet expectation. Lists all of them in `notes`, and the steps that tested nothing.
 pub(super) fn check(plan: &Plan, history: &History, notes: &mut RunDiagnostics) -> RunFinding {
     let steps = outcomes(plan, history, notes);
+    let cancelled = steps
+        .iter()
+        .filter_map(|it| it.unexpected_cancellation(plan));
+    notes.cancelled_watches.extend(cancelled);
     let succeeded = steps.iter().filter(|it| it.has_succeeded());
     let succeeded = BTreeSet::from_iter(succeeded.map(|it| (it.client, it.position)));
     let mut failed = Vec::from_iter(steps.iter().filter(|it| {
-        matches!(it.step.when.expect, None | Some(ExpectedOutcome::Ok))
-            && !it.has_succeeded()
+        matches!(
+            it.step.when.expect,
+            None | Some(ExpectedOutcome::Ok | ExpectedOutcome::Open)
+        ) && !it.has_succeeded()
             && (!succeeded.contains(&(it.client, it.position)) || it.is_lost_repetition())
     }));
     let (mut finding, mut tested) = (RunFinding::default(), BTreeSet::new());
@@ -148,6 +154,21 @@ impl StepOutcome<'_> {
             && !self
                 .outcome
                 .is_some_and(|it| ExpectedOutcome::Ok.is_decided_by(it))
+    }
+
+    /// Describes a watch that has met `expect = "ok"` only because it was created.
+    fn unexpected_cancellation(&self, plan: &Plan) -> Option<String> {
+        let (Some(ExpectedOutcome::Ok), Some(Outcome::Ok(reply))) =
+            (self.step.when.expect, self.outcome)
+        else {
+            return None;
+        };
+        let reason = reply.watched.as_ref()?.ended.as_ref()?;
+        Some(format!(
+            "{} was cancelled with \"{}\"",
+            self.name(plan),
+            reason.escape_debug()
+        ))
     }
 
     fn awaits(&self, other: &StepOutcome<'_>) -> bool {

@@ -60,7 +60,9 @@ pub(super) fn are_kept(plan: &Plan, candidate: &Plan) -> bool {
     let is_independent = |step: &PlanStep| match step.when.expect {
         // An election extends leases.
         _ if step.op.is_about_leases() => false,
-        None | Some(ExpectedOutcome::Ok | ExpectedOutcome::Cancelled) => true,
+        None | Some(ExpectedOutcome::Ok | ExpectedOutcome::Cancelled | ExpectedOutcome::Open) => {
+            true
+        }
         Some(expected) => expected == ExpectedOutcome::Denied && step.when.wait_for.is_some(),
     };
     steps(plan).all(is_independent) && undisturbed(plan) == undisturbed(candidate)

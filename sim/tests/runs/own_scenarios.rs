@@ -7,7 +7,7 @@ use gatehouse_clients::reduce::removal::ShrinkablePlanSection;
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{MemberSelector, Plan, scenarios, text};
-use gatehouse_sim::run::{RunOptions, run};
+use gatehouse_sim::run::{Caveats, RunOptions, run};
 use gatehouse_sim::shrink::shrink;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -210,10 +210,16 @@ fn fault_that_breaks_a_repeated_step_or_delays_a_cancellation_leaves_the_expecta
 }
 
 #[test]
-fn watch_can_be_expected_to_be_cancelled() {
-    for (user, kind) in [("alice", VerdictKind::Ok), ("root", VerdictKind::Violation)] {
+fn watch_can_be_expected_to_be_cancelled_or_to_stay_open() {
+    for (user, expect, kind) in [
+        ("alice", "cancelled", VerdictKind::Ok),
+        ("root", "cancelled", VerdictKind::Violation),
+        ("alice", "open", VerdictKind::Violation),
+        ("root", "open", VerdictKind::Ok),
+        ("alice", "ok", VerdictKind::Ok),
+    ] {
         let login = format!("{{ do = 'login', user = '{user}', password = '{user}-1' }}");
-        let watch = "{ do = 'watch', key = 'a/x', for_ms = 1500, expect = 'cancelled' }";
+        let watch = format!("{{ do = 'watch', key = 'a/x', for_ms = 1500, expect = '{expect}' }}");
         let run = run_plan(
             &format!(
                 "{}[[client]]\nname = 'w'\nsteps = [{login}, {watch}]",
@@ -222,7 +228,10 @@ fn watch_can_be_expected_to_be_cancelled() {
             false,
         );
         assert_eq!(run.verdict.kind, kind, "{}", run.verdict);
-        assert_eq!(run.notes.untested, BTreeMap::new());
+        let mut caveats = Caveats::default();
+        caveats.add(&run);
+        let notes = Vec::from_iter(caveats.lines().map(|it| it.contains("was cancelled")));
+        assert_eq!(notes, Vec::from_iter((expect == "ok").then_some(true)));
     }
 }
 

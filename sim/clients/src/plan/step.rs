@@ -170,6 +170,8 @@ pub enum ExpectedOutcome {
     Unavailable,
     /// The watch is created, and its member cancels it before the client stops listening.
     Cancelled,
+    /// The watch is created, and stays open until the client stops listening.
+    Open,
 }
 
 impl ExpectedOutcome {
@@ -182,11 +184,17 @@ impl ExpectedOutcome {
             ExpectedOutcome::InvalidToken => "invalid-token",
             ExpectedOutcome::Unavailable => "unavailable",
             ExpectedOutcome::Cancelled => "cancelled",
+            ExpectedOutcome::Open => "open",
         }
     }
 
+    /// Returns whether the expectation is about the end of a watch.
+    pub fn needs_watch(self) -> bool {
+        matches!(self, ExpectedOutcome::Cancelled | ExpectedOutcome::Open)
+    }
+
     /// Returns whether `outcome` can be compared with this expectation. That is not so if it is unknown, if the member
-    /// was unreachable, or if a watch that should be cancelled has lost its stream.
+    /// was unreachable, or if a watch whose end matters has lost its stream.
     pub fn is_decided_by(self, outcome: &Outcome) -> bool {
         match outcome {
             Outcome::Unknown { code, .. } => {
@@ -196,7 +204,7 @@ impl ExpectedOutcome {
                 self == ExpectedOutcome::Unavailable || !message.starts_with(UNSENT)
             }
             Outcome::Ok(reply) => {
-                self != ExpectedOutcome::Cancelled
+                !self.needs_watch()
                     || reply
                         .watched
                         .as_ref()
@@ -210,15 +218,16 @@ impl ExpectedOutcome {
         let (code, message) = match outcome {
             _ if !self.is_decided_by(outcome) => return true,
             Outcome::Unknown { .. } => return true,
-            Outcome::Ok(reply) if self == ExpectedOutcome::Cancelled => {
-                return reply.watched.as_ref().is_some_and(|it| it.ended.is_some());
+            Outcome::Ok(reply) if self.needs_watch() => {
+                let has_ended = reply.watched.as_ref().is_some_and(|it| it.ended.is_some());
+                return has_ended == (self == ExpectedOutcome::Cancelled);
             }
             Outcome::Ok(_) => return self == ExpectedOutcome::Ok,
             Outcome::Refused { code, message } => (code.as_str(), message.as_str()),
         };
         let is_refusal = |refusal| Refusal::from_message(message) == Some(refusal);
         match self {
-            ExpectedOutcome::Ok | ExpectedOutcome::Cancelled => false,
+            ExpectedOutcome::Ok | ExpectedOutcome::Cancelled | ExpectedOutcome::Open => false,
             ExpectedOutcome::Refused => true,
             ExpectedOutcome::Denied => code == "PermissionDenied",
             ExpectedOutcome::InvalidToken => is_refusal(Refusal::InvalidToken),
@@ -346,6 +355,7 @@ mod tests {
             ExpectedOutcome::InvalidToken,
             ExpectedOutcome::Unavailable,
             ExpectedOutcome::Cancelled,
+            ExpectedOutcome::Open,
         ] {
             let written = toml::Value::try_from(expected).unwrap();
             assert_eq!(written.as_str(), Some(expected.name()));

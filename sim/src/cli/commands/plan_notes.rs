@@ -56,6 +56,10 @@ impl PlanNotes {
                 sum(|it| (it.untested.len() + it.omitted.len()) as u64),
                 "steps or faults without effect",
             ),
+            (
+                sum(|it| it.cancelled_watches.len() as u64),
+                "cancelled watches",
+            ),
             (sum(|it| it.tolerated.values().sum()), "tolerated calls"),
         ];
         let parts = parts.iter().filter(|(count, _)| *count > 0);

@@ -51,8 +51,11 @@ pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -
     if when.resume && !step.op.is_watch() {
         return invalid(format!("{field}, resume"), "only a watch can be resumed");
     }
-    if when.expect == Some(ExpectedOutcome::Cancelled) && !step.op.is_watch() {
-        return invalid(format!("{field}, expect"), "only a watch can be cancelled");
+    if when.expect.is_some_and(ExpectedOutcome::needs_watch) && !step.op.is_watch() {
+        return invalid(
+            format!("{field}, expect"),
+            "only a watch can be cancelled or stay open",
+        );
     }
     let has_revision = step.op.is_get()
         || step.op.is_watch() && !when.resume
