@@ -87,15 +87,16 @@ impl InjectedDelayTracker {
                 }
                 _ => delay_points::pass(|_| subject),
             };
-            let applies = |held: &&DelayWindow| {
+            let applies = |(_, held): &(usize, &DelayWindow)| {
                 held.name == window.name() && held.member.is_none_or(|only| only == member)
             };
-            let Some(held) = held.iter().find(applies) else {
+            let Some((position, held)) = held.iter().enumerate().find(applies) else {
                 return scheduled;
             };
             if Instant::now() > *end.get_or_insert_with(|| Instant::now() + duration) {
                 return scheduled;
             }
+            recorder.note_window(position);
             let name = window.name();
             let new = || Rng::new(seed, RngPurpose::Windows).named(&format!("{name} {member}"));
             let rng = rngs.entry((name, member)).or_insert_with(new);

@@ -10,14 +10,16 @@ fn run_and_explore_name_the_parts_that_tested_nothing() {
     let file = report.path().join("plan.toml");
     let plan = "version = 1\nname = 'idle'\ncluster.members = 1\n\
         fault = [{ kind = 'crash', member = 1, wait_for = 'a' }, { kind = 'heal', at_ms = 9000 }]\n\
+        window = [{ name = 'commit-to-publish', ms = 1 }, { name = 'backup-chunk-to-next', ms = 1 }]\n\
         [[client]]\nname = 'c'\nsteps = [{ do = 'role-delete', role = 'r', label = 'a' },\
         { do = 'get', key = 'k', after_ms = 50, expect = 'denied' }]";
     write(&file, plan).unwrap();
-    for (command, verdict) in [("run", "without effect: 3"), ("explore", ", but:")] {
+    for (command, verdict) in [("run", "without effect: 4"), ("explore", ", but:")] {
         let parts = [
             "step 1 of client \"c\" (role-delete r) never succeeded; it was refused",
             "step 2 of client \"c\" (get k) was never decided",
             "fault 2 (heal), which never happened",
+            "window 2 (backup-chunk-to-next), which was never reached",
             verdict,
         ];
         assert_has(

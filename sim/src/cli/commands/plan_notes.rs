@@ -18,7 +18,7 @@ impl PlanNotes {
         let (header, is_generated) = (&run.history.header, is_generated(&run.scenario));
         // Each seed has its own generated plan, so the numbers of their faults mean nothing together.
         let parts = match is_large_batch && is_generated {
-            true => &["a step or a fault that never happened or had no effect".to_owned()]
+            true => &["a step, fault or window that never happened or had no effect".to_owned()]
                 [..header.omitted.len().min(1)],
             false => &header.omitted,
         };

@@ -68,7 +68,8 @@ async fn run_fault(context: Arc<RunContext>, number: usize, pending: Sender<()>)
     drop(pending);
 }
 
-/// Names the faults and stalls of `plan` that its run did not inject, and the faults that had no effect.
+/// Names the faults and stalls of `plan` that its run did not inject, the faults that had no effect, and the windows
+/// that it did not reach.
 pub(super) fn never_happened(plan: &Plan, notes: &RunDiagnostics) -> Vec<String> {
     let faults = plan.faults.iter().enumerate();
     let names = faults.filter_map(|(position, fault)| {
@@ -91,7 +92,11 @@ pub(super) fn never_happened(plan: &Plan, notes: &RunDiagnostics) -> Vec<String>
                 .all(|it| plan.stalls[it.section] != *stall)
     });
     let stalls = stalls.map(|section| format!("stall {}, which never happened", section + 1));
-    names.chain(stalls).collect()
+    let windows = plan.windows.iter().enumerate();
+    let windows = windows.filter(|(position, _)| !notes.reached_windows.contains(position));
+    let windows =
+        windows.map(|(at, it)| format!("window {} ({}), which was never reached", at + 1, it.name));
+    names.chain(stalls).chain(windows).collect()
 }
 
 fn random_duration(rng: &mut Rng, span: RandomRange) -> Duration {

@@ -162,6 +162,14 @@ impl HistoryRecorder {
         self.record().collector.notes.injected_faults.insert(number);
     }
 
+    pub(crate) fn note_window(&self, position: usize) {
+        self.record()
+            .collector
+            .notes
+            .reached_windows
+            .insert(position);
+    }
+
     pub(crate) fn note_ineffective_fault(&self, number: usize) {
         let notes = &mut self.record().collector.notes;
         notes.ineffective_faults.insert(number);

@@ -59,6 +59,8 @@ pub struct RunDiagnostics {
     pub(crate) injected_faults: BTreeSet<usize>,
     /// Those of them that hit no traffic, disk operation or process.
     pub(crate) ineffective_faults: BTreeSet<usize>,
+    /// Positions of the plan's windows that the server has reached while they were open.
+    pub(crate) reached_windows: BTreeSet<usize>,
     /// The watches that expect `ok`, and that their member has cancelled.
     pub(crate) cancelled_watches: BTreeSet<String>,
     /// The steps that were skipped, and the faults that were cut off.
