@@ -1,6 +1,6 @@
 //! Tests that the simulator reports every plan that failed, missed its planted bug or lacked a fault.
 
-use super::{json_lines, simulate, stdout};
+use super::{command, json_lines, simulate, stdout};
 use std::path::Path;
 
 /// Writes a plan of one put that is expected to end as `expect`, with the further `fields`. Returns its path.
@@ -75,5 +75,24 @@ fn fault_is_named_if_it_never_happened() {
         assert_eq!(output.status.code(), Some(0), "{output:?}");
         let line = format!("fault 1 ({kind}), which never happened");
         assert_eq!(stdout(&output).contains(&line), is_named, "{output:?}");
+    }
+}
+
+#[test]
+fn own_folder_and_its_mistakes_do_not_hide_the_built_in_scenarios() {
+    let directory = tempfile::tempdir().unwrap();
+    let scenarios = directory.path().join("scenarios");
+    std::fs::create_dir(&scenarios).unwrap();
+    write_put_plan(&scenarios, "mine", "ok", "");
+    std::fs::write(scenarios.join("broken.toml"), "no plan").unwrap();
+    for line in [
+        "run race-login",
+        "replay 1 --scenario race-login",
+        "replay 1 --scenario mine",
+        "bugs token-activation-lag --seed 1",
+    ] {
+        let mut command = command(directory.path(), &Vec::from_iter(line.split(' ')));
+        let output = command.current_dir(&directory).output().unwrap();
+        assert_eq!(output.status.code(), Some(0), "{line}: {output:?}");
     }
 }

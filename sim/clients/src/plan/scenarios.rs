@@ -1,8 +1,9 @@
-//! Finds scenarios (stored test plans). They come from files that the user names or from the `scenarios/` directory. If
-//! that directory has none, the scenarios built into the program are used.
+//! Finds scenarios (stored test plans). A name is looked up in the directory `scenarios/`, and then among the scenarios
+//! that are built into the program.
 
 use super::suggestions::nearest;
 use super::{Plan, PlanReadError, read};
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -63,18 +64,17 @@ pub enum ScenarioError {
     },
 }
 
-/// Returns the directory in which to look for scenario files.
-///
-/// The result is `./scenarios` if that directory exists, or if scenarios were embedded in the program at build time.
-/// Otherwise the result is the `scenarios` directory of the source tree from which the program was built.
+/// Returns the directory of the user's scenarios: `./scenarios` if it has any, and otherwise that of the built-in ones.
 pub fn directory() -> PathBuf {
     let here = PathBuf::from("scenarios");
-    if here.is_dir() || !BUILT_IN.is_empty() {
-        return here;
-    }
-    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let root = package.ancestors().nth(2).unwrap_or(package);
-    root.join("scenarios")
+    let has_plans = || scenario_files(&here).is_ok_and(|files| !files.is_empty());
+    source_directory().filter(|_| !has_plans()).unwrap_or(here)
+}
+
+/// Returns the directory from which a development build reads its built-in scenarios. Other builds embed them.
+fn source_directory() -> Option<PathBuf> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2)?;
+    BUILT_IN.is_empty().then(|| root.join("scenarios"))
 }
 
 /// Returns all scenarios in the scenario directory, sorted by file name. If the directory has no scenarios, returns the
@@ -84,6 +84,19 @@ pub fn directory() -> PathBuf {
 /// Returns an error if a file cannot be loaded, or if there are no scenarios at all.
 pub fn all() -> Result<Vec<Scenario>, ScenarioError> {
     load_directory(directory(), BUILT_IN)
+}
+
+/// Returns the user's scenarios that can be loaded, and the built-in scenarios of other names.
+pub fn with_built_in() -> Vec<Scenario> {
+    let files = roots().flat_map(|root| scenario_files(&root).unwrap_or_default());
+    let loaded = files
+        .map(read_file)
+        .chain(BUILT_IN.iter().map(parse_built_in));
+    let mut names = BTreeSet::new();
+    loaded
+        .flatten()
+        .filter(|it| names.insert(it.plan.name.clone()))
+        .collect()
 }
 
 /// Returns the plans in `scenarios/found`, sorted by file name. Each of them once exposed a real bug.
@@ -133,16 +146,7 @@ pub fn text_of(name: &str) -> Option<String> {
     if let Some((_, text)) = all_built_in().find(is_own) {
         return Some((*text).to_owned());
     }
-    // The name comes from a history file, so it is untrusted and must not be able to form a path.
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
-    if !name.chars().all(is_plain) {
-        return None;
-    }
-    let file = format!("{name}.toml");
-    let texts = all_directories()
-        .into_iter()
-        .map(|folder| std::fs::read_to_string(folder.join(&file)));
-    texts.flatten().next()
+    std::fs::read_to_string(file_of(name)?).ok()
 }
 
 /// Returns the plan of the built-in scenario called `name`, which may also be one of those in `scenarios/found`.
@@ -154,12 +158,22 @@ fn all_built_in() -> impl Iterator<Item = &'static (&'static str, &'static str)>
     BUILT_IN.iter().chain(BUILT_IN_FOUND).chain(BUILT_IN_ETCD)
 }
 
-fn all_directories() -> [PathBuf; 3] {
-    [
-        directory(),
-        directory().join("found"),
-        directory().join("etcd"),
-    ]
+/// Returns the directories of the user's scenarios and of the built-in ones, if these differ.
+fn roots() -> impl Iterator<Item = PathBuf> {
+    let here = PathBuf::from("scenarios");
+    let source = source_directory().filter(|it| it.canonicalize().ok() != here.canonicalize().ok());
+    std::iter::once(here).chain(source)
+}
+
+/// Returns the file `<name>.toml` in the first directory of scenarios that has one.
+fn file_of(name: &str) -> Option<PathBuf> {
+    // The name may come from a history file, so it must not be able to form a path.
+    if name.contains(['/', '.']) {
+        return None;
+    }
+    let folders = roots().flat_map(|root| ["", "found", "etcd"].map(|it| root.join(it)));
+    let mut files = folders.map(|folder| folder.join(format!("{name}.toml")));
+    files.find(|file| file.is_file())
 }
 
 /// Returns the scenario files in the directory `path`, sorted by name.
@@ -191,66 +205,60 @@ pub fn from_files(files: &[PathBuf]) -> Result<Vec<Scenario>, ScenarioError> {
     files.iter().map(|file| from_file(file)).collect()
 }
 
+fn read_file(file: PathBuf) -> Result<Scenario, ScenarioError> {
+    let plan = Arc::new(read(&file)?);
+    Ok(Scenario { file, plan })
+}
+
 fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
-    let cause = match read(file) {
-        Ok(plan) => {
-            return Ok(Scenario {
-                file: file.to_owned(),
-                plan: Arc::new(plan),
-            });
-        }
-        Err(cause) => cause,
+    let cause = match read_file(file.to_owned()) {
+        Err(ScenarioError::Read(cause)) => cause,
+        read => return read,
     };
     let is_missing = matches!(&cause, PlanReadError::Io { cause, .. } if cause.kind() == io::ErrorKind::NotFound);
     // A directory may happen to have the same name as a scenario.
-    if !is_missing && !file.is_dir() {
-        return Err(cause.into());
-    }
-    let is_name = file.components().count() == 1 && file.extension().is_none();
-    for directory in all_directories() {
-        let in_directory = directory.join(file).with_extension("toml");
-        if is_name && in_directory.is_file() {
-            return from_file(&in_directory);
-        }
-    }
-    let mut built_in = all_built_in();
-    if let Some(own) = built_in.find(|(name, _)| Path::new(name) == file) {
-        return parse_built_in(own);
-    }
-    if !is_missing {
-        return Err(cause.into());
-    }
-    // Ignore errors in other scenarios, because they do not explain why this file is missing.
-    let known = all().unwrap_or_default();
-    let typed = file.file_stem().and_then(|stem| stem.to_str());
-    let names = known.iter().map(|known| known.plan.name.as_str());
-    let near = nearest(typed.unwrap_or_default(), names);
-    match known
-        .iter()
-        .find(|known| Some(known.plan.name.as_str()) == near)
+    if (is_missing || file.is_dir())
+        && let Some(found) = find(&file.to_string_lossy())
     {
-        Some(Scenario { file, .. }) => Err(ScenarioError::Missing {
+        return found;
+    }
+    let typed = file.file_stem().unwrap_or_default().to_string_lossy();
+    match is_missing.then(|| most_similar(&typed)).flatten() {
+        Some(near) => Err(ScenarioError::Missing {
             cause,
-            near: file.clone(),
+            near: near.file,
         }),
         None => Err(cause.into()),
     }
 }
 
-/// Returns the scenario called `name`.
+/// Returns the scenario called `name`. A mistake in another file is no error.
 ///
 /// # Errors
-/// Fails in the same cases as [`all`]. Also fails if no scenario has this name, and then suggests the most similar
-/// name.
+/// Fails if its file cannot be loaded. Also fails if no scenario has this name, and then suggests the most similar name.
 pub fn named(name: &str) -> Result<Scenario, ScenarioError> {
-    let scenarios = all()?;
-    let names = scenarios.iter().map(|scenario| scenario.plan.name.as_str());
-    match scenarios.iter().find(|scenario| scenario.plan.name == name) {
-        Some(scenario) => Ok(scenario.clone()),
-        None => Err(ScenarioError::Unknown {
+    find(name).unwrap_or_else(|| {
+        Err(ScenarioError::Unknown {
             name: name.to_owned(),
-            near: nearest(name, names).unwrap_or_default().to_owned(),
+            near: most_similar(name)
+                .map(|it| it.plan.name.clone())
+                .unwrap_or_default(),
             directory: directory(),
-        }),
-    }
+        })
+    })
+}
+
+/// Looks for a file with this name, and then for a plan.
+fn find(name: &str) -> Option<Result<Scenario, ScenarioError>> {
+    let built_in = || all_built_in().find(|(own, _)| *own == name);
+    let by_plan = || with_built_in().into_iter().find(|it| it.plan.name == name);
+    (file_of(name).map(read_file))
+        .or_else(|| built_in().map(parse_built_in))
+        .or_else(|| by_plan().map(Ok))
+}
+
+fn most_similar(typed: &str) -> Option<Scenario> {
+    let known = with_built_in();
+    let near = nearest(typed, known.iter().map(|it| it.plan.name.as_str()))?;
+    known.iter().find(|it| it.plan.name == near).cloned()
 }

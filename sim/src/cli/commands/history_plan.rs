@@ -51,7 +51,11 @@ pub(super) fn find_plan(file: &Path, header: &Header) -> Option<StoredPlan> {
     let minimised = file.with_file_name(format!("{}.toml", header.scenario.replace('/', "")));
     let mut files = [beside, minimised].into_iter();
     let mut stored = || files.find(|file| plan::read(file).is_ok_and(matches));
-    let scenario = || scenarios::built_in(&header.scenario).filter(|it| matches(Plan::clone(it)));
+    let scenario = || {
+        scenarios::named(&header.scenario)
+            .ok()
+            .filter(|it| matches(Plan::clone(&it.plan)))
+    };
     generated()
         .or_else(|| stored().map(StoredPlan::File))
         .or_else(|| scenario().map(|_| StoredPlan::Scenario))

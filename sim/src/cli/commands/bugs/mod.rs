@@ -5,13 +5,13 @@ mod random_search;
 mod row;
 mod scenario_search;
 
-use super::run::scenarios;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::BugsCommandArgs;
 use crate::cli::checked_args::{ValidatedArgs, bugs_by_slug};
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse::planted::Bug;
+use gatehouse_sim::plan::scenarios;
 use row::format_row;
 use std::io::Write;
 
@@ -29,7 +29,8 @@ pub(crate) fn execute(
     if bugs.is_empty() {
         bugs.extend(Bug::ALL);
     }
-    let scenarios = scenarios(&[], args)?;
+    let mut scenarios = scenarios::with_built_in();
+    scenarios.retain(|it| args.adapted(&it.plan).is_ok());
     let mut exit = ExitStatus::Success;
     let (total, mut seeds_to_find) = (bugs.len(), Vec::new());
     for bug in bugs {
