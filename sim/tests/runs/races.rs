@@ -79,6 +79,11 @@ fn race_names_the_cause_in_at_most_nine_lines() {
         ),
         (Bug::FixedPeerTimeouts, &["is lost (no connection)"]),
         (Bug::CompactedReadInTxn, &["get a [revision=2]"]),
+        (Bug::StaleAlarmA, &["user-delete alice"]),
+        (
+            Bug::AuthnChangepwToctouB,
+            &["applies call", "change-password alice"],
+        ),
         (Bug::StorageMiscountA, &["truncates its log"]),
         (Bug::StorageMiscountB, &["compacts its keys"]),
         (Bug::AuditSkipsCancelledCall, &["indeterminate"]),
@@ -93,6 +98,19 @@ fn race_names_the_cause_in_at_most_nine_lines() {
                 "{bug:?}, {part}: {lines:#?}"
             );
         }
+    }
+}
+
+#[test]
+fn race_leaves_out_the_calls_and_delays_of_other_clients() {
+    for (bug, other) in [
+        (Bug::RangeMergeEdgesA, "(dave: "),
+        (Bug::MaintenanceRoleB, "setup"),
+        (Bug::DisableKeepsTokensB, "proposing the write"),
+    ] {
+        let run = failing_run(bug);
+        let lines = race(&run.history, &run.finding());
+        assert!(!lines.concat().contains(other), "{bug:?}: {lines:#?}");
     }
 }
 

@@ -237,7 +237,7 @@ impl<'h> CallScan<'_, 'h> {
         Some(self.decision(Some(number), member, format!("answers from {index}"), text))
     }
 
-    /// Says what a state at `index` lacks, if that is a named call or an auth change that some member has applied.
+    /// Says what a state at `index` lacks, if some member has applied a named call or a change of the blamed caller's access.
     fn lag(&self, index: u64) -> String {
         let later = self.entries.range(index.saturating_add(1)..);
         let Some((committed, _)) = later.clone().next_back() else {
@@ -251,7 +251,8 @@ impl<'h> CallScan<'_, 'h> {
             .find(|(number, _)| self.subjects.named_calls.contains(number));
         let named = named.map(|(number, entry)| (format!("call {number}"), entry));
         let missing = named.or_else(|| {
-            let (number, entry) = calls.find(|(_, entry)| self.changes_auth(entry))?;
+            let (number, entry) =
+                calls.rfind(|(number, _)| self.subjects.access_changes.contains(number))?;
             Some((self.describe(number), entry))
         });
         missing.map_or_else(String::new, |(call, entry)| {

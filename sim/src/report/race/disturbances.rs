@@ -2,6 +2,7 @@
 
 use super::step::{Importance, Participant, RaceStep};
 use super::subjects::{RaceSubjects, annotations, numbers_after};
+use gatehouse::window::ServerDelayPoint;
 use gatehouse_judge::record::{
     Annotation, AnnotationKind, FaultEvent, History, HistoryEventKind, RaftMessageDeliveryOutcome,
 };
@@ -20,6 +21,9 @@ const RANDOM_DELAY_MIN_US: u64 = 15_000;
 
 /// Longest time between the end of a delay and the step that it has delayed.
 const DELAYED_STEP_US: u64 = 10_000;
+
+/// Longest time between the end of a delay and a proposal that directly follows it.
+const PROPOSAL_GAP_US: u64 = 1_500;
 
 /// Returns the faults of the race, whose first and last steps are at the times in `span`.
 pub(super) fn steps(
@@ -314,9 +318,14 @@ fn member_in(text: &str, preferred: &[u64]) -> Option<Participant> {
         .map(Participant::Member)
 }
 
-/// Returns the scheduled delays, the holds, and the longest random delays of the members' `steps`. A delay does not name its call, so
-/// a step is matched with the delay that ended just before it, or with one that stalled its member at that time.
-pub(super) fn delays(history: &History, steps: &[RaceStep]) -> Vec<RaceStep> {
+/// Returns the scheduled delays, the holds, and the longest random delays of the blamed call and the logins among `steps`.
+/// A delay does not name its call, so a step is matched with a delay that [fits it](can_have_delayed), or with one that
+/// stalled its member at that time.
+pub(super) fn delays(
+    history: &History,
+    subjects: &RaceSubjects<'_>,
+    steps: &[RaceStep],
+) -> Vec<RaceStep> {
     let length = |delay: &Annotation| delay.until_us.saturating_sub(delay.from_us);
     let mut random = Vec::new();
     for step in steps
@@ -328,9 +337,14 @@ pub(super) fn delays(history: &History, steps: &[RaceStep]) -> Vec<RaceStep> {
                 && (delay.from_us..=delay.until_us.saturating_add(DELAYED_STEP_US))
                     .contains(&step.at_us)
         };
-        let of_calls = annotations(history, AnnotationKind::RandomDelay).filter(is_near);
-        let own = of_calls
-            .filter(|delay| delay.until_us <= step.at_us)
+        let is_login = step.call.is_some_and(|it| subjects.is_login(it));
+        let request = steps
+            .iter()
+            .find(|it| it.kind == "request" && it.call == step.call);
+        let own = annotations(history, AnnotationKind::RandomDelay)
+            .filter(|delay| (step.is_blamed || is_login) && is_near(delay))
+            .filter(|delay| request.is_some_and(|it| it.at_us <= delay.from_us))
+            .filter(|delay| can_have_delayed(delay, step, is_login))
             .max_by_key(|delay| delay.until_us);
         let stall = annotations(history, AnnotationKind::RandomMemberDelay).find(is_near);
         let found = own
@@ -350,6 +364,25 @@ pub(super) fn delays(history: &History, steps: &[RaceStep]) -> Vec<RaceStep> {
     let step = |(delay, importance)| annotated(delay, "delay", "delayed", importance);
     let all = scheduled.chain(random).map(step);
     all.chain(holds(history)).collect()
+}
+
+/// Whether `step` can follow the window of `delay`, which the end of its description names.
+fn can_have_delayed(delay: &Annotation, step: &RaceStep, is_login: bool) -> bool {
+    let is_at =
+        |point: ServerDelayPoint| delay.description.ends_with(&format!("({})", point.name()));
+    let Some(gap_us) = step.at_us.checked_sub(delay.until_us) else {
+        return false;
+    };
+    let is_proposal = step.label == "proposes";
+    if is_at(ServerDelayPoint::PasswordCheckedToProposed) {
+        is_proposal && is_login && gap_us <= PROPOSAL_GAP_US
+    } else if is_at(ServerDelayPoint::TokenResolvedToProposed) {
+        is_proposal && !is_login && gap_us <= PROPOSAL_GAP_US
+    } else if is_at(ServerDelayPoint::ReadIndexToCheck) || is_at(ServerDelayPoint::CheckToRead) {
+        !is_proposal && !is_login
+    } else {
+        true
+    }
 }
 
 fn holds(history: &History) -> impl Iterator<Item = RaceStep> {

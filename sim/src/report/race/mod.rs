@@ -2,6 +2,7 @@
 //! them, and the delays and faults at those members. The terminal prints the most important steps, and the page draws
 //! them as a sequence diagram.
 
+mod access;
 mod calls;
 mod disturbances;
 mod step;
@@ -37,7 +38,7 @@ pub(super) fn steps(history: &History, finding: &RunFinding, count: usize) -> Ve
         return Vec::new();
     }
     let (found, property) = (subjects_of(finding), finding.property());
-    let subjects = RaceSubjects::new(history, &found);
+    let subjects = RaceSubjects::new(history, &found, property);
     let mut steps = calls::steps(history, &subjects);
     let mut inconsistency = disturbances::inconsistency(&subjects);
     // It matters to a call only if it came first, so it does not extend that race.
@@ -72,7 +73,7 @@ pub(super) fn steps(history: &History, finding: &RunFinding, count: usize) -> Ve
         }
         return steps;
     };
-    steps.extend(disturbances::delays(history, &steps));
+    steps.extend(disturbances::delays(history, &subjects, &steps));
     steps.extend(inconsistency);
     steps.extend(disturbances::steps(history, &subjects, span));
     let is_about_time = property.is_some_and(|it| CLOCK_DEPENDENT.contains(&it));

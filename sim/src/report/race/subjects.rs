@@ -1,8 +1,9 @@
 //! Looks up the subjects of a finding in the history, and adds the earlier calls that may explain it.
 
+use super::access;
 use gatehouse_judge::calls::{self, Call};
 use gatehouse_judge::finding::{RunFinding, Subjects};
-use gatehouse_judge::operations::leaf_ops;
+use gatehouse_judge::operations::{is_auth_change, leaf_ops};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{
     Annotation, AnnotationKind, History, HistoryEventKind, IssuedJwt, Op,
@@ -26,6 +27,8 @@ pub(super) struct RaceSubjects<'h> {
     /// The call that reveals the failure.
     pub(super) blamed: Option<u64>,
     pub(super) named_calls: BTreeSet<u64>,
+    /// The calls that change the access of the blamed call's user.
+    pub(super) access_changes: BTreeSet<u64>,
     /// The members that the verdict names, and those that received the named calls. The first is the blamed one.
     pub(super) members: Vec<u64>,
     pub(super) indexes: BTreeSet<u64>,
@@ -37,7 +40,11 @@ pub(super) struct RaceSubjects<'h> {
 }
 
 impl<'h> RaceSubjects<'h> {
-    pub(super) fn new(history: &'h History, found: &Subjects) -> RaceSubjects<'h> {
+    pub(super) fn new(
+        history: &'h History,
+        found: &Subjects,
+        property: Option<Property>,
+    ) -> RaceSubjects<'h> {
         let is_member = |number: &u64| (1..=history.header.members).contains(number);
         let mut subjects = RaceSubjects {
             calls: calls::read(history),
@@ -79,6 +86,7 @@ impl<'h> RaceSubjects<'h> {
             subjects.has_user_of_earlier_call = true;
             subjects.name(number);
         }
+        subjects.add_access_changes(property);
         // Otherwise the verdict is about what became of the call later, or has found that its member lagged.
         if found.indexes.is_empty() {
             for number in subjects.earlier_calls_on_same_object() {
@@ -101,6 +109,39 @@ impl<'h> RaceSubjects<'h> {
             self.blamed.get_or_insert(number);
             self.named_calls.insert(number);
             self.members.push(call.member);
+        }
+    }
+
+    /// Finds the changes of the blamed caller's access. If `property` is about such a change and the verdict names none,
+    /// names the last one before the response.
+    fn add_access_changes(&mut self, property: Option<Property>) {
+        let Some(blamed) = self.blamed.map(|number| self.calls[&number]) else {
+            return;
+        };
+        self.access_changes = access::changes(&self.calls, &blamed, self.user_of(&blamed));
+        let mut others = self.named_calls.iter().filter(|it| **it != blamed.number);
+        if others.any(|number| is_auth_change(self.calls[number].op)) {
+            return;
+        }
+        let changes = self.access_changes.iter().map(|number| &self.calls[number]);
+        let last = changes.rev().find(|change| {
+            (change.number < blamed.number || change.ended_us < blamed.ended_us)
+                && change.client != "setup"
+                && property.is_some_and(|it| access::can_explain(change.op, it))
+        });
+        if let Some(number) = last.map(|change| change.number) {
+            self.name(number);
+        }
+    }
+
+    fn user_of(&self, call: &Call<'h>) -> Option<&'h str> {
+        match (call.op, call.token) {
+            (Op::Login { user, .. }, _) => Some(user),
+            (_, None) => self.certificates.get(call.client).copied(),
+            (_, Some(token)) => match self.calls.get(&token)?.op {
+                Op::Login { user, .. } => Some(user),
+                _ => self.own_jwts.get(&token).map(|jwt| jwt.user.as_str()),
+            },
         }
     }
 
@@ -173,6 +214,7 @@ impl<'h> RaceSubjects<'h> {
                 _ => call.ended_us <= self.calls[&blamed].ended_us,
             };
             can_matter
+                && call.client != "setup"
                 && !call.is_refused()
                 && object(call.op).is_some_and(|object| shared.contains(&object))
         });

@@ -113,7 +113,8 @@ pub(crate) fn wrong_decision(
     }
 }
 
-/// Returns the two calls of other users that were in flight at the same member, and were sent closest to `call`.
+/// Returns the calls whose identity `call` may have borrowed: those of other users who may make it, which were in flight
+/// at the same member. Of these, it returns the two that were sent closest to `call`.
 fn calls_in_flight(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> Vec<u64> {
     let run = pass.evidence.run;
     let end = |call: &ClientCall<'_>| call.returned().map_or(usize::MAX, |(end, _)| end.event);
@@ -122,6 +123,7 @@ fn calls_in_flight(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> Vec<
             && other.sent < end(call)
             && call.sent < end(other)
             && !["", run.user_of(call)].contains(&run.user_of(other))
+            && pass.model.decide(other.caller(), call.op).is_ok()
     }));
     others.sort_by_key(|other| other.sent_us.abs_diff(call.sent_us));
     others.iter().take(2).map(|other| other.number).collect()
