@@ -7,7 +7,6 @@ use crate::cli::options::{
 use crate::cli::run_name::SimulationRunId;
 use crate::cli::seed_args::{SeedArgs, SeedShard, parse_shard};
 use clap::{Parser, Subcommand};
-use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::FuzzProfile;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -116,7 +115,6 @@ pub(crate) enum SimulatorCommand {
     },
     /// Enables each planted (deliberate) bug in turn. Reports which correctness property detected the bug, and how
     /// quickly
-    #[command(after_long_help = planted_bugs_help())]
     Bugs(BugsCommandArgs),
     /// Writes an HTML report for a history file. If given a directory of results from `run` or `fuzz`, summarises them
     /// instead
@@ -238,6 +236,9 @@ pub(crate) struct ExploreArgs {
 pub(crate) struct BugsCommandArgs {
     /// Names of the planted bugs to search for [default: all planted bugs]
     pub(crate) slugs: Vec<String>,
+    /// Prints one line for each planted bug instead of searching
+    #[arg(long, conflicts_with = "random")]
+    pub(crate) list: bool,
     /// Searches with generated plans instead of scenarios [default seeds: 1..10000]
     #[arg(long)]
     pub(crate) random: bool,
@@ -395,12 +396,6 @@ fn profile_names() -> String {
 fn parse_profile(name: &str) -> Result<FuzzProfile, String> {
     let names = profile_names();
     FuzzProfile::named(name).ok_or_else(|| format!("unknown profile; expected one of {names}"))
-}
-
-/// Returns the list of planted bugs for the end of `bugs --help`.
-fn planted_bugs_help() -> String {
-    let rows = Bug::ALL.map(|bug| format!("  {}\n          {}", bug.slug(), bug.summary()));
-    format!("Planted bugs:\n{}", rows.join("\n"))
 }
 
 /// Maximum value of `--minutes`, about ten weeks.

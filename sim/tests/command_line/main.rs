@@ -266,7 +266,7 @@ fn invalid_input_exits_2_with_an_error_message() {
         ),
         (
             &["bugs", "root-unprotectd"],
-            "did you mean \"root-unprotected\"? `gatehouse-sim bugs --help` lists them",
+            "did you mean \"root-unprotected\"? `gatehouse-sim bugs --list` lists them",
         ),
         (
             &["twice", SINGLE, "--bug", "token-lifetme"],
@@ -476,16 +476,10 @@ fn broken_stdout_pipe_exits_2_without_an_error_message() {
 }
 
 #[test]
-fn help_of_the_bugs_command_lists_the_planted_bugs() {
-    let report = tempfile::tempdir().unwrap();
-    let help = stdout(&simulate(report.path(), &["bugs", "--help"]));
-    for name in [
-        "authn-changepw-toctou/a\n",
-        "authn-changepw-toctou/c\n",
-        "token-lifetime/c\n",
-    ] {
-        assert!(help.contains(name), "{help}");
-    }
+fn bugs_command_lists_each_planted_bug_on_one_line() {
+    let list = stdout(&simulate("".as_ref(), &["bugs", "--list"]));
+    assert_eq!(list.lines().count(), gatehouse::planted::Bug::ALL.len());
+    assert!(list.contains("\ntoken-table-volatile: A member forgets all simple tokens"));
 }
 
 #[test]

@@ -275,7 +275,7 @@ fn replay_works_if_the_default_report_directory_cannot_be_written() {
 }
 
 #[test]
-fn help_fits_the_terminal_and_describes_each_planted_bug() {
+fn help_fits_the_terminal() {
     let output = command(Path::new(""), &["bugs", "--help"])
         .env("COLUMNS", "70")
         .output()
@@ -285,10 +285,7 @@ fn help_fits_the_terminal_and_describes_each_planted_bug() {
         help.lines().all(|line| line.chars().count() <= 70),
         "{help}"
     );
-    assert_has(
-        &help,
-        &["  token-table-volatile\n          A member forgets all simple tokens"],
-    );
+    assert!(help.lines().count() < 80, "{help}");
 }
 
 #[test]

@@ -52,7 +52,7 @@ pub fn bug_names() -> Vec<&'static str> {
 pub fn no_such_bug(typed: &str) -> String {
     let near = nearest(typed, bug_names()).unwrap_or_default();
     format!(
-        "there is no planted bug \"{}\"; did you mean \"{near}\"? `gatehouse-sim bugs --help` lists them",
+        "there is no planted bug \"{}\"; did you mean \"{near}\"? `gatehouse-sim bugs --list` lists them",
         typed.escape_debug()
     )
 }
@@ -90,7 +90,7 @@ mod tests {
         assert_eq!(
             no_such_bug("authn-changepw-toctuo"),
             "there is no planted bug \"authn-changepw-toctuo\"; did you mean \"authn-changepw-toctou\"? \
-             `gatehouse-sim bugs --help` lists them"
+             `gatehouse-sim bugs --list` lists them"
         );
     }
 }

@@ -503,13 +503,13 @@ fn plan_with_an_invalid_setting_is_rejected() {
             "setup =",
             "shows = [\"token-activation-lag\", \"root-unprotectd\"]\nsetup =",
             "shows 2, bug: there is no planted bug \"root-unprotectd\"; did you mean \"root-unprotected\"? \
-             `gatehouse-sim bugs --help` lists them",
+             `gatehouse-sim bugs --list` lists them",
         ),
         (
             "setup =",
             "bug = \"root-unprotectd\"\nsetup =",
             "bug: there is no planted bug \"root-unprotectd\"; did you mean \"root-unprotected\"? \
-             `gatehouse-sim bugs --help` lists them",
+             `gatehouse-sim bugs --list` lists them",
         ),
         (
             "setup =",

@@ -13,7 +13,7 @@ use crate::cli::output::json_line;
 use gatehouse::planted::Bug;
 use gatehouse_sim::plan::scenarios;
 use row::format_row;
-use std::io::Write;
+use std::io::{self, Write};
 
 /// Executes the `bugs` command: tries to detect each planted bug named on the command line, or all of them if none is
 /// named.
@@ -28,6 +28,10 @@ pub(crate) fn execute(
     }
     if bugs.is_empty() {
         bugs.extend(Bug::ALL);
+    }
+    if bugs_args.list {
+        bugs.iter().try_for_each(|bug| describe(*bug, args, out))?;
+        return Ok(ExitStatus::Success);
     }
     let mut scenarios = scenarios::with_built_in();
     scenarios.retain(|it| args.adapted(&it.plan).is_ok());
@@ -66,4 +70,15 @@ pub(crate) fn execute(
         }
     }
     Ok(exit)
+}
+
+fn describe(bug: Bug, args: &ValidatedArgs, out: &mut impl Write) -> io::Result<()> {
+    let (slug, summary) = (bug.slug(), bug.summary());
+    match args.format {
+        OutputFormat::Text => writeln!(out, "{slug}: {summary}"),
+        OutputFormat::Json => json_line(
+            out,
+            &serde_json::json!({ "bug": slug, "summary": summary, "expected": bug.properties() }),
+        ),
+    }
 }
