@@ -159,8 +159,8 @@ impl PlanMinimiser<'_> {
         }
     }
 
-    /// Whether `run` shows a mistake in its plan that the current plan lacks.
-    fn has_new_mistake(&self, run: &FinishedRun) -> bool {
+    /// Whether `run` shows a mistake in its plan, `candidate`, that the current plan lacks.
+    fn has_new_mistake(&self, candidate: &Plan, run: &FinishedRun) -> bool {
         let failure = premises::recorded_failure(run);
         let blames = |run| premises::blames_required_call(&self.plan, run);
         let lacks_order = |run: &FinishedRun| {
@@ -171,8 +171,10 @@ impl PlanMinimiser<'_> {
                 .filter(|_| run.notes.variation.order.is_some());
             order.is_some_and(|it| it.obstacle.is_some())
         };
-        failure.is_some() && failure != premises::recorded_failure(&self.run)
-            || blames(run) && !blames(&self.run)
+        let is_new = failure != premises::recorded_failure(&self.run);
+        failure.is_some_and(|(kind, _)| {
+            is_new && !premises::is_due_to_bug(kind, &self.plan, candidate)
+        }) || blames(run) && !blames(&self.run)
             || lacks_order(run) && !lacks_order(&self.run)
     }
 
@@ -251,9 +253,10 @@ impl PlanMinimiser<'_> {
         };
         let (mut run_count, mut found) = (0, None);
         run_each(valid.len() * seeds_per_plan, work, self.jobs, |mut run| {
+            let candidate = &valid[run_count / seeds_per_plan].1;
             run_count += 1;
             run.focus_on(&self.finding);
-            if self.has_same_failure(&run) && !self.has_new_mistake(&run) {
+            if self.has_same_failure(&run) && !self.has_new_mistake(candidate, &run) {
                 found = Some(run);
             }
             if found.is_some() || (self.is_out_of_time)() {

@@ -74,6 +74,19 @@ pub(super) fn recorded_failure(run: &FinishedRun) -> Option<(VerdictKind, Option
     Some((verdict.kind, verdict.property))
 }
 
+/// Whether a failure of the final checks in `candidate` must be the server's, although `plan` has none of that `kind`.
+///
+/// Those checks report a mistake in a plan as `undecided`, unless it makes the cluster stuck. The lack of a fault can do
+/// that only if a spare has to join, or a forced new cluster has to replace it.
+pub(super) fn is_due_to_bug(kind: VerdictKind, plan: &Plan, candidate: &Plan) -> bool {
+    let lacks_only_faults = candidate.faults.len() < plan.faults.len();
+    match kind {
+        VerdictKind::Violation => true,
+        VerdictKind::Stuck => lacks_only_faults && plan.cluster.spares == 0,
+        _ => false,
+    }
+}
+
 /// Whether the failure is in a call that must succeed. If a bug has allowed it, the fixed server cannot finish the plan.
 pub(super) fn blames_required_call(plan: &Plan, run: &FinishedRun) -> bool {
     let calls = gatehouse_judge::calls::read(&run.history);

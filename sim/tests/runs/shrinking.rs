@@ -174,3 +174,31 @@ steps = [
     assert_eq!(failure_of(&shrunk.run), signature, "{}", shrunk.run.verdict);
     assert!(shrunk.plan.calls() < plan.calls());
 }
+
+#[test]
+fn minimiser_removes_single_settings_and_options_and_a_fault_that_only_hides_a_consequence() {
+    let start = "version = 1\nname = 'p'\nliveness = { user = 'root', password = 'root-1' }
+        setup = [{ do = 'user-add', user = 'root', password = 'root-1' },
+                 { do = 'grant-role', user = 'root', role = 'root' }, { do = 'auth-enable' }]";
+    for (fields, steps, needless) in [
+        (
+            "bug = 'claim-expiry-ignored'
+             cluster = { members = 1, tls = true, signed_tokens = { method = 'EdDSA', ttl_s = 1 } }",
+            "{ do = 'delete', key = 'k', prev_kv = true, in_flight = 3, after_ms = 2500 }",
+            &["tls", "prev_kv", "in_flight"][..],
+        ),
+        (
+            "bug = 'stale-member-check/b'\nfault = [{ kind = 'force-new-cluster', member = 1, wait_for = 'a' }]",
+            "{ do = 'put', key = 'k', value = '1', member = 'follower', label = 'a' }, { do = 'status', after_ms = 100 }",
+            &["force-new-cluster"],
+        ),
+    ] {
+        let login = "{ do = 'login', user = 'root', password = 'root-1' }";
+        let text = format!("{start}\n{fields}\n[[client]]\nname = 'c'\nsteps = [{login}, {steps}]");
+        let (plan, options) = (toml::from_str::<Plan>(&text).unwrap(), RunOptions::default());
+        let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
+        let shrunk = shrink(&plan, first, &options, 1, &|| false).unwrap().plan;
+        let text = gatehouse_clients::plan::text(&shrunk);
+        assert!(!needless.iter().any(|it| text.contains(it)), "{text}");
+    }
+}

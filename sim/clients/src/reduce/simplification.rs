@@ -1,10 +1,10 @@
 //! Simplifications that the minimiser tries on a plan, one at a time: fewer members, shorter times and default
 //! settings.
 
+use super::fields;
 use crate::plan::{
-    ClientSpec, ClusterSpec, DelayExplorationSettings, Fault, GreedyClient, GreedySpec,
-    InjectedStall, NetworkSpec, Plan, PlanStep, RandomRange, RunVariation, SimpleTokenConfig,
-    Stall,
+    ClientSpec, ClusterSpec, Fault, GreedyClient, GreedySpec, InjectedStall, NetworkSpec, Plan,
+    PlanStep, RandomRange, SimpleTokenConfig, Stall,
 };
 use gatehouse_judge::record::Op;
 use std::collections::BTreeSet;
@@ -13,14 +13,15 @@ use std::collections::BTreeSet;
 pub type PlanSimplifier = fn(&Plan) -> Vec<Plan>;
 
 /// All functions that simplify a plan, in the order in which the minimiser tries them.
-pub const SIMPLIFIERS: [PlanSimplifier; 7] = [
+pub const SIMPLIFIERS: [PlanSimplifier; 8] = [
     simplify_stalls,
-    simplify_tuning,
     simplify_settings,
+    fields::without_each_setting,
     halve_all_times,
     simplify_clients,
     simplify_steps,
     simplify_faults,
+    fields::without_each_option,
 ];
 
 /// The functions that simplify a failing plan for a real cluster. They simplify only clients, steps and faults. The
@@ -75,20 +76,7 @@ fn simplify_stalls(plan: &Plan) -> Vec<Plan> {
     (0..plan.stalls.len()).flat_map(of_section).collect()
 }
 
-/// Returns copies of `plan` that lack all tuning values, one of them, or one of etcd's limits.
-fn simplify_tuning(plan: &Plan) -> Vec<Plan> {
-    let mut plans = with_each_change(plan, &[&|plan| plan.tuning.clear()]);
-    for name in plan.tuning.keys() {
-        let remove = |plan: &mut Plan| plan.tuning.retain(|other, _| other != name);
-        plans.extend(with_each_change(plan, &[&remove]));
-    }
-    for limit in plan.etcd.keys() {
-        let remove = |plan: &mut Plan| plan.etcd.retain(|other, _| other != limit);
-        plans.extend(with_each_change(plan, &[&remove]));
-    }
-    plans
-}
-
+/// Returns copies of `plan` in which several settings have their defaults, or that have fewer members.
 fn simplify_settings(plan: &Plan) -> Vec<Plan> {
     if plan.mirror.is_some() {
         return simplify_mirror(plan);
@@ -109,33 +97,12 @@ fn simplify_settings(plan: &Plan) -> Vec<Plan> {
                 plan.network = NetworkSpec::default();
                 plan.tokens = SimpleTokenConfig::default();
             },
-            &|plan| plan.variation = RunVariation::default(),
-            &|plan| plan.race = DelayExplorationSettings::default(),
-            &|plan| plan.checks.clear(),
-            &|plan| plan.checks.truncate(1),
-            &|plan| plan.checks = plan.checks.iter().copied().skip(1).collect(),
             &|plan| plan.cluster.members = 1,
             &|plan| plan.cluster.members = plan.cluster.members.min(3),
-            &|plan| plan.cluster.spares = 0,
-            &|plan| plan.cluster.drift_ppm = Vec::new(),
-            &|plan| plan.cluster.snapshot_count = defaults.snapshot_count,
-            &|plan| plan.cluster.snapshot_part_bytes = defaults.snapshot_part_bytes,
-            &|plan| plan.cluster.compare_ms = 0,
-            &|plan| plan.cluster.max_staleness_ms = None,
-            &|plan| plan.cluster.quota_bytes = None,
-            &|plan| plan.cluster.compare_at_start = false,
-            &|plan| plan.cluster.retention = None,
-            &|plan| plan.cluster.audit = None,
             &|plan| {
                 plan.cluster.heartbeat_ms = defaults.heartbeat_ms;
                 plan.cluster.election_ms = defaults.election_ms;
             },
-            &|plan| plan.tokens = SimpleTokenConfig::default(),
-            &|plan| plan.cluster.sync_ms = None,
-            &|plan| plan.cluster.row_us = None,
-            &|plan| plan.network.bandwidth_kbit = None,
-            &|plan| plan.network.loss = 0.0,
-            &|plan| plan.network = NetworkSpec::default(),
         ],
     )
 }
