@@ -13,12 +13,13 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-fn tutorial() -> &'static str {
+fn manual_examples() -> impl Iterator<Item = &'static str> {
     let manual = include_str!("../../../scenarios/README.md");
-    manual
-        .split("```")
-        .find_map(|it| it.strip_prefix("toml"))
-        .unwrap()
+    manual.split("```").filter_map(|it| it.strip_prefix("toml"))
+}
+
+fn tutorial() -> &'static str {
+    manual_examples().next().unwrap()
 }
 
 fn tutorial_and_races() -> Vec<String> {
@@ -67,7 +68,8 @@ fn assert_passes(plan: Plan, seeds: impl Iterator<Item = u64>) {
 
 #[test]
 fn tutorial_and_races_pass_with_any_seed() {
-    for plan in tutorial_and_races() {
+    let with_fault = String::from_iter(manual_examples().take(2));
+    for plan in tutorial_and_races().into_iter().chain([with_fault]) {
         assert_passes(toml::from_str(&plan).unwrap(), 2..=thorough(4, 100));
     }
 }
