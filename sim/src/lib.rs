@@ -16,13 +16,19 @@
 extern crate simulated_tokio as tokio;
 
 #[doc(hidden)]
+pub mod description;
+#[doc(hidden)]
 pub mod etcd;
 #[doc(hidden)]
 pub mod explore;
 #[doc(hidden)]
+pub mod quoting;
+#[doc(hidden)]
 pub mod report;
 #[doc(hidden)]
 pub mod run;
+#[doc(hidden)]
+pub mod run_name;
 #[doc(hidden)]
 pub mod shrink;
 #[doc(hidden)]

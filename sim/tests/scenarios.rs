@@ -1,7 +1,7 @@
 //! Runs every scenario on its pinned seeds, which are the seeds listed in its file. Each planted bug that a scenario
 //! lists is run on the first of these seeds. Further tests check determinism and that no password leaks. Each case is a
 //! separately named test, so that a failure identifies the case. `MADSIM_TEST_SEED` and `MADSIM_TEST_NUM` replace the
-//! pinned seeds of the runs without a planted bug.
+//! pinned seeds of the runs without a planted bug. The path of a plan, or the name of a run, selects only that.
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
@@ -12,21 +12,25 @@ use gatehouse_judge::history_file::{load_history, save_history};
 use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{assess_briefly, diagnose};
+use gatehouse_sim::description::RunDescription;
+use gatehouse_sim::fuzz::{self, FuzzProfile};
+use gatehouse_sim::plan::ExpectedBug;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
-use gatehouse_sim::plan::{ExpectedBug, Plan};
 use gatehouse_sim::run::{FinishedRun, PASSWORD_MARKER, RunOptions, log_lines, run};
+use gatehouse_sim::run_name;
 use libtest_mimic::{Arguments, Failed, Trial};
 use size::thorough;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::{self, Write};
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, OnceLock};
 
 fn main() -> ExitCode {
     log_lines::report_panics();
-    let arguments = Arguments::from_args();
-    match trials() {
+    let mut arguments = Arguments::from_args();
+    match trials(&mut arguments) {
         Ok(trials) => libtest_mimic::run(&arguments, trials).exit_code(),
         Err(error) => {
             eprintln!("{error}");
@@ -35,12 +39,20 @@ fn main() -> ExitCode {
     }
 }
 
-fn trials() -> Result<Vec<Trial>, Box<dyn Error>> {
-    let scenarios = scenarios::all()?;
+fn trials(arguments: &mut Arguments) -> Result<Vec<Trial>, Box<dyn Error>> {
     let chosen = seeds_from(|name| std::env::var(name).ok())?;
+    let is_plan = |word: &mut String| word.ends_with(".toml") || run_name::split(word).is_some();
+    if let Some(word) = arguments.filter.take_if(is_plan) {
+        let scenario = load(&word)?;
+        let seeds = chosen.as_deref().unwrap_or(pinned_seeds(&scenario));
+        let mut trials = Vec::from_iter(passing_tests(&scenario, seeds, &CleanRuns::of(&scenario)));
+        trials.extend(bug_detection_tests(&scenario));
+        return Ok(trials);
+    }
+    let scenarios = scenarios::all()?;
     let mut trials: Vec<Trial> = Vec::new();
     for scenario in &scenarios {
-        let seeds = chosen.as_ref().unwrap_or(&scenario.plan.seeds);
+        let seeds = chosen.as_deref().unwrap_or(pinned_seeds(scenario));
         let runs = CleanRuns::of(scenario);
         trials.extend(passing_tests(scenario, seeds, &runs));
         trials.extend(bug_detection_tests(scenario));
@@ -52,16 +64,57 @@ fn trials() -> Result<Vec<Trial>, Box<dyn Error>> {
     }
     trials.push(bug_coverage_test(&scenarios));
     trials.push(seed_variables_test());
+    trials.push(failure_text_test());
     // A minimised plan reproduces its bug only with its own seed.
     for found in scenarios::found()? {
         trials.extend(passing_tests(
             &found,
-            &found.plan.seeds,
+            pinned_seeds(&found),
             &CleanRuns::of(&found),
         ));
         trials.extend(bug_detection_tests(&found));
     }
     Ok(trials)
+}
+
+/// Loads the plan that a path or the name of a run selects.
+fn load(word: &str) -> Result<Scenario, Box<dyn Error>> {
+    let (plan, run) = run_name::split(word).map_or((word, None), |(plan, run)| (plan, Some(run)));
+    // Cargo starts a test in the folder of its package, and not where the user is.
+    let typed = Path::new(&std::env::var_os("PWD").unwrap_or_default()).join(plan);
+    let file = if typed.is_file() { typed } else { plan.into() };
+    let mut scenario = match FuzzProfile::named(plan).zip(run.as_ref()) {
+        Some((profile, run)) => Scenario {
+            file: run_name::generated(profile, run.seed).into(),
+            plan: Arc::new(fuzz::plan(profile, run.seed)),
+        },
+        None => scenarios::from_files(&[file])?.remove(0),
+    };
+    if let Some(run) = run {
+        run.apply_to(Arc::make_mut(&mut scenario.plan));
+    }
+    Ok(scenario)
+}
+
+fn failure_text_test() -> Trial {
+    Trial::test(
+        "failure_has_its_race_and_a_name_that_selects_its_run",
+        || {
+            let name = "race-revoked-write:1+11";
+            let mut scenario = load(name).map_err(|error| error.to_string())?;
+            let bug = "check-at-api-layer/a";
+            Arc::make_mut(&mut scenario.plan).bug = Some(bug.to_owned());
+            let failed = CleanRuns::of(&scenario).get(1).result.unwrap_err();
+            let text = failed.message().unwrap();
+            assert!(text.starts_with(&format!("{name}: violation")), "{text}");
+            assert!(text.contains("the race:"), "{text}");
+            assert!(
+                text.contains(&format!("cargo run -- replay {name} --bug {bug}")),
+                "{text}"
+            );
+            Ok(())
+        },
+    )
 }
 
 /// Returns the seeds that the environment variables `MADSIM_TEST_SEED` (first seed) and `MADSIM_TEST_NUM` (count)
@@ -107,24 +160,28 @@ fn test_name(kind: &str, scenario: &Scenario, rest: &str) -> String {
     format!("{kind}::{}::{rest}", scenario.plan.name)
 }
 
-fn first_seed(scenario: &Scenario) -> Result<u64, Failed> {
-    Ok(*scenario
-        .plan
-        .seeds
-        .first()
-        .ok_or("the scenario pins no seed")?)
+fn pinned_seeds(scenario: &Scenario) -> &[u64] {
+    match &scenario.plan.seeds[..] {
+        [] => &[1],
+        seeds => seeds,
+    }
 }
 
-fn describe_verdict(run: &FinishedRun) -> String {
-    format!(
-        "{:?} {:?}: {}",
-        run.verdict.kind, run.verdict.property, run.verdict.sentence
-    )
+fn describe(scenario: &Scenario, run: &FinishedRun) -> String {
+    let (name, mut text) = (run_name::of(&scenario.file, &run.name()), Vec::new());
+    let options = run
+        .bug
+        .map(|bug| format!(" --bug {bug}"))
+        .unwrap_or_default();
+    RunDescription::of_run(&name, run, "cargo run --", &options)
+        .print(&mut text)
+        .unwrap();
+    String::from_utf8(text).unwrap()
 }
 
 /// The runs of a scenario with default options. Several tests need the same runs, so each is made only once.
 struct CleanRuns {
-    plan: Arc<Plan>,
+    scenario: Scenario,
     by_seed: Mutex<BTreeMap<u64, Arc<OnceLock<CleanRun>>>>,
 }
 
@@ -137,7 +194,7 @@ struct CleanRun {
 impl CleanRuns {
     fn of(scenario: &Scenario) -> Arc<CleanRuns> {
         Arc::new(CleanRuns {
-            plan: Arc::clone(&scenario.plan),
+            scenario: scenario.clone(),
             by_seed: Mutex::default(),
         })
     }
@@ -145,12 +202,12 @@ impl CleanRuns {
     fn get(&self, seed: u64) -> CleanRun {
         let slot = Arc::clone(self.by_seed.lock().unwrap().entry(seed).or_default());
         let simulate = || {
-            let run = run(&self.plan, seed, &RunOptions::default());
+            let run = run(&self.scenario.plan, seed, &RunOptions::default());
             CleanRun {
                 trace_hash: run.trace_hash,
                 result: match run.verdict.kind {
                     VerdictKind::Ok => Ok(()),
-                    _ => Err(describe_verdict(&run).into()),
+                    _ => Err(describe(&self.scenario, &run).into()),
                 },
             }
         };
@@ -189,8 +246,8 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
                 bug: Some(bug),
                 ..RunOptions::default()
             };
-            let mut run = run(&scenario.plan, first_seed(&scenario)?, &options);
-            expect_detection(&run, bug, &by)?;
+            let mut run = run(&scenario.plan, pinned_seeds(&scenario)[0], &options);
+            expect_detection(&scenario, &run, bug, &by)?;
             let file = tempfile::NamedTempFile::new()?;
             save_history(&file, &run.history)?;
             let stored = load_history(&file)?;
@@ -201,13 +258,18 @@ fn bug_detection_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
                 assert_ne!(recorded, run.verdict.property.as_ref());
             }
             run.verdict = assess_briefly(&stored).verdict;
-            expect_detection(&run, bug, &by)
+            expect_detection(&scenario, &run, bug, &by)
         })
     })
 }
 
 /// Checks that the verdict of `run` names a property of `bug`, and first a call by one of the clients `by`, if any.
-fn expect_detection(run: &FinishedRun, bug: Bug, by: &[String]) -> Result<(), Failed> {
+fn expect_detection(
+    scenario: &Scenario,
+    run: &FinishedRun,
+    bug: Bug,
+    by: &[String],
+) -> Result<(), Failed> {
     let property = run.verdict.property.as_deref().unwrap_or_default();
     let first_call = run.verdict.calls.first();
     let client = first_call.and_then(|call| caller(run, *call));
@@ -216,9 +278,9 @@ fn expect_detection(run: &FinishedRun, bug: Bug, by: &[String]) -> Result<(), Fa
     if run.found_bug() && bug.properties().contains(&property) && is_expected_client {
         return Ok(());
     }
-    let (expected, got) = (bug.properties().join(" or "), describe_verdict(run));
+    let (expected, got) = (bug.properties().join(" or "), describe(scenario, run));
     Err(
-        format!("expected a violation of {expected} by one of the clients {by:?}, got {got}")
+        format!("expected a violation of {expected} by one of the clients {by:?}, got\n{got}")
             .into(),
     )
 }
@@ -241,7 +303,7 @@ fn determinism_and_secrets_test(scenario: &Scenario, runs: Arc<CleanRuns>) -> Tr
     let scenario = scenario.clone();
     let name = test_name("repeats", &scenario, "same_hash_and_no_secrets");
     Trial::test(name, move || {
-        let seed = first_seed(&scenario)?;
+        let seed = pinned_seeds(&scenario)[0];
         let first = runs.get(seed).trace_hash;
         let other = scenario.plan.seeds.iter().copied().find(|it| *it != seed);
         // The scenarios with a single seed are the slow ones.

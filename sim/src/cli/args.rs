@@ -4,10 +4,10 @@ use crate::cli::options::{
     BaselineOptions, CommonOptions, DeterminismCheckOptions, EtcdOptions, JepsenOptions,
     OutputOptions, ParallelismOptions, ReportOptions, SimulationOptions,
 };
-use crate::cli::run_name::SimulationRunId;
 use crate::cli::seed_args::{SeedArgs, SeedShard, parse_shard};
 use clap::{Parser, Subcommand};
 use gatehouse_sim::fuzz::FuzzProfile;
+use gatehouse_sim::run_name::SimulationRunId;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ pub(crate) struct SimulatorArgs {
 pub(crate) enum SimulatorCommand {
     /// Runs scenarios on the seeds that their files list, or on the given seeds
     Run {
-        /// Scenario files or names [default: all scenarios]
+        /// Scenario files, or names of scenarios or runs [default: all scenarios]
         files: Vec<PathBuf>,
         /// Runs every scenario
         #[arg(long, conflicts_with = "files")]
@@ -97,7 +97,7 @@ pub(crate) enum SimulatorCommand {
     Explore(ExploreArgs),
     /// Checks determinism: runs every seed in two processes and compares the hashes of their event traces
     Twice {
-        /// Scenario files or names [default: all scenarios]
+        /// Scenario files, or names of scenarios or runs [default: all scenarios]
         files: Vec<PathBuf>,
         /// Runs every scenario
         #[arg(long, conflicts_with = "files")]
@@ -261,8 +261,8 @@ pub(crate) struct BugsCommandArgs {
 /// Command-line arguments that select one test plan and the seed to run it with.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct PlanSelectionArgs {
-    /// Plan to run: a plan file, a scenario's name, a stored history (.jsonl), a generated run such as disk:17, or a
-    /// seed. A seed selects a generated plan, unless --scenario names the scenario to run with it
+    /// Plan to run: a plan file, a scenario's name, a stored history (.jsonl), a run's name such as token-lag:1 or
+    /// disk:17, or a seed. A seed selects a generated plan, unless --scenario names the scenario to run with it
     #[arg(value_name = "SEED|PLAN.toml")]
     pub(crate) what: String,
     /// Scenario to run if the positional argument is a seed

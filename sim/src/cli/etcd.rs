@@ -3,7 +3,6 @@
 use crate::cli::error::CommandError;
 use crate::cli::options::EtcdOptions;
 use crate::cli::progress::print_stderr;
-use crate::cli::quoting::quoted;
 use clap::{Args as _, FromArgMatches as _};
 use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_sim::etcd::{Etcd, EtcdBuildError, EtcdSettings};
@@ -12,6 +11,7 @@ use gatehouse_sim::fuzz::{
     unsupported_on_etcd,
 };
 use gatehouse_sim::plan::{Plan, scenarios};
+use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::run::{RunOptions, run};
 use std::path::Path;
 use std::sync::Arc;

@@ -12,11 +12,9 @@ mod member_states;
 mod options;
 mod output;
 mod progress;
-mod quoting;
 mod report_directory;
 mod results_file;
 mod run_log;
-mod run_name;
 mod seed_args;
 
 use args::{ExploreArgs, SimulatorArgs, SimulatorCommand};

@@ -1,20 +1,17 @@
 //! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
 use crate::cli::member_states::{self, MemberSummary};
-use crate::cli::run_name::is_generated;
-pub(crate) use gatehouse_check::output::{json_line, print_explanation, print_wrapped};
+pub(crate) use gatehouse_check::output::{json_line, print_wrapped};
 use gatehouse_clients::findings::{Triage, triage_all};
 use gatehouse_judge::coverage::RuleCoverage;
-use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::live::ToleratedServerBehaviour;
 use gatehouse_judge::marks::CoverageCounts;
-use gatehouse_judge::record::{History, SimulatedEtcd};
-use gatehouse_judge::summary::VerdictSummary;
+use gatehouse_judge::record::SimulatedEtcd;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::report::{calls_in_race, race};
 use gatehouse_sim::run::{COMMIT, FinishedRun};
+use gatehouse_sim::run_name::is_generated;
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
@@ -139,40 +136,6 @@ pub(crate) fn triage_of(run: &FinishedRun) -> BTreeMap<&str, Triage> {
         &run.notes.failures,
         etcd.map(|etcd| etcd.versions()).as_deref(),
     )
-}
-
-/// Prints a verdict with its cause and its race. The proof is left out if the race shows the calls, unless `with_proof`.
-pub(crate) fn print_finding(
-    out: &mut impl Write,
-    history: &History,
-    finding: &RunFinding,
-    with_proof: bool,
-) -> io::Result<()> {
-    let (verdict, header) = (&finding.verdict, &history.header);
-    let (mut summary, race) = (
-        VerdictSummary::new(verdict, history),
-        race(history, finding),
-    );
-    let details = summary.details.len();
-    if !with_proof && verdict.kind == VerdictKind::Violation {
-        let shown =
-            BTreeSet::from_iter(calls_in_race(history, finding).map(|call| format!("call {call}")));
-        summary.details.retain(|(label, _)| !shown.contains(label));
-    }
-    print_wrapped(
-        out,
-        format_args!("{} seed {}: {summary}", header.scenario, header.run_name()),
-    )?;
-    if !race.is_empty() {
-        writeln!(out, "    the race:")?;
-    }
-    for line in race {
-        print_wrapped(out, format_args!("    {line}"))?;
-    }
-    match summary.details.len() == details {
-        true => print_explanation(out, verdict),
-        false => Ok(()),
-    }
 }
 
 /// Summary of one run, with the fields that the results table needs.

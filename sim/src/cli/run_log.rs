@@ -3,10 +3,10 @@
 
 use super::output::stored_line;
 use super::results_file::StoredRunResult;
-use super::run_name::is_generated;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_sim::run::FinishedRun;
+use gatehouse_sim::run_name::is_generated;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;

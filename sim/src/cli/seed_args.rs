@@ -1,7 +1,7 @@
 //! The arguments that select seeds, and their division into shards.
 
-use crate::cli::run_name::split_profile;
 use gatehouse_sim::fuzz::FuzzProfile;
+use gatehouse_sim::run_name::split_profile;
 use std::ops::RangeInclusive;
 
 /// Arguments that select the seeds to run.

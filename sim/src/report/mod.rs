@@ -5,6 +5,7 @@ mod data;
 mod race;
 mod story;
 
+use crate::run_name;
 use data::HtmlReportData;
 use gatehouse_judge::Diagnosis;
 use gatehouse_judge::finding::RunFinding;
@@ -72,6 +73,8 @@ impl<T: Clone + Into<RunFinding>> Reported for T {
 struct HtmlReportContent<'p> {
     #[serde(flatten)]
     data: HtmlReportData,
+    /// The run's name.
+    name: String,
     race: Vec<RaceStep>,
     story: Vec<SummarisedCallOrFault>,
     /// TOML text of the plan that was run, if it is known.
@@ -99,6 +102,7 @@ impl<'p> HtmlReportContent<'p> {
         let story = story::summary_events(&data, &finding.verdict.calls, member);
         HtmlReportContent {
             data,
+            name: run_name::of_scenario(&history.header.scenario, &history.header.run_name()),
             race: race::steps(history, &finding, DIAGRAM_STEPS_MAX),
             story,
             plan,
@@ -136,8 +140,9 @@ pub fn page_with_plan(
     HtmlReportContent::of(history, verdict, again, plan).to_html()
 }
 
-/// Like [`page_with_plan`], and also shows `orders`, the summary of the search that has found the run.
+/// Like [`page_with_plan`], and also shows the run's `name`, and `orders`, the summary of the search that has found it.
 pub fn page_with_orders(
+    name: &str,
     history: &History,
     verdict: &impl Reported,
     again: &[String],
@@ -145,6 +150,7 @@ pub fn page_with_orders(
     orders: Option<&impl Serialize>,
 ) -> String {
     let mut content = HtmlReportContent::of(history, verdict, again, plan);
+    name.clone_into(&mut content.name);
     content.orders = orders.and_then(|orders| serde_json::to_value(orders).ok());
     content.to_html()
 }
@@ -155,6 +161,7 @@ pub fn page_with_orders(
 /// `replay` is the command line that repeats the run, and `plan` is the TOML text of the run's plan. `why` is the
 /// result of the command's analysis.
 pub fn page_with_explanation(
+    name: &str,
     history: &History,
     verdict: &impl Reported,
     replay: &str,
@@ -162,6 +169,7 @@ pub fn page_with_explanation(
     why: &impl Serialize,
 ) -> String {
     let mut content = HtmlReportContent::of(history, verdict, &[replay.to_owned()], Some(plan));
+    name.clone_into(&mut content.name);
     content.why = serde_json::to_value(why).ok();
     content.to_html()
 }

@@ -55,7 +55,7 @@ pub(super) fn header(
 }
 
 /// Lists the settings of `plan` that differ from the defaults, if `finding` can depend on them.
-pub(super) fn settings(plan: &Plan, finding: &RunFinding) -> Vec<String> {
+pub fn settings(plan: &Plan, finding: &RunFinding) -> Vec<String> {
     let mut settings = Vec::new();
     // A sequence chooses its own.
     if finding.is_ok() || finding.property() == Some(Property::P34) {

@@ -41,7 +41,7 @@ pub use credentials::password::PASSWORD_MARKER;
 pub use etcd_verdict::omitted_parts;
 pub use exercised::PROPERTY_SITUATIONS;
 pub use finished::FinishedRun;
-pub use header::{COMMIT, plan_hash};
+pub use header::{COMMIT, plan_hash, settings};
 pub use options::RunOptions;
 pub use recorder::{
     CellAnswer, InjectedDelay, MemberState, ObservedOrder, Obstacle, RunDiagnostics,

@@ -83,7 +83,7 @@ fn fuzzing_finds_all_known_auth_anomalies_of_etcd_v2_api() {
 #[test]
 fn commands_exit_2_on_invalid_fuzzing_arguments() {
     let report = tempfile::tempdir().unwrap();
-    let rows: [(&[&str], &str); 7] = [
+    let rows: [(&[&str], &str); 8] = [
         (
             &["fuzz"],
             "specify the seeds (--seeds A..B or --seed N) or a time limit (--minutes M)",
@@ -99,9 +99,10 @@ fn commands_exit_2_on_invalid_fuzzing_arguments() {
         (&["fuzz", "--minutes", "soon"], "invalid float"),
         (
             &["shrink", "1", "--profile", "auth"],
-            "fuzz-auth seed 1 does not fail, so there is nothing to minimise: ok",
+            "auth:1 does not fail, so there is nothing to minimise: ok",
         ),
         (&["twice", "--profile", "disk"], "--seed"),
+        (&["run", "disk:1/60"], "nor a run: expected EVENT:K"),
         (
             &["twice", SINGLE, "--profile", "disk", "--seed", "1"],
             "cannot be used with",

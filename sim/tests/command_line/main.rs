@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 mod batch;
+mod failures;
 mod fuzzing;
 mod histories;
 mod kept_failures;

@@ -343,10 +343,7 @@ fn report_repeats_a_failure_of_an_edited_scenario_beside_fuzz_results() {
     assert_eq!(read("index.html"), "mine");
     assert_has(
         &read("gatehouse-index.html"),
-        &[
-            "failed: 1 of 2 runs failed",
-            "race-token-lag-1.toml --seed 1",
-        ],
+        &["failed: 1 of 2 runs failed", "race-token-lag-1.toml:1"],
     );
     assert_has(&read("race-token-lag-1.toml"), &["denied"]);
 }
@@ -377,10 +374,7 @@ fn report_tells_a_generated_plan_from_its_edited_copy() {
         report.path(),
         &["run", &file("fuzz-v2-1.toml"), "--seed", "1"],
     );
-    assert_has(
-        &page(),
-        &[&format!("replay {} --seed 1", file("fuzz-v2-1.toml"))],
-    );
+    assert_has(&page(), &[&format!("replay {}:1", file("fuzz-v2-1.toml"))]);
     let summary = simulate(report.path(), &["report", &file("")]);
     assert_eq!(summary.status.code(), Some(1), "{}", stdout(&summary));
 }

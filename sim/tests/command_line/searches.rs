@@ -49,7 +49,7 @@ fn run_reseeded_midway_diverges_only_after_the_reseed() {
         0,
     );
     let page = std::fs::read_to_string(page["page"].as_str().unwrap()).unwrap();
-    assert!(page.contains("replay 1/60:1 --scenario race-login"));
+    assert!(page.contains("replay race-login:1/60:1"));
 
     let beyond = simulate(
         report.path(),

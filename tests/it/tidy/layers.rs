@@ -175,7 +175,10 @@ const SIMULATOR: &ModuleLayerTable = &[
     ("shrink", &["run"]),
     ("why", &["run", "shrink"]),
     ("explore", &["run"]),
-    ("report", &[]),
+    ("quoting", &[]),
+    ("run_name", &["quoting"]),
+    ("report", &["run_name"]),
+    ("description", &["report", "run"]),
     ("cli", &[]),
 ];
 

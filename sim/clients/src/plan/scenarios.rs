@@ -176,6 +176,13 @@ fn file_of(name: &str) -> Option<PathBuf> {
     files.find(|file| file.is_file())
 }
 
+/// Returns the name by which [`from_files`] finds `file`, if there is one.
+pub fn name_of(file: &Path) -> Option<&str> {
+    let name = file.file_stem()?.to_str()?;
+    let is_same = file_of(name)?.canonicalize().ok()? == file.canonicalize().ok()?;
+    (is_same && !Path::new(name).is_file()).then_some(name)
+}
+
 /// Returns the scenario files in the directory `path`, sorted by name.
 fn scenario_files(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
     let failed = |cause| ScenarioError::Directory {

@@ -1,15 +1,18 @@
-//! Writes the HTML page of a stored history, with its plan and the commands that repeat its run.
+//! Describes a stored history as text and as an HTML page, with its plan and the commands that repeat its run.
 
 use super::history_plan::{StoredPlan, find_plan};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
-use crate::cli::quoting::quoted;
 use crate::cli::report_directory::read_orders;
-use crate::cli::run_name;
 use gatehouse_check::file_error::with_path;
+use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::record::History;
+use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::plan::{self, scenarios};
+use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::report::{self, CheckedRun};
+use gatehouse_sim::run::settings;
+use gatehouse_sim::run_name;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -21,47 +24,104 @@ pub(super) fn write_page(
     args: &ValidatedArgs,
 ) -> io::Result<PathBuf> {
     let page = file.with_extension("html");
-    let plan = find_plan(file, &history.header).and_then(|plan| match plan {
-        StoredPlan::Generated(_, plan) => Some(plan::text(&plan)),
-        StoredPlan::File(file) => std::fs::read_to_string(file).ok(),
-        StoredPlan::Scenario => scenarios::text_of(&history.header.scenario),
-    });
+    let run = StoredRun::find(file, history);
     let text = report::page_with_orders(
+        &run.name,
         history,
         checked,
-        &replay_commands(file, history, args),
-        plan.as_deref(),
+        &run.commands(args),
+        run.plan_text().as_deref(),
         read_orders(file).as_ref(),
     );
     std::fs::write(&page, text).map_err(with_path(&page))?;
     Ok(page)
 }
 
-/// Returns the command lines that repeat and minimise the run in `history`, which is stored in `file`.
-pub(super) fn replay_commands(file: &Path, history: &History, args: &ValidatedArgs) -> Vec<String> {
-    let header = &history.header;
-    let bug = header
-        .bug
-        .as_ref()
-        .map(|slug| format!(" --bug {}", quoted(slug)));
-    let general = if header.general { " --general" } else { "" };
-    let options = bug.unwrap_or_default() + general + &etcd::arguments(header.etcd.as_ref());
-    let (plan, name) = (file.with_extension("toml"), quoted(header.run_name()));
-    if header.rules.is_some() && header.etcd.is_none() {
-        // The simulator cannot repeat a run on a real cluster.
-        let command = format!(
-            "gatehouse-live --server SERVER --seed {name} {}",
-            quoted(&plan)
-        );
-        return Vec::from_iter(plan.is_file().then_some(command));
+/// A stored history, with its plan and the name of its run.
+pub(super) struct StoredRun<'s> {
+    file: &'s Path,
+    history: &'s History,
+    plan: Option<StoredPlan>,
+    name: String,
+}
+
+impl<'s> StoredRun<'s> {
+    pub(super) fn find(file: &'s Path, history: &'s History) -> StoredRun<'s> {
+        let (header, run) = (&history.header, history.header.run_name());
+        let plan = find_plan(file, header);
+        let name = match plan.as_ref().filter(|_| !is_from_real_cluster(history)) {
+            Some(StoredPlan::Generated(profile, _)) => quoted(run_name::generated(*profile, run)),
+            Some(StoredPlan::File(plan)) => run_name::of(plan, &run),
+            Some(StoredPlan::Scenario) => run_name::of(&header.scenario, &run),
+            // No argument selects such a run.
+            None => format!("{} seed {run}", header.scenario),
+        };
+        StoredRun {
+            file,
+            history,
+            plan,
+            name,
+        }
     }
-    let plan_args = match find_plan(file, header) {
-        Some(StoredPlan::Generated(profile, _)) => run_name::generated(profile, name),
-        Some(StoredPlan::File(plan)) => format!("{} --seed {name}", quoted(&plan)),
-        Some(StoredPlan::Scenario) => format!("{name} --scenario {}", header.scenario),
-        None => format!("PLAN.toml --seed {name}"),
-    };
-    ["replay", "shrink"]
-        .map(|command| format!("{} {command} {plan_args}{options}", args.program))
-        .into()
+
+    fn plan_text(&self) -> Option<String> {
+        match self.plan.as_ref()? {
+            StoredPlan::Generated(_, plan) => Some(plan::text(plan)),
+            StoredPlan::File(file) => std::fs::read_to_string(file).ok(),
+            StoredPlan::Scenario => scenarios::text_of(&self.history.header.scenario),
+        }
+    }
+
+    /// Returns the options that `replay` needs besides the name, each preceded by a space.
+    fn options(&self) -> String {
+        let header = &self.history.header;
+        let bug = header
+            .bug
+            .as_ref()
+            .map(|slug| format!(" --bug {}", quoted(slug)));
+        let general = if header.general { " --general" } else { "" };
+        bug.unwrap_or_default() + general + &etcd::arguments(header.etcd.as_ref())
+    }
+
+    /// Returns the command lines that repeat and minimise the run.
+    pub(super) fn commands(&self, args: &ValidatedArgs) -> Vec<String> {
+        let (plan, run) = (
+            self.file.with_extension("toml"),
+            quoted(self.history.header.run_name()),
+        );
+        if is_from_real_cluster(self.history) {
+            let command = format!(
+                "gatehouse-live --server SERVER --seed {run} {}",
+                quoted(&plan)
+            );
+            return Vec::from_iter(plan.is_file().then_some(command));
+        }
+        let unknown = format!("PLAN.toml:{run}");
+        let name = self.plan.as_ref().map_or(&unknown, |_| &self.name);
+        ["replay", "shrink"]
+            .map(|command| format!("{} {command} {name}{}", args.program, self.options()))
+            .into()
+    }
+
+    pub(super) fn description(
+        &self,
+        finding: &RunFinding,
+        args: &ValidatedArgs,
+    ) -> RunDescription<'s> {
+        let mut it = RunDescription::of_history(&self.name, self.history, finding.clone());
+        it.file = Some(self.file);
+        match self.plan_text().and_then(|text| toml::from_str(&text).ok()) {
+            Some(plan) if !is_from_real_cluster(self.history) => {
+                it.settings = settings(&plan, finding);
+                it.set_replay(&args.program, &self.options());
+            }
+            _ => it.again = self.commands(args).into_iter().next(),
+        }
+        it
+    }
+}
+
+/// The simulator cannot repeat such a run.
+fn is_from_real_cluster(history: &History) -> bool {
+    history.header.rules.is_some() && history.header.etcd.is_none()
 }

@@ -5,13 +5,13 @@ use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::{ValidatedArgs, bugs_by_slug, etcd_cache};
 use crate::cli::etcd;
 use crate::cli::progress::print_stderr;
-use crate::cli::quoting::quoted;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::Header;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::verdict_of;
 use gatehouse_sim::fuzz::{self, ETCD_PROFILES, FuzzProfile};
 use gatehouse_sim::plan::{self, Plan, scenarios};
+use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::run::{COMMIT, plan_hash};
 use std::path::{Path, PathBuf};
 

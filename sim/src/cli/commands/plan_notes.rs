@@ -1,8 +1,8 @@
 //! The lines below the table of a batch: the parts of plans that tested nothing, and tolerated behaviour.
 
-use crate::cli::run_name::is_generated;
 use gatehouse_clients::plural::counted;
 use gatehouse_sim::run::{Caveats, FinishedRun};
+use gatehouse_sim::run_name::is_generated;
 use std::collections::BTreeMap;
 
 #[derive(Default)]

@@ -49,7 +49,7 @@ pub(crate) fn execute(
             );
             report.warn(&warning, ExitStatus::Success);
         }
-        let history = report.add_run(&run, &selected.replay_args(&run))?;
+        let history = report.add_run(&run, &selected.name(&run.name()))?;
         if let Some(history) = history {
             keep_plan(&history, &spec.plan)?;
         }

@@ -2,11 +2,11 @@
 //! the other histories in it, and writes a page for each kind of failure and for each of those histories.
 
 use super::campaign::{Campaign, StoredFailure, files_with_suffix, print_page_path};
-use super::history_page::write_page;
+use super::history_page::{StoredRun, write_page};
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::{JepsenOptions, OutputFormat};
-use crate::cli::output::{ResultsTable, json_line, print_finding, print_wrapped};
+use crate::cli::output::{ResultsTable, json_line, print_wrapped};
 use crate::cli::progress::print_stderr;
 use crate::cli::results_file::{RESULTS_SUFFIX, StoredRunResult};
 use crate::cli::run_log;
@@ -92,7 +92,9 @@ fn report_history(
             },
         )?,
         OutputFormat::Text => {
-            print_finding(out, history, finding, false)?;
+            StoredRun::find(file, history)
+                .description(finding, args)
+                .print(out)?;
             if !race.is_empty() {
                 writeln!(out, "    calls and faults in brief:")?;
             }

@@ -5,14 +5,13 @@ use super::plan_notes::PlanNotes;
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
-use crate::cli::output::{
-    ResultsTable, RunSummary, format_hash, json_run, print_finding, print_wrapped,
-};
+use crate::cli::output::{ResultsTable, RunSummary, format_hash, json_run, print_wrapped};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
-use crate::cli::quoting::quoted;
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_clients::findings::{FindingTable, PlanFailure, Reproduction};
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::description::RunDescription;
+use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::run::{COMMIT, FinishedRun};
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -80,13 +79,13 @@ impl<'r, W: Write> RunReporter<'r, W> {
         })
     }
 
-    /// Adds a finished run to the results, and prints it if the output settings require that. `replay_args` holds the
-    /// arguments that a user can pass to the `replay` command to repeat the run. Returns the path of the run's history
+    /// Adds a finished run to the results, and prints it if the output settings require that. `name` is the run's
+    /// name. Returns the path of the run's history
     /// file, if one was written.
     pub(crate) fn add_run(
         &mut self,
         run: &FinishedRun,
-        replay_args: &str,
+        name: &str,
     ) -> Result<Option<PathBuf>, CommandError> {
         let history = self.directory.store_if_needed(run)?;
         if let Some(bug) = run.bug {
@@ -96,7 +95,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
         }
         self.table.add(&RunSummary::of(run), self.jobs);
         self.notes.add(run, self.expects_full_coverage);
-        let is_known = self.add_findings(run, replay_args, history.as_deref());
+        let is_known = self.add_findings(run, name, history.as_deref());
         // In a large batch, the table of findings replaces their verdicts.
         let is_in_table = is_known || self.expects_full_coverage && !run.notes.failures.is_empty();
         let is_shown = self.args.details || run.verdict.kind != VerdictKind::Ok && !is_in_table;
@@ -110,7 +109,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
                     describe_run(
                         self.out,
                         run,
-                        replay_args,
+                        name,
                         history.as_deref(),
                         self.args,
                         self.args.details,
@@ -134,12 +133,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
     }
 
     /// Counts the failures of a run on etcd. Returns whether it has some, and earlier runs have had all their causes.
-    fn add_findings(
-        &mut self,
-        run: &FinishedRun,
-        replay_args: &str,
-        history: Option<&Path>,
-    ) -> bool {
+    fn add_findings(&mut self, run: &FinishedRun, name: &str, history: Option<&Path>) -> bool {
         let failures = &run.notes.failures;
         let mut is_known = !failures.is_empty();
         self.new_examples.clear();
@@ -151,14 +145,11 @@ impl<'r, W: Write> RunReporter<'r, W> {
             if is_new && self.expects_full_coverage && self.args.format == OutputFormat::Text {
                 // With a baseline, only the comparison can tell whether a finding is new.
                 let new = self.args.baseline.as_ref().map_or("new ", |_| "");
-                let note = format!(
-                    "{new}finding {} in {} {}",
-                    failure.signature, plan.0, plan.1
-                );
+                let note = format!("{new}finding {} in {name}", failure.signature);
                 self.warn(&note, ExitStatus::Success);
             }
             if let Some(history) = history.filter(|_| self.findings.needs_reproduction(failure)) {
-                let example = reproduction(self.args, replay_args, history);
+                let example = reproduction(self.args, name, history);
                 self.findings.set_reproduction(failure, example);
                 self.new_examples.push(failure.clone());
             }
@@ -235,14 +226,10 @@ impl<'r, W: Write> RunReporter<'r, W> {
 }
 
 /// Returns the commands that repeat and show a run on etcd, for the table of findings.
-pub(super) fn reproduction(
-    args: &ValidatedArgs,
-    replay_args: &str,
-    history: &Path,
-) -> Reproduction {
+pub(super) fn reproduction(args: &ValidatedArgs, name: &str, history: &Path) -> Reproduction {
     Reproduction {
         repeat: format!(
-            "{} replay {replay_args}{}",
+            "{} replay {name}{}",
             args.program,
             args.replay_options(None)
         ),
@@ -251,55 +238,23 @@ pub(super) fn reproduction(
     }
 }
 
-/// Prints a run's verdict and the command that replays it.
+/// Prints the description of the run called `name`. The table of findings has the triage of a batch.
 pub(super) fn describe_run(
     out: &mut impl Write,
     run: &FinishedRun,
-    replay_args: &str,
+    name: &str,
     history: Option<&Path>,
     args: &ValidatedArgs,
     with_triage: bool,
 ) -> io::Result<()> {
-    let failures = &run.notes.failures;
-    let further = run.findings_on_etcd().into_iter().skip(1);
-    for (at, finding) in std::iter::once(run.finding()).chain(further).enumerate() {
-        print_finding(out, &run.history, &finding, args.verbose)?;
-        if let Some(failure) = failures.get(at) {
-            writeln!(
-                out,
-                "    finding: {} ({})",
-                failure.signature, failure.severity
-            )?;
-            // The table of findings has the triage of a batch.
-            if let Some(etcd) = run.history.header.etcd.as_ref().filter(|_| with_triage) {
-                let advice = failure.triage(&etcd.versions()).advice;
-                writeln!(out, "    triage:  {advice}")?;
-            }
-        }
-    }
-    if !run.notes.settings.is_empty() {
-        print_wrapped(
-            out,
-            format_args!("    settings: {}", run.notes.settings.join(" ")),
-        )?;
-    }
-    if args.details {
-        let seconds = run.virtual_time.as_secs_f64();
-        writeln!(
-            out,
-            "    trace hash {}, {} calls, {seconds:.3} s of virtual time",
-            format_hash(run.trace_hash),
+    let mut it = RunDescription::of_run(name, run, &args.program, &args.replay_options(run.bug));
+    (it.file, it.with_proof, it.with_triage) = (history, args.verbose, with_triage);
+    it.totals = args.details.then(|| {
+        let (hash, seconds) = (format_hash(run.trace_hash), run.virtual_time.as_secs_f64());
+        format!(
+            "trace hash {hash}, {} calls, {seconds:.3} s of virtual time",
             run.ops
-        )?;
-    }
-    let options = args.replay_options(run.bug);
-    writeln!(
-        out,
-        "    again: {} replay {replay_args}{options} --verbose",
-        args.program
-    )?;
-    if let Some(history) = history {
-        writeln!(out, "    history: {}", history.display())?;
-    }
-    Ok(())
+        )
+    });
+    it.print(out)
 }

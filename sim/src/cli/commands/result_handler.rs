@@ -11,11 +11,11 @@ use crate::cli::args::FuzzArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::report_directory::write_plan;
 use crate::cli::results_file::FuzzResultsFile;
-use crate::cli::run_name;
 use gatehouse_check::file_error::with_path;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::FinishedRun;
+use gatehouse_sim::run_name;
 use gatehouse_sim::shrink::{LONGEST, after, can_shrink};
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -64,7 +64,8 @@ impl<'s> FuzzResultHandler<'s> {
             self.session.profile,
             self.args.generator(self.session.profile)?,
         );
-        let history = report.add_run(run, &run_name::generated(profile, run.seed))?;
+        let name = run_name::generated(profile, run.seed);
+        let history = report.add_run(run, &name)?;
         if let Some(history) = history
             .as_ref()
             .filter(|_| run.verdict.kind != VerdictKind::Ok)
@@ -89,7 +90,7 @@ impl<'s> FuzzResultHandler<'s> {
                 if (self.should_stop)() {
                     break;
                 }
-                let note = format!("shrinking seed {} for {}", run.seed, failure.signature);
+                let note = format!("shrinking {name} for {}", failure.signature);
                 report.warn(&note, ExitStatus::Success);
                 let mut run = run.clone();
                 run.focus_on(&failure.signature);
@@ -120,7 +121,10 @@ impl<'s> FuzzResultHandler<'s> {
         plan: &Plan,
         run: &FinishedRun,
     ) -> Result<Option<MinimisationSummary>, CommandError> {
-        let is_timed_out = after(LONGEST);
+        let (name, is_timed_out) = (
+            run_name::generated(self.session.profile, run.seed),
+            after(LONGEST),
+        );
         match shrink_and_save(plan, run, self.args, &|| {
             is_timed_out() || (self.should_stop)()
         }) {
@@ -141,13 +145,12 @@ impl<'s> FuzzResultHandler<'s> {
             }
             Ok(MinimisationOutcome::NotReproduced(plan_file)) => {
                 report.warn(
-                    &not_reproduced_message(run, &plan_file),
+                    &not_reproduced_message(&name, &plan_file),
                     ExitStatus::Nondeterminism,
                 );
             }
             Err(failure) => {
-                let seed = run.seed;
-                let note = format!("cannot save the minimised plan of seed {seed}: {failure}");
+                let note = format!("cannot save the minimised plan of {name}: {failure}");
                 report.warn(&note, ExitStatus::Success);
             }
         }

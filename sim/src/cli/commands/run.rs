@@ -8,15 +8,15 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::progress::print_stderr;
-use crate::cli::quoting::quoted;
 use crate::cli::report_directory::keep_plan;
-use crate::cli::run_name;
 use crate::cli::seed_args::SeedArgs;
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
+use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::run::{FinishedRun, RunSpec, run_all};
+use gatehouse_sim::run_name;
 use std::io::Write;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -185,8 +185,7 @@ fn add_run(
     (file, plan): (&Path, &Plan),
     may_be_edited: bool,
 ) -> Result<(), CommandError> {
-    let replay_args = format!("{} --seed {}", quoted(file), run.name());
-    match report.add_run(run, &replay_args)? {
+    match report.add_run(run, &run_name::of(file, &run.name()))? {
         Some(history) if may_be_edited || run.verdict.kind != VerdictKind::Ok => {
             Ok(keep_plan(&history, plan)?)
         }

@@ -4,14 +4,13 @@ use super::CommandError;
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::progress::print_stderr;
-use crate::cli::quoting::quoted;
-use crate::cli::run_name::{SimulationRunId, generated, split_profile};
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::FuzzProfile;
 use gatehouse_sim::matrix::Cell;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
-use gatehouse_sim::run::{FinishedRun, RunSpec};
+use gatehouse_sim::run::RunSpec;
+use gatehouse_sim::run_name::{self, SimulationRunId, generated, split_profile};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -67,12 +66,11 @@ impl SelectedPlanAndSeed {
         }
     }
 
-    /// Returns the command-line arguments that make the `replay` command repeat `run`. `run` must be a run of the
-    /// selected plan.
-    pub(crate) fn replay_args(&self, run: &FinishedRun) -> String {
+    /// Returns the name of the selected plan's run with the seed and variation `run`.
+    pub(crate) fn name(&self, run: &str) -> String {
         match &self.source {
-            PlanSource::File(file) => format!("{} --seed {}", quoted(file), run.name()),
-            PlanSource::Generated(profile) => generated(*profile, run.name()),
+            PlanSource::File(file) => run_name::of(file, run),
+            PlanSource::Generated(profile) => generated(*profile, run),
         }
     }
 }
@@ -86,12 +84,7 @@ pub(crate) fn select_run(
     args: &ValidatedArgs,
 ) -> Result<SelectedPlanAndSeed, CommandError> {
     let selected = select(plan_args, args)?;
-    let plan = &selected.plan;
-    (plan.check_order()).map_err(|error| CommandError::Usage(error.to_string()))?;
-    if args.etcd.is_some() && plan.variation.order.is_some() {
-        let problem = "the calls of etcd cannot be held to an order; use `explore` to delay them";
-        return Err(CommandError::Usage(problem.to_owned()));
-    }
+    check_order(&selected.plan, args)?;
     Ok(selected)
 }
 
@@ -106,6 +99,7 @@ fn select(
             "the name of a generated run cannot be used with --scenario or another --profile",
         );
     }
+    let is_plan = |word: &str| Path::new(word).exists() || split_profile(word).0.is_some();
     match (what.parse::<SimulationRunId>(), &plan_args.scenario) {
         // The plan of a generated run, with another seed.
         (Ok(_), None) if named.is_some() && plan_args.seed.is_some() => {
@@ -136,7 +130,8 @@ fn select(
         // The argument looks like a seed, but is out of range or malformed.
         (Err(problem), _)
             if what.starts_with(|c: char| c.is_ascii_digit() || c == '-')
-                && !Path::new(&plan_args.what).exists() =>
+                && !Path::new(&plan_args.what).exists()
+                && !run_name::split(&plan_args.what).is_some_and(|(plan, _)| is_plan(plan)) =>
         {
             usage(&format!(
                 "\"{}\" is neither a file nor a seed (a number from 0 to {}): {problem}",
@@ -157,7 +152,8 @@ fn select(
     }
 }
 
-/// Loads a scenario, or generates the plan of a cell of the matrix or of a run such as `disk:17`.
+/// Loads a scenario, or generates the plan of a cell of the matrix. If `file` is the name of a run, such as `disk:17`,
+/// the plan has that run's seed and variation.
 pub(super) fn load(file: &Path, args: &ValidatedArgs) -> Result<Scenario, CommandError> {
     if let Some(cell) = file.to_str().and_then(Cell::named) {
         if let Some(rule) = cell.why_impossible() {
@@ -169,14 +165,39 @@ pub(super) fn load(file: &Path, args: &ValidatedArgs) -> Result<Scenario, Comman
         let (file, plan) = (file.to_owned(), Arc::new(args.plan_of(&cell)));
         return Ok(Scenario { file, plan });
     }
-    let (profile, seed) = split_profile(file.to_str().unwrap_or_default());
-    let Some((profile, seed)) = profile.zip(seed.parse().ok()) else {
+    let word = file.to_str().filter(|_| !file.exists());
+    let Some((plan, run)) = word.and_then(run_name::split) else {
+        if let Some((_, run)) = word.and_then(|it| it.split_once(':'))
+            && run.starts_with(|c: char| c.is_ascii_digit())
+            && let Err(problem) = run.parse::<SimulationRunId>()
+        {
+            let problem = format!(
+                "\"{}\" is neither a file nor a run: {problem}",
+                file.display()
+            );
+            return Err(CommandError::Usage(problem));
+        }
         return Ok(scenarios::from_files(&[file.to_owned()])?.remove(0));
     };
-    let mut plan = args.generator(profile)?(seed);
-    plan.seeds = vec![seed];
-    let (file, plan) = (file.to_owned(), Arc::new(plan));
-    Ok(Scenario { file, plan })
+    let mut scenario = match FuzzProfile::named(plan) {
+        Some(profile) => Scenario {
+            file: generated(profile, run.seed).into(),
+            plan: Arc::new(args.generator(profile)?(run.seed)),
+        },
+        None => load(plan.as_ref(), args)?,
+    };
+    run.apply_to(Arc::make_mut(&mut scenario.plan));
+    check_order(&scenario.plan, args)?;
+    Ok(scenario)
+}
+
+fn check_order(plan: &Plan, args: &ValidatedArgs) -> Result<(), CommandError> {
+    (plan.check_order()).map_err(|error| CommandError::Usage(error.to_string()))?;
+    if args.etcd.is_some() && plan.variation.order.is_some() {
+        let problem = "the calls of etcd cannot be held to an order; use `explore` to delay them";
+        return Err(CommandError::Usage(problem.to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns the planted bug that `--bug` selects, for a `command` that can enable only one.

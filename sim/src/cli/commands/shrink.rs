@@ -1,7 +1,7 @@
 //! The `shrink` command: minimises a failing plan and saves it as a scenario.
 
 use super::reporter::reproduction;
-use super::selection::{SelectedPlanAndSeed, select_run, single_bug};
+use super::selection::{select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
@@ -10,12 +10,12 @@ use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use crate::cli::progress::print_stderr;
-use crate::cli::quoting::quoted;
 use crate::cli::report_directory::{ReportDirectory, bug_suffix, write_plan};
 use gatehouse_clients::findings::{Reproduction, ShrunkPlanStats};
 use gatehouse_judge::property::Property;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
+use gatehouse_sim::quoting::quoted;
 use gatehouse_sim::run::{FinishedRun, run};
 use gatehouse_sim::shrink::{LONGEST, MinimisedPlan, after, can_shrink, shrink};
 use serde::Serialize;
@@ -61,25 +61,21 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let SelectedPlanAndSeed { plan, seed, .. } = select_run(plan_args, args)?;
+    let selected = select_run(plan_args, args)?;
     let bug = single_bug(args, "shrink")?;
     let interrupt = InterruptFlag::install()?;
-    let run = run(&plan, seed, &args.options(bug));
+    let run = run(&selected.plan, selected.seed, &args.options(bug));
+    let (plan, name) = (&selected.plan, selected.name(&run.name()));
     if !can_shrink(&run) {
         let verdict = &run.verdict;
-        let problem = format!(
-            "{} seed {} does not fail, so there is nothing to minimise: {verdict}",
-            plan.name,
-            run.name()
-        );
+        let problem = format!("{name} does not fail, so there is nothing to minimise: {verdict}");
         return Err(CommandError::Usage(problem));
     }
     let is_timed_out = after(time_limit.unwrap_or(LONGEST));
-    let saved = match shrink_and_save(&plan, &run, args, &|| is_timed_out() || interrupt.is_set())?
-    {
+    let saved = match shrink_and_save(plan, &run, args, &|| is_timed_out() || interrupt.is_set())? {
         MinimisationOutcome::Stored(saved) => saved,
         MinimisationOutcome::NotReproduced(plan_file) => {
-            print_stderr(&not_reproduced_message(&run, &plan_file));
+            print_stderr(&not_reproduced_message(&name, &plan_file));
             return Ok(ExitStatus::Nondeterminism);
         }
     };
@@ -180,12 +176,10 @@ fn destinations(
 
 /// Returns the message for a failure that did not recur with the same plan and seed. This means that the simulator is
 /// nondeterministic, so its other results cannot be trusted either.
-pub(crate) fn not_reproduced_message(failed: &FinishedRun, plan_file: &Path) -> String {
+pub(crate) fn not_reproduced_message(name: &str, plan_file: &Path) -> String {
     format!(
-        "{} seed {}: the failure did not repeat with the same plan and seed, so the run is nondeterministic; the \
+        "{name}: the failure did not repeat with the same plan and seed, so the run is nondeterministic; the \
          original plan is saved as {}",
-        failed.scenario,
-        failed.seed,
         plan_file.display()
     )
 }

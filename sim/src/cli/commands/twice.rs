@@ -10,6 +10,8 @@ use crate::cli::output::json_line;
 use crate::cli::report_directory::bug_suffix;
 use crate::cli::seed_args::SeedArgs;
 use gatehouse_sim::fuzz::FuzzProfile;
+use gatehouse_sim::plan::scenarios::Scenario;
+use gatehouse_sim::run_name;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -71,6 +73,7 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
+    let mut scenarios = Vec::new();
     let command_args: Vec<OsString> = if let Some(profile) = profile {
         args.generator(profile).map(drop)?;
         ["fuzz", "--no-shrink", "--profile", profile.name()]
@@ -78,7 +81,7 @@ pub(crate) fn execute(
             .into()
     } else {
         // Load the scenarios here too, so that invalid input is reported once and in full.
-        super::run::scenarios(files, args)?;
+        scenarios = super::run::scenarios(files, args)?;
         let files = files.iter().map(|file| file.clone().into_os_string());
         [OsString::from("run")].into_iter().chain(files).collect()
     };
@@ -94,7 +97,7 @@ pub(crate) fn execute(
     }
     for (one, other) in first.iter().zip(&second) {
         if one != other {
-            print_mismatch(one, other, args, out)?;
+            print_mismatch(one, other, &scenarios, args, out)?;
             if args.format == OutputFormat::Text {
                 print_first_difference(one, &command_args, args, &scratch, out)?;
             }
@@ -216,6 +219,7 @@ struct NondeterministicRunJsonLine<'d> {
 fn print_mismatch(
     one: &ChildProcessRunResult,
     other: &ChildProcessRunResult,
+    scenarios: &[Scenario],
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> io::Result<()> {
@@ -232,7 +236,12 @@ fn print_mismatch(
             },
         ),
         OutputFormat::Text => {
-            writeln!(out, "{} seed {}: nondeterminism", one.scenario, one.seed)?;
+            let seed = one.seed.to_string();
+            let name = match scenarios.iter().find(|it| it.plan.name == one.scenario) {
+                Some(scenario) => run_name::of(&scenario.file, &seed),
+                None => run_name::of_scenario(&one.scenario, &seed),
+            };
+            writeln!(out, "{name}: nondeterminism")?;
             for (config, line) in CHILD_CONFIGS.iter().zip([one, other]) {
                 writeln!(
                     out,

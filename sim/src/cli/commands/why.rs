@@ -1,11 +1,12 @@
 //! The `why` command: finds the event at which the failure of a run became inevitable.
 
+use super::reporter::describe_run;
 use super::selection::{select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
-use crate::cli::output::{json_line, print_finding};
+use crate::cli::output::json_line;
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_check::file_error::with_path;
@@ -51,12 +52,9 @@ pub(crate) fn execute(
     let spec = selected.spec(args, single_bug(args, "why")?);
     let mut directory = ReportDirectory::new(args.report.clone())?;
     let run = run(&spec.plan, spec.seed, &spec.options);
+    let (name, verdict) = (selected.name(&run.name()), &run.verdict);
     if !can_shrink(&run) {
-        let (name, verdict) = (run.name(), &run.verdict);
-        let problem = format!(
-            "{} seed {name} does not fail, so there is nothing to explain: {verdict}",
-            run.scenario
-        );
+        let problem = format!("{name} does not fail, so there is nothing to explain: {verdict}");
         return Err(CommandError::Usage(problem));
     }
     if run.verdict.property.as_deref() == Some(SEQUENCES) {
@@ -64,6 +62,11 @@ pub(crate) fn execute(
         return Err(CommandError::Usage(format!("{}\n{problem}", run.verdict)));
     }
     let plan_file = directory.store_with_plan(&run, &spec.plan)?;
+    if args.format == OutputFormat::Text {
+        let history = plan_file.with_extension("jsonl");
+        describe_run(out, &run, &name, Some(&history), args, false)?;
+        out.flush()?;
+    }
     let jobs = u32::try_from(args.jobs).unwrap_or(1);
     let mut progress = ProgressDisplay::up_to(RUNS_ESTIMATE, jobs, args.log.is_some());
     let explained = explain(&spec, &run, args.jobs, &mut || {
@@ -73,18 +76,18 @@ pub(crate) fn execute(
     let explanation = match explained {
         Ok(explanation) => explanation,
         Err(divergent) => {
-            print_stderr(&format!("{} seed {}: {divergent}", run.scenario, run.seed));
+            print_stderr(&format!("{name}: {divergent}"));
             return Ok(ExitStatus::Nondeterminism);
         }
     };
     let replay = format!(
-        "{} replay {}{}",
+        "{} replay {name}{}",
         args.program,
-        selected.replay_args(&run),
         args.replay_options(run.bug)
     );
     let page = plan_file.with_extension("why.html");
     let html = report::page_with_explanation(
+        &name,
         &run.history,
         &report::CheckedRun::new(run.finding(), run.report().cloned()),
         &replay,
@@ -125,7 +128,6 @@ fn print_explanation(
     explanation: &FailureExplanation,
     replay: &str,
 ) -> io::Result<()> {
-    print_finding(out, &run.history, &run.finding(), false)?;
     if let Some(delay) = &explanation.decisive_delay {
         let BranchComparison {
             branches,

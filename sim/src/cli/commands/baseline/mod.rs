@@ -24,6 +24,7 @@ use gatehouse_sim::etcd::Etcd;
 use gatehouse_sim::fuzz::remove_range_stream;
 use gatehouse_sim::plan::{self, Plan};
 use gatehouse_sim::run::{FinishedRun, RunSpec, omitted_parts, plan_hash, run, run_each};
+use gatehouse_sim::run_name;
 use gatehouse_sim::shrink::{LONGEST, after};
 use retries::{Retries, continue_unless, identities, is_complete};
 use serde::Serialize;
@@ -400,7 +401,8 @@ impl<'a> BaselineComparison<'a> {
                 Ok(Some(plan::read(&stored.plan).map_err(io::Error::other)?))
             }
             MinimisationOutcome::NotReproduced(file) => {
-                report.warn(&not_reproduced_message(failed, &file), ExitStatus::Success);
+                let name = run_name::of(&file, &failed.name());
+                report.warn(&not_reproduced_message(&name, &file), ExitStatus::Success);
                 self.outcome.exit = self.outcome.exit.worse(ExitStatus::Nondeterminism);
                 Ok(None)
             }

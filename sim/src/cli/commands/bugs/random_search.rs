@@ -3,10 +3,10 @@
 use super::row::{BugDetectionResult, is_detected_by_expected_property};
 use crate::cli::args::BugsCommandArgs;
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::run_name;
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::run::{FinishedRun, RunSpec, run_each};
+use gatehouse_sim::run_name;
 use gatehouse_sim::shrink::{LONGEST, after, shrink};
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;

@@ -75,7 +75,7 @@ pub(super) fn format_row(line: &BugDetectionResult, args: &ValidatedArgs) -> Str
     let property = line.property.as_deref().unwrap_or("the checker");
     if let Some(again) = &line.again {
         return format!(
-            "{bug}: found by {property} in {scenario}, seed {seed}, after {} seeds and {seconds:.2} s\n    \
+            "{bug}: found by {property} in {again}, after {} seeds and {seconds:.2} s\n    \
              {sentence}\n    again: {} replay {again} --bug {bug}",
             line.runs, args.program
         );
@@ -85,7 +85,7 @@ pub(super) fn format_row(line: &BugDetectionResult, args: &ValidatedArgs) -> Str
         format!("{runs} run(s)")
     });
     format!(
-        "{bug}: detected as a violation of {property} in {scenario}, first with seed {seed} after {seconds:.2} s; \
+        "{bug}: detected as a violation of {property} in {scenario}:{seed} after {seconds:.2} s; \
          detected in {} of {} runs; median runs needed to detect it: {median}\n    {sentence}",
         line.runs_found, line.runs
     )

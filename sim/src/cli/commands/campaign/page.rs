@@ -2,18 +2,20 @@
 
 use super::results::{Campaign, FailureGroup, StoredFailure, minimised_plan_path};
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::commands::history_page::{replay_commands, write_page};
+use crate::cli::commands::history_page::{StoredRun, write_page};
 use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::etcd;
 use crate::cli::options::OutputFormat;
 use crate::cli::progress::print_stderr;
-use crate::cli::quoting::quoted;
+use crate::cli::results_file::StoredRunResult;
 use gatehouse_check::file_error::with_path;
 use gatehouse_check::static_page::{page, table, tag};
 use gatehouse_clients::findings::{RunConditions, Triage};
 use gatehouse_clients::plural::counted;
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::quoting::quoted;
+use gatehouse_sim::run_name;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,13 +23,14 @@ use std::path::{Path, PathBuf};
 /// Last line of the summaries, by which they are told from a user's files.
 const SIGNATURE: &str = "<!-- summary written by gatehouse-sim -->\n";
 
-/// Number of seeds that are listed for a group of failures.
-const SEEDS_SHOWN_MAX: usize = 10;
+/// Number of runs that are listed for a group of failures.
+const RUNS_SHOWN_MAX: usize = 10;
 
 /// The details of a group of failures on the campaign's page.
 #[derive(Default)]
 struct FailureExample {
     headline: String,
+    names: Vec<String>,
     race: Vec<String>,
     page: Option<PathBuf>,
     replay: Option<String>,
@@ -53,6 +56,18 @@ pub(crate) fn print_page_path(
 }
 
 impl Campaign {
+    /// Returns the name of `run`. The plan is stored beside the history unless it is a scenario's.
+    fn name_of(&self, run: &StoredRunResult) -> String {
+        let plan = run
+            .history_name()
+            .map(|name| self.directory.join(name).with_extension("toml"));
+        let seed = format!("{}{}", run.seed, run.variation);
+        match plan.filter(|it| it.is_file() && !run_name::is_generated(&run.scenario)) {
+            Some(plan) => run_name::of(plan, &seed),
+            None => run_name::of_scenario(&run.scenario, &seed),
+        }
+    }
+
     /// Writes the page of the group's first run, and returns what the campaign's page shows of the group.
     fn example(
         &self,
@@ -61,6 +76,13 @@ impl Campaign {
     ) -> Result<FailureExample, CommandError> {
         let mut example = FailureExample {
             headline: group.runs[0].verdict().sentence,
+            names: Vec::from_iter(
+                group
+                    .runs
+                    .iter()
+                    .take(RUNS_SHOWN_MAX)
+                    .map(|run| self.name_of(run)),
+            ),
             ..FailureExample::default()
         };
         let mut conditions = RunConditions::default();
@@ -74,7 +96,7 @@ impl Campaign {
             conditions = RunConditions::of(&history);
             example.race = gatehouse_sim::report::race(&history, &checked);
             example.page = Some(write_page(&file, &history, &checked, args)?);
-            example.replay = Some(replay_commands(&file, &history, args).join("\n"));
+            example.replay = Some(StoredRun::find(&file, &history).commands(args).join("\n"));
         }
         if let Some(signature) = group.finding {
             let builds = group.runs.iter().filter_map(|run| run.etcd.as_ref());
@@ -300,12 +322,7 @@ fn run_count(runs: u64) -> String {
 }
 
 fn failure_html(group: &FailureGroup<'_>, example: &FailureExample) -> String {
-    let seeds = group
-        .runs
-        .iter()
-        .take(SEEDS_SHOWN_MAX)
-        .map(|run| format!("{} {}{}", run.scenario, run.seed, run.variation));
-    let more = if group.runs.len() > SEEDS_SHOWN_MAX {
+    let more = if group.runs.len() > RUNS_SHOWN_MAX {
         ", …"
     } else {
         ""
@@ -314,10 +331,7 @@ fn failure_html(group: &FailureGroup<'_>, example: &FailureExample) -> String {
         "h2",
         &format!("{}: {} run(s)", group.name, group.runs.len()),
     );
-    html += &tag(
-        "p",
-        &format!("Seeds: {}{more}", Vec::from_iter(seeds).join(", ")),
-    );
+    html += &tag("p", &format!("Runs: {}{more}", example.names.join(", ")));
     html += &tag("p", &example.headline);
     if !example.race.is_empty() {
         html += &tag("pre", &example.race.join("\n"));

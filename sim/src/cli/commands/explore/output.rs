@@ -64,7 +64,10 @@ pub(super) fn print_result(
     match (args.format, failed) {
         (OutputFormat::Json, _) => return json_line(out, output),
         (OutputFormat::Text, Some(run)) => print_failure(out, output, run, selected, args)?,
-        (OutputFormat::Text, None) => print_bound(out, output, command.shard, args.etcd.is_some())?,
+        (OutputFormat::Text, None) => {
+            write!(out, "{}: ", selected.name(&output.seed.to_string()))?;
+            print_bound(out, output, command.shard, args.etcd.is_some())?
+        }
     }
     for note in output
         .notes
@@ -87,7 +90,7 @@ fn print_failure(
     describe_run(
         out,
         run,
-        &selected.replay_args(run),
+        &selected.name(&run.name()),
         output.history.as_deref(),
         args,
         true,
@@ -141,14 +144,11 @@ fn print_bound(
     is_on_etcd: bool,
 ) -> io::Result<()> {
     let ExploreCommandJsonOutput {
-        scenario,
-        seed,
         schedules,
         delay_ms,
         delay_points,
         ..
     } = output;
-    write!(out, "{scenario} seed {seed}: ")?;
     if !output.complete {
         return writeln!(
             out,

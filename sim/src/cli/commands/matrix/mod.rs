@@ -69,7 +69,7 @@ pub(crate) fn execute(
     if let Some((example, common)) = results.example().zip(results.common()) {
         let (run, history) = store(&spec(&example.cell, false), args)?;
         print_wrapped(out, common)?;
-        let replay = format!("{} --seed {}", run.scenario, run.seed);
+        let replay = format!("{}:{}", run.scenario, run.seed);
         describe_run(out, &run, &replay, history.as_deref(), args, false)?;
     }
     let passed = results.cells.iter().filter(|it| !it.has_failed());
