@@ -5,6 +5,7 @@ mod checked_args;
 mod commands;
 mod error;
 mod etcd;
+mod expected_coverage;
 mod explore_log;
 mod found_plans;
 mod interrupt;

@@ -1,5 +1,6 @@
 //! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
+use crate::cli::expected_coverage::is_expected;
 use crate::cli::member_states::{self, MemberSummary};
 pub(crate) use gatehouse_check::output::{json_line, print_wrapped};
 use gatehouse_clients::findings::{Triage, triage_all};
@@ -163,6 +164,14 @@ impl<'r> RunSummary<'r> {
             marks: &run.marks,
         }
     }
+
+    /// Returns the counts of the coverage points that the run has reached, or that runs of its kind must reach.
+    pub(crate) fn relevant_marks(&self) -> impl Iterator<Item = (&'r String, &'r u64)> + use<'r> {
+        let scenario = self.scenario;
+        self.marks
+            .iter()
+            .filter(move |(point, count)| **count > 0 || is_expected(scenario, point))
+    }
 }
 
 /// One row of the results table: totals over all runs with the same scenario and the same planted bug.
@@ -220,7 +229,7 @@ impl ResultsTable {
         row.ops = row.ops.saturating_add(run.ops);
         row.virtual_time = row.virtual_time.saturating_add(run.virtual_time);
         row.wall = row.wall.saturating_add(run.wall_time / jobs);
-        for (name, count) in run.marks {
+        for (name, count) in run.relevant_marks() {
             let total = self.marks.entry(name.clone()).or_default();
             *total = total.saturating_add(*count);
         }

@@ -147,6 +147,10 @@ fn campaign_page_counts_every_run_and_shows_each_kind_of_failure() {
             "a revoked watch ends",
         ],
     );
+    assert!(
+        !read("index.html").contains("claim-expired"),
+        "the profile has no JWTs"
+    );
     let found = run_line(
         report.path(),
         "fuzz --seeds 6..9 --profile auth --bug enabled-flag-lost-on-boot",

@@ -154,7 +154,10 @@ impl Campaign {
     /// Returns the number of runs that reached each coverage point.
     pub(crate) fn coverage(&self) -> CoverageCounts {
         let mut coverage: BTreeMap<&str, u64> = BTreeMap::new();
-        for (name, count) in self.clean_runs().flat_map(|run| run.summary().marks) {
+        for (name, count) in self
+            .clean_runs()
+            .flat_map(|run| run.summary().relevant_marks())
+        {
             *coverage.entry(name).or_default() += u64::from(*count > 0);
         }
         coverage
