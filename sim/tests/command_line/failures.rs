@@ -44,6 +44,13 @@ fn every_name_and_command_of_a_failure_repeats_it() {
         let report = folder.path().join(number.to_string());
         let output = |line: &str| stdout(&run_line(&report, line));
         let first = output(&format!("{line}{options}"));
+        let last = first.lines().last().unwrap();
+        let words = [
+            "violation: ",
+            "planted bug found: ",
+            "found the planted bug ",
+        ];
+        assert!(words.iter().any(|it| last.starts_with(it)), "{first}");
         let (name, _) = block(&first)[0].split_once(": ").unwrap();
         assert_eq!(
             block(&output(&format!("run {name}{options}"))),

@@ -1,5 +1,6 @@
 //! Tests of what the text output says, and of what it leaves out.
 
+use super::plan_results::write_put_plan;
 use super::reports::{assert_has, run_line};
 use super::{command, simulate, stderr, stdout};
 use std::fs::{create_dir, write};
@@ -46,7 +47,7 @@ fn run_of_all_scenarios_begins_with_the_races_and_ends_with_the_total() {
             .output()
             .unwrap(),
     );
-    let [_, row, why, .., total, next] = Vec::from_iter(text.lines())[..] else {
+    let [_, row, why, .., next, total] = Vec::from_iter(text.lines())[..] else {
         panic!("{text}");
     };
     assert!(
@@ -55,6 +56,12 @@ fn run_of_all_scenarios_begins_with_the_races_and_ends_with_the_total() {
     );
     assert_eq!(total, "ok: 2 runs, 10 auth decisions checked");
     assert_has(next, &["explore race-login"]);
+    write_put_plan(&scenarios, "c", "denied", "cluster.members = 1");
+    let failed = command(directory.path(), &["run"])
+        .current_dir(&directory)
+        .output();
+    let text = stdout(&failed.unwrap());
+    assert!(!text.contains("explore race-login"), "{text}");
 }
 
 #[test]

@@ -191,7 +191,7 @@ fn campaign_with_a_missing_foreign_or_cut_shard_is_incomplete() {
             &["report", report.path().to_str().unwrap()],
         ))
     };
-    let incomplete = "undecided: the campaign is incomplete";
+    let incomplete = ", but the campaign is incomplete\n";
     fuzz("--seeds 1..2 --shard 1/3");
     assert_has(&summary(), &[incomplete, "no results from fuzz-v2-2-of-3"]);
     std::fs::write(report.path().join("fuzz-v2-1-of-3.runs.jsonl"), "").unwrap();
@@ -343,6 +343,7 @@ fn report_repeats_a_failure_of_an_edited_scenario_beside_fuzz_results() {
     assert_eq!(run.status.code(), Some(1));
     let summary = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
     assert_eq!(summary.status.code(), Some(1), "{}", stdout(&summary));
+    assert!(stdout(&summary).ends_with("\nfailed: 1 of 2 runs failed\n"));
     let read = |name: &str| std::fs::read_to_string(file(name)).unwrap();
     assert_eq!(read("index.html"), "mine");
     assert_has(

@@ -4,6 +4,7 @@ use super::baseline::BaselineComparison;
 use super::campaign::{Campaign, SessionRecord, print_page_path};
 use super::reporter::RunReporter;
 use super::result_handler::FuzzResultHandler;
+use super::run::print_verdict;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::FuzzArgs;
 use crate::cli::checked_args::ValidatedArgs;
@@ -13,6 +14,7 @@ use crate::cli::progress::print_stderr;
 use crate::cli::report_directory::bug_suffix;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult};
 use crate::cli::seed_args::{SEEDS_MAX, SeedSequence};
+use gatehouse_clients::plural::counted;
 use gatehouse_sim::run::{COMMIT, RunSpec, run_each};
 use std::io::Write;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -189,6 +191,11 @@ pub(crate) fn execute(
     let is_interrupted = || interrupt.is_set();
     let outcome =
         comparison.map(|it| it.finish(&work, &mut report, !session.no_shrink, &is_interrupted));
+    let totals = format!(
+        "{}, {} not ok",
+        counted(runs as u64, "run"),
+        report.table.failed
+    );
     let (outcome, exit) = (outcome.transpose()?, report.finish()?);
     if has_results {
         write_summary(args, out)?;
@@ -206,7 +213,7 @@ pub(crate) fn execute(
             "stopped after seed {last}; run the same command with --resume to continue"
         ));
     }
-    Ok(exit)
+    print_verdict(exit, !args.bugs.is_empty(), &totals, args, out)
 }
 
 /// Writes the summary of all results in the report directory.

@@ -2,6 +2,7 @@
 //! member at a chosen time.
 
 use super::reporter::RunReporter;
+use super::run::print_verdict;
 use super::selection::select_run;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;
@@ -38,6 +39,7 @@ pub(crate) fn execute(
     let selected = select_run(plan_args, &args)?;
     let bugs = args.bug_runs();
     let mut report = RunReporter::new(&args, bugs.len(), None, out)?;
+    let mut name = String::new();
     for bug in bugs {
         let mut spec = selected.spec(&args, bug);
         spec.options.inspect_at = until;
@@ -49,7 +51,8 @@ pub(crate) fn execute(
             );
             report.warn(&warning, ExitStatus::Success);
         }
-        let history = report.add_run(&run, &selected.name(&run.name()))?;
+        name = selected.name(&run.name());
+        let history = report.add_run(&run, &name)?;
         if let Some(history) = history {
             keep_plan(&history, &spec.plan)?;
         }
@@ -76,5 +79,6 @@ pub(crate) fn execute(
             report.print_text(&member_states::text(&spec.plan, &run, until))?;
         }
     }
-    report.finish()
+    let has_bug = !report.found_bugs.is_empty();
+    print_verdict(report.finish()?, has_bug, &name, &args, out)
 }

@@ -268,19 +268,11 @@ fn summarise_directory(
         if let Some(sentence) = campaign.status().empty_plans() {
             writeln!(out, "{sentence}")?;
         }
-        if !gaps.is_empty() {
-            writeln!(
-                out,
-                "{}\nundecided: the campaign is incomplete",
-                gaps.join("\n")
-            )?;
-        }
-        // Unreached coverage points do not indicate a server bug, only that too little was tested.
+        gaps.iter().try_for_each(|gap| writeln!(out, "{gap}"))?;
         if !missed.is_empty() {
             writeln!(
                 out,
-                "coverage points that no run reached: {}\nundecided: testing was incomplete, because no run reached \
-                 the situations (coverage points) listed above",
+                "coverage points that no run reached: {}",
                 missed.join(", ")
             )?;
         }
@@ -291,6 +283,16 @@ fn summarise_directory(
         )?;
     }
     print_page_path(page, args, out)?;
+    if args.format == OutputFormat::Text {
+        let is_ignored = campaign.clean_runs().next().is_none() && gaps.is_empty();
+        let start = if is_ignored {
+            "ok: no run without a planted bug; "
+        } else {
+            ""
+        };
+        writeln!(out, "{start}{}", campaign.verdict().1)?;
+    }
+    // Unreached coverage points do not indicate a server bug, only that too little was tested.
     Ok(match missed.is_empty() && gaps.is_empty() {
         true => campaign.status().exit_status(),
         false => campaign.status().exit_status().worse(ExitStatus::Undecided),

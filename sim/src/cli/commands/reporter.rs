@@ -182,13 +182,17 @@ impl<'r, W: Write> RunReporter<'r, W> {
         self.progress.suspend(|| print_stderr(text));
     }
 
+    pub(super) fn hides_notes(&self) -> bool {
+        self.is_overview && self.notes.lines().len() > OVERVIEW_NOTES_MAX
+    }
+
     /// Prints the summary and returns the command's exit status.
     pub(crate) fn finish(self) -> Result<ExitStatus, CommandError> {
         self.progress.clear();
         if self.args.format == OutputFormat::Text {
             self.table.print(self.out, self.expects_full_coverage)?;
             let mut notes = self.notes.lines();
-            if self.is_overview && notes.len() > OVERVIEW_NOTES_MAX {
+            if self.hides_notes() {
                 notes = vec![format!(
                     "{} notes on steps and faults are not shown; `run SCENARIO` prints them",
                     notes.len()

@@ -158,25 +158,22 @@ pub(crate) fn execute(
     }
     let has_missed_bug = !report.found_bugs.values().any(|is_found| *is_found);
     let totals = totals(&report, runs, auth_decisions);
-    let (has_bug, has_races) = (
-        !report.found_bugs.is_empty(),
-        !report.table.captions.is_empty(),
-    );
+    let has_bug = !report.found_bugs.is_empty();
+    let has_races = !report.table.captions.is_empty();
     let exit = report.finish()?;
-    if args.format == OutputFormat::Text {
-        writeln!(out, "{}: {totals}", verdict_word(exit, has_bug))?;
-        if has_races && !has_bug && args.etcd.is_none() {
-            writeln!(
-                out,
-                "next, see a race fail: {} explore race-login --bug authn-changepw-toctou/a",
-                args.program
-            )?;
-        }
-    }
     if has_missed_bug {
+        out.flush()?;
         suggest_explore(&scenarios, args);
     }
-    Ok(exit)
+    let is_demo = has_races && !has_bug && args.etcd.is_none();
+    if is_demo && exit == ExitStatus::Success && args.format == OutputFormat::Text {
+        writeln!(
+            out,
+            "to see a race fail: {} explore race-login --bug authn-changepw-toctou/a",
+            args.program
+        )?;
+    }
+    print_verdict(exit, has_bug, &totals, args, out)
 }
 
 fn add_run(
@@ -198,9 +195,28 @@ fn totals(report: &RunReporter<'_, impl Write>, runs: usize, auth_decisions: u64
         0 => String::new(),
         failed => format!("{failed} not ok, "),
     };
-    let (runs, notes) = (counted(runs as u64, "run"), report.notes.summary());
+    // Notes that are not shown are about the built-in scenarios, or too many to act on.
+    let notes = match report.hides_notes() {
+        true => String::new(),
+        false => report.notes.summary(),
+    };
+    let runs = counted(runs as u64, "run");
     let decisions = counted(auth_decisions, "auth decision");
     format!("{runs}, {failed}{decisions} checked{notes}")
+}
+
+/// Prints the last line of a command's text, which puts `exit` into words, and returns `exit`.
+pub(super) fn print_verdict(
+    exit: ExitStatus,
+    has_bug: bool,
+    subject: &str,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<ExitStatus, CommandError> {
+    if args.format == OutputFormat::Text {
+        writeln!(out, "{}: {subject}", verdict_word(exit, has_bug))?;
+    }
+    Ok(exit)
 }
 
 pub(super) fn verdict_word(exit: ExitStatus, has_bug: bool) -> &'static str {

@@ -142,9 +142,9 @@ impl Campaign {
     }
 
     /// Returns whether the campaign passed, and a sentence that says so.
-    fn verdict(&self) -> (bool, String) {
+    pub(crate) fn verdict(&self) -> (bool, String) {
         let (status, clean) = (self.status(), self.clean_runs().count());
-        if clean == 0 {
+        if clean == 0 && self.gaps().is_empty() {
             return self.planted_bug_verdict();
         }
         let passed = self

@@ -4,6 +4,7 @@
 mod orders;
 mod output;
 
+use super::run::print_verdict;
 use super::selection::{PlanSource, SelectedPlanAndSeed, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::ExploreArgs;
@@ -146,11 +147,13 @@ pub(crate) fn execute(
         omitted: result.caveats.omitted,
     };
     print_result(out, &output, failed.as_ref(), &selected, (command, args))?;
-    Ok(match (bug, &failed) {
+    let exit = match (bug, &failed) {
         (Some(_), Some(run)) if run.found_bug() => ExitStatus::Success,
         (Some(_), None) if result.is_complete => ExitStatus::Violation,
         _ => ExitStatus::of(output.verdict),
-    })
+    };
+    let name = selected.name(&output.run.unwrap_or(spec.seed.to_string()));
+    print_verdict(exit, bug.is_some(), &name, args, out)
 }
 
 fn search(
