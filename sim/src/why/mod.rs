@@ -116,7 +116,7 @@ pub struct NondeterministicRerunError(RunVariation);
 /// Finds the event that made the failure of a run inevitable, and measures how often the plan fails with other seeds.
 ///
 /// `base` specifies the failing run, and `failed` is its result. The analysis executes many more runs, up to `jobs` of
-/// them in parallel, and calls `progress` after each.
+/// them in parallel, and calls `progress` after each. If that returns `Break`, the analysis stops and returns `None`.
 ///
 /// # Errors
 /// Returns an error if the simulation turns out to be nondeterministic.
@@ -124,8 +124,8 @@ pub fn explain(
     base: &RunSpec,
     failed: &FinishedRun,
     jobs: usize,
-    progress: &mut dyn FnMut(),
-) -> Result<FailureExplanation, NondeterministicRerunError> {
+    progress: &mut dyn FnMut() -> ControlFlow<()>,
+) -> Result<Option<FailureExplanation>, NondeterministicRerunError> {
     // The branches skip the checker's linearizability search, unless only that search detects the failure.
     let mut base = base.clone();
     let brief = RunOptions {
@@ -149,6 +149,7 @@ pub fn explain(
         failure,
         jobs,
         progress,
+        is_stopped: false,
         divergent: None,
     };
     let mut search = FailureCausingEventSearch::new(&mut runner);
@@ -169,7 +170,7 @@ pub fn explain(
     }
     let decisive_delay = runner.find_decisive_delay();
     let (other_seeds, other_failures) = runner.measure_failure_rate();
-    Ok(FailureExplanation {
+    Ok((!runner.is_stopped).then(|| FailureExplanation {
         decisive: decisive
             .map(|(event, comparison)| describe_decisive(original, event, comparison)),
         is_inevitable_from_start: inevitable == 0,
@@ -178,7 +179,7 @@ pub fn explain(
         other_seeds,
         other_failures,
         seeds_to_confirm: seeds_to_confirm(other_seeds, other_failures),
-    })
+    }))
 }
 
 /// Returns the events that were recorded while `run` executed. This leaves out the events that are appended to the
@@ -305,7 +306,8 @@ struct SimulatorRerunExecutor<'b> {
     events: &'b [Event],
     failure: FailureFingerprint<'b>,
     jobs: usize,
-    progress: &'b mut dyn FnMut(),
+    progress: &'b mut dyn FnMut() -> ControlFlow<()>,
+    is_stopped: bool,
     /// The first branch (rerun) that did not exactly repeat the events that it should share with the original run. If
     /// this is set, the simulation is nondeterministic.
     divergent: Option<RunVariation>,
@@ -349,10 +351,11 @@ impl SimulatorRerunExecutor<'_> {
         shared: usize,
         each: &mut dyn FnMut(bool) -> ControlFlow<()>,
     ) {
-        let base = self.base;
+        let (base, mut done, mut flow) = (self.base, 0, ControlFlow::Continue(()));
         let work = |number: usize| varied(base, variations[number].clone());
-        run_each(variations.len(), work, self.jobs, |mut run| {
-            (self.progress)();
+        let count = if self.is_stopped { 0 } else { variations.len() };
+        run_each(count, work, self.jobs, |mut run| {
+            self.is_stopped |= (self.progress)().is_break();
             if let Some(finding) = self.failure.run.notes.failures.first() {
                 run.focus_on(&finding.signature);
             }
@@ -360,8 +363,17 @@ impl SimulatorRerunExecutor<'_> {
                 self.divergent
                     .get_or_insert_with(|| run.notes.variation.clone());
             }
-            each(self.failure.recurs_in(&run))
+            (done, flow) = (done + 1, each(self.failure.recurs_in(&run)));
+            if self.is_stopped {
+                ControlFlow::Break(())
+            } else {
+                flow
+            }
         });
+        // The search expects an outcome for every branch. Its result is discarded.
+        if self.is_stopped && flow.is_continue() {
+            let _ = (done..variations.len()).try_for_each(|_| each(true));
+        }
     }
 
     /// Measures how often the failing plan fails with other seeds, by running it with the seeds that follow the
@@ -373,11 +385,12 @@ impl SimulatorRerunExecutor<'_> {
             ..varied(base, RunVariation::default())
         };
         let (mut runs, mut failures) = (0, 0);
-        run_each(OTHER_SEEDS_MAX, work, self.jobs, |run| {
-            (self.progress)();
+        let count = if self.is_stopped { 0 } else { OTHER_SEEDS_MAX };
+        run_each(count, work, self.jobs, |run| {
+            self.is_stopped |= (self.progress)().is_break();
             runs += 1;
             failures += usize::from(can_shrink(&run));
-            match failures < OTHER_FAILURES_MAX {
+            match failures < OTHER_FAILURES_MAX && !self.is_stopped {
                 true => ControlFlow::Continue(()),
                 false => ControlFlow::Break(()),
             }

@@ -102,7 +102,32 @@ fn one_word_names_a_generated_run() {
 fn sigterm_keeps_the_results() {
     for (line, code, result) in [
         ("run race-login --seeds 1..9999", 5, "\nundecided: "),
-        ("fuzz --profile v2 --minutes 5", 0, "summary: "),
+        (
+            "fuzz --profile v2 --minutes 5",
+            0,
+            "\nok: interrupted after ",
+        ),
+        (
+            "fuzz --profile v2 --minutes 5 --bug lock-key-stays",
+            5,
+            "\nundecided: interrupted after ",
+        ),
+        (
+            "run race-login --seeds 1..9999 --bug lock-key-stays",
+            5,
+            "\nundecided: interrupted after ",
+        ),
+        (
+            "why race-restart --bug token-table-volatile",
+            5,
+            "\nundecided: interrupted; ",
+        ),
+        ("bugs --seed 1", 5, "\nundecided: interrupted after "),
+        (
+            "twice race-login --seeds 1..9999",
+            5,
+            "undecided: interrupted after ",
+        ),
         ("matrix", 5, "\nundecided: interrupted after "),
         ("explore race-login --delays 3", 5, "--resume continues"),
         (
@@ -113,7 +138,10 @@ fn sigterm_keeps_the_results() {
     ] {
         let report = tempfile::tempdir().unwrap();
         let mut command = command(report.path(), &Vec::from_iter(line.split(' ')));
-        command.args(["--log-level", "info", "--jobs", "1"]);
+        if !line.starts_with("twice") {
+            command.args(["--jobs", "1"]);
+        }
+        command.env("RUST_LOG", "info");
         let mut child = command
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

@@ -14,7 +14,6 @@ use crate::cli::progress::print_stderr;
 use crate::cli::report_directory::bug_suffix;
 use crate::cli::results_file::{FuzzResultsFile, RESULTS_SUFFIX, StoredRunResult};
 use crate::cli::seed_args::{SEEDS_MAX, SeedSequence};
-use gatehouse_clients::plural::counted;
 use gatehouse_sim::run::{COMMIT, RunSpec, run_each};
 use std::io::Write;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -171,31 +170,24 @@ pub(crate) fn execute(
     };
     let should_stop = || is_timed_out() || interrupt.is_set();
     let mut handler = FuzzResultHandler::new(session, args, results, &should_stop);
-    let (mut last, mut failure, mut runs) = (None, None, done);
+    let (mut last, mut handled, mut runs) = (None, Ok(()), done);
     run_each(total - done, work, args.jobs, |run| {
         comparison.iter_mut().for_each(|it| it.add(&run));
         (last, runs) = (Some(run.seed), runs + 1);
-        match handler.handle(&mut report, &run) {
-            Ok(()) if !should_stop() => ControlFlow::Continue(()),
-            Ok(()) => ControlFlow::Break(()),
-            Err(error) => {
-                failure = Some(error);
-                ControlFlow::Break(())
-            }
+        handled = handler.handle(&mut report, &run);
+        match handled.is_err() || should_stop() {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
         }
     });
-    if let Some(failure) = failure {
-        return Err(failure);
-    }
+    handled?;
     session.record(args, (runs == total || is_timed_out()).then_some(runs))?;
+    report.is_interrupted = runs < total && interrupt.is_set();
     let is_interrupted = || interrupt.is_set();
     let outcome =
         comparison.map(|it| it.finish(&work, &mut report, !session.no_shrink, &is_interrupted));
-    let totals = format!(
-        "{}, {} not ok",
-        counted(runs as u64, "run"),
-        report.table.failed
-    );
+    let (made, failed) = (report.count_runs(runs), report.table.failed);
+    let totals = format!("{made}, {failed} not ok");
     let (outcome, exit) = (outcome.transpose()?, report.finish()?);
     if has_results {
         write_summary(args, out)?;
@@ -203,17 +195,23 @@ pub(crate) fn execute(
     if let Some(outcome) = outcome {
         return Ok(outcome.print(args, out)?);
     }
+    let resumable = last.filter(|_| interrupt.is_set() && has_results && args.bugs.is_empty());
+    explain_resume(&recorded, resumable);
+    print_verdict(exit, !args.bugs.is_empty(), &totals, args, out)
+}
+
+/// Says what a resumed search has left out, and how to resume one that has stopped after the seed `last`.
+fn explain_resume(recorded: &[StoredRunResult], last: Option<u64>) {
     if recorded.iter().any(|run| !run.findings.is_empty()) {
         print_stderr(
             "the findings from before --resume are not listed above; the `report` command counts all",
         );
     }
-    if let Some(last) = last.filter(|_| interrupt.is_set() && has_results && args.bugs.is_empty()) {
+    if let Some(last) = last {
         print_stderr(&format!(
             "stopped after seed {last}; run the same command with --resume to continue"
         ));
     }
-    print_verdict(exit, !args.bugs.is_empty(), &totals, args, out)
 }
 
 /// Writes the summary of all results in the report directory.

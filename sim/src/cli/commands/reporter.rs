@@ -9,6 +9,7 @@ use crate::cli::output::{ResultsTable, RunSummary, format_hash, json_run, print_
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_clients::findings::{FindingTable, PlanFailure, Reproduction};
+use gatehouse_clients::plural::counted;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::quoting::quoted;
@@ -41,6 +42,8 @@ pub(crate) struct RunReporter<'r, W: Write> {
     pub(super) notes: PlanNotes,
     /// Whether the batch has all scenarios, whose notes may be too many to list.
     pub(super) is_overview: bool,
+    /// Whether the batch was stopped before its end, so that a planted bug may still have been found.
+    pub(super) is_interrupted: bool,
     /// Whether this batch of runs is expected to reach all of the following:
     ///
     /// - every coverage point (a rare situation whose occurrences the simulator counts);
@@ -75,6 +78,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
             runs: 0,
             notes: PlanNotes::default(),
             is_overview: false,
+            is_interrupted: false,
             expects_full_coverage: false,
         })
     }
@@ -182,6 +186,16 @@ impl<'r, W: Write> RunReporter<'r, W> {
         self.progress.suspend(|| print_stderr(text));
     }
 
+    /// Says that `runs` runs were made, and whether more were requested.
+    pub(super) fn count_runs(&self, runs: usize) -> String {
+        let start = if self.is_interrupted {
+            "interrupted after "
+        } else {
+            ""
+        };
+        format!("{start}{}", counted(runs as u64, "run"))
+    }
+
     pub(super) fn hides_notes(&self) -> bool {
         self.is_overview && self.notes.lines().len() > OVERVIEW_NOTES_MAX
     }
@@ -225,7 +239,10 @@ impl<'r, W: Write> RunReporter<'r, W> {
             let slugs = missed.join(", ");
             writeln!(self.out, "no run found the planted bug: {slugs}")?;
         }
-        Ok(exit.worse(ExitStatus::Violation))
+        Ok(exit.worse(match self.is_interrupted {
+            true => ExitStatus::Undecided,
+            false => ExitStatus::Violation,
+        }))
     }
 }
 

@@ -144,7 +144,7 @@ pub(crate) fn execute(
     stored?;
     let (runs, mut least_exit) = (work.len() - files.len(), ExitStatus::Success);
     if runs < work.len() {
-        least_exit = ExitStatus::Undecided;
+        (least_exit, report.is_interrupted) = (ExitStatus::Undecided, true);
         report.warn(
             &format!("interrupted after {runs} of {} runs", work.len()),
             least_exit,
@@ -156,22 +156,18 @@ pub(crate) fn execute(
         report.finish()?;
         return Ok(outcome.print(args, out)?.worse(least_exit));
     }
-    let has_missed_bug = !report.found_bugs.values().any(|is_found| *is_found);
     let totals = totals(&report, runs, auth_decisions);
-    let has_bug = !report.found_bugs.is_empty();
-    let has_races = !report.table.captions.is_empty();
+    let (has_bug, has_races) = (
+        !report.found_bugs.is_empty(),
+        !report.table.captions.is_empty(),
+    );
+    let has_missed_bug = has_bug && !report.found_bugs.values().any(|is_found| *is_found);
     let exit = report.finish()?;
-    if has_missed_bug {
+    if has_missed_bug && exit != ExitStatus::Undecided {
         out.flush()?;
         suggest_explore(&scenarios, args);
-    }
-    let is_demo = has_races && !has_bug && args.etcd.is_none();
-    if is_demo && exit == ExitStatus::Success && args.format == OutputFormat::Text {
-        writeln!(
-            out,
-            "to see a race fail: {} explore race-login --bug authn-changepw-toctou/a",
-            args.program
-        )?;
+    } else if has_races && !has_bug && exit == ExitStatus::Success {
+        suggest_demo(args, out)?;
     }
     print_verdict(exit, has_bug, &totals, args, out)
 }
@@ -200,7 +196,7 @@ fn totals(report: &RunReporter<'_, impl Write>, runs: usize, auth_decisions: u64
         true => String::new(),
         false => report.notes.summary(),
     };
-    let runs = counted(runs as u64, "run");
+    let runs = report.count_runs(runs);
     let decisions = counted(auth_decisions, "auth decision");
     format!("{runs}, {failed}{decisions} checked{notes}")
 }
@@ -228,6 +224,14 @@ pub(super) fn verdict_word(exit: ExitStatus, has_bug: bool) -> &'static str {
         ExitStatus::Undecided => "undecided",
         _ => "failed",
     }
+}
+
+fn suggest_demo(args: &ValidatedArgs, out: &mut impl Write) -> std::io::Result<()> {
+    if args.etcd.is_some() || args.format != OutputFormat::Text {
+        return Ok(());
+    }
+    let command = "explore race-login --bug authn-changepw-toctou/a";
+    writeln!(out, "to see a race fail: {} {command}", args.program)
 }
 
 fn suggest_explore(scenarios: &[Scenario], args: &ValidatedArgs) {

@@ -2,9 +2,11 @@
 //! (a hash of all events of a run). One process has logging disabled and executes one run at a time. The other logs
 //! everything and executes two runs at a time, in reverse order.
 
+use super::run::print_verdict;
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::etcd;
+use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use crate::cli::report_directory::bug_suffix;
@@ -12,11 +14,16 @@ use crate::cli::seed_args::SeedArgs;
 use gatehouse_sim::fuzz::FuzzProfile;
 use gatehouse_sim::plan::scenarios::Scenario;
 use gatehouse_sim::run_name;
+use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
-use std::io::{self, Write};
+use std::io::{self, Read as _, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::thread;
+use std::time::Duration;
+
+const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Settings of one child process of the `twice` command. That command checks determinism by executing the same runs in
 /// two child processes. The two get different settings on purpose, for example for logging, to show that these settings
@@ -85,10 +92,20 @@ pub(crate) fn execute(
         let files = files.iter().map(|file| file.clone().into_os_string());
         [OsString::from("run")].into_iter().chain(files).collect()
     };
+    let interrupt = InterruptFlag::install()?;
     let scratch = ScratchDirectory::new(args)?;
     let seeds = seed_arguments(seed_args);
-    let [first, second] = run_children(&command_args, &seeds, args, &scratch)?;
-    if first.len() != second.len() || first.is_empty() {
+    let [mut first, second] = run_children(&command_args, &seeds, args, &scratch, &interrupt)?;
+    let is_interrupted = interrupt.is_set();
+    if is_interrupted {
+        // The second process has begun at the end.
+        let own = scenarios
+            .iter()
+            .map(|it| super::run::seeds(seed_args, it).len());
+        let generated = profile.and(seed_args.given()).map_or(0, Iterator::count);
+        let total = (own.sum::<usize>() + generated) * args.bug_runs().len();
+        first.drain(..first.len().min(total.saturating_sub(second.len())));
+    } else if first.len() != second.len() || first.is_empty() {
         let (one, other) = (first.len(), second.len());
         return Err(CommandError::Usage(format!(
             "cannot compare the two child processes: one reported {one} runs and the other {other}; use the `run` \
@@ -98,21 +115,36 @@ pub(crate) fn execute(
     for (one, other) in first.iter().zip(&second) {
         if one != other {
             print_mismatch(one, other, &scenarios, args, out)?;
-            if args.format == OutputFormat::Text {
-                print_first_difference(one, &command_args, args, &scratch, out)?;
+            if args.format == OutputFormat::Text && !is_interrupted {
+                print_first_difference(one, &command_args, args, &scratch, &interrupt, out)?;
             }
-            return Ok(ExitStatus::Nondeterminism);
+            return print_verdict(
+                ExitStatus::Nondeterminism,
+                false,
+                "the same seed gave two different runs",
+                args,
+                out,
+            );
         }
         if args.format == OutputFormat::Json {
             json_line(out, one)?;
         }
     }
-    if args.format == OutputFormat::Text {
-        writeln!(
+    let same = format!(
+        "{} runs, each with the same trace hash in both processes",
+        first.len()
+    );
+    if is_interrupted {
+        return print_verdict(
+            ExitStatus::Undecided,
+            false,
+            &format!("interrupted after {same}"),
+            args,
             out,
-            "{} runs, each with the same trace hash in both processes",
-            first.len()
-        )?;
+        );
+    }
+    if args.format == OutputFormat::Text {
+        writeln!(out, "{same}")?;
     }
     Ok(ExitStatus::Success)
 }
@@ -133,6 +165,7 @@ fn run_children(
     seeds: &[String],
     args: &ValidatedArgs,
     scratch: &ScratchDirectory,
+    interrupt: &InterruptFlag,
 ) -> Result<[Vec<ChildProcessRunResult>; 2], CommandError> {
     let program = std::env::current_exe()?;
     let mut running = Vec::new();
@@ -173,20 +206,18 @@ fn run_children(
                 0 => Stdio::inherit(),
                 _ => Stdio::null(),
             });
-        running.push((config, command.spawn()?));
+        running.push(command.spawn()?);
     }
-    let mut results = Vec::new();
-    for (config, child) in running {
-        let output = child.wait_with_output()?;
-        if output.status.code() == Some(ExitStatus::Usage as i32) || output.status.code().is_none()
-        {
-            let problem = format!(
-                "the child process ({}) failed with {}",
-                config.name, output.status
-            );
+    let (outputs, mut results) = (read_outputs(&mut running, interrupt)?, Vec::new());
+    for ((config, mut child), output) in CHILD_CONFIGS.iter().zip(running).zip(outputs) {
+        let status = child.wait()?;
+        // A signal kills a process that has not begun its runs.
+        let has_failed = |code| code == ExitStatus::Usage as i32;
+        if status.code().map_or(!interrupt.is_set(), has_failed) {
+            let problem = format!("the child process ({}) failed with {status}", config.name);
             return Err(CommandError::Usage(problem));
         }
-        let mut lines = parse(&output.stdout)?;
+        let mut lines = parse(&output)?;
         if config.backwards {
             lines.reverse();
         }
@@ -195,6 +226,30 @@ fn run_children(
     let [first, second] = <[Vec<ChildProcessRunResult>; 2]>::try_from(results)
         .expect("there are exactly two child processes");
     Ok([first, second])
+}
+
+/// Reads the output of `children` to its end. After an interruption, asks them to stop.
+fn read_outputs(children: &mut [Child], interrupt: &InterruptFlag) -> io::Result<Vec<Vec<u8>>> {
+    let pipes = Vec::from_iter(children.iter_mut().filter_map(|it| it.stdout.take()));
+    thread::scope(|scope| {
+        let read = |mut pipe: ChildStdout| {
+            scope.spawn(move || {
+                let mut bytes = Vec::new();
+                pipe.read_to_end(&mut bytes).map(|_| bytes)
+            })
+        };
+        let readers = Vec::from_iter(pipes.into_iter().map(read));
+        while !readers.iter().all(|it| it.is_finished()) && !interrupt.is_set() {
+            thread::sleep(INTERRUPT_POLL_INTERVAL);
+        }
+        for child in children.iter().filter(|_| interrupt.is_set()) {
+            kill_process(Pid::from_child(child), Signal::TERM)?;
+        }
+        let outputs = readers
+            .into_iter()
+            .map(|it| it.join().expect("reading a pipe does not panic"));
+        outputs.collect()
+    })
 }
 
 fn parse(stdout: &[u8]) -> Result<Vec<ChildProcessRunResult>, CommandError> {
@@ -266,6 +321,7 @@ fn print_first_difference(
     command_args: &[OsString],
     args: &ValidatedArgs,
     scratch: &ScratchDirectory,
+    interrupt: &InterruptFlag,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
     let seed = [
@@ -273,7 +329,7 @@ fn print_first_difference(
         line.seed.to_string(),
         "--keep-trace".to_owned(),
     ];
-    run_children(command_args, &seed, args, scratch)?;
+    run_children(command_args, &seed, args, scratch, interrupt)?;
     let bug = bug_suffix(line.bug.as_deref());
     let server = etcd::file_suffix(args.simulated_etcd().as_ref());
     let name = format!("{}-{}{bug}{server}.trace", line.scenario, line.seed);

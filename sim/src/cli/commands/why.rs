@@ -1,10 +1,12 @@
 //! The `why` command: finds the event at which the failure of a run became inevitable.
 
 use super::reporter::describe_run;
+use super::run::print_verdict;
 use super::selection::{select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use crate::cli::progress::{ProgressDisplay, print_stderr};
@@ -51,16 +53,10 @@ pub(crate) fn execute(
     let selected = select_run(plan_args, args)?;
     let spec = selected.spec(args, single_bug(args, "why")?);
     let mut directory = ReportDirectory::new(args.report.clone())?;
+    let interrupt = InterruptFlag::install()?;
     let run = run(&spec.plan, spec.seed, &spec.options);
-    let (name, verdict) = (selected.name(&run.name()), &run.verdict);
-    if !can_shrink(&run) {
-        let problem = format!("{name} does not fail, so there is nothing to explain: {verdict}");
-        return Err(CommandError::Usage(problem));
-    }
-    if run.verdict.property.as_deref() == Some(SEQUENCES) {
-        let problem = "a sequence has no branches to compare; `replay --verbose` prints its steps";
-        return Err(CommandError::Usage(format!("{}\n{problem}", run.verdict)));
-    }
+    let name = selected.name(&run.name());
+    check_can_explain(&run, &name)?;
     let plan_file = directory.store_with_plan(&run, &spec.plan)?;
     if args.format == OutputFormat::Text {
         let history = plan_file.with_extension("jsonl");
@@ -70,11 +66,16 @@ pub(crate) fn execute(
     let jobs = u32::try_from(args.jobs).unwrap_or(1);
     let mut progress = ProgressDisplay::up_to(RUNS_ESTIMATE, jobs, args.log.is_some());
     let explained = explain(&spec, &run, args.jobs, &mut || {
-        progress.advance(String::new)
+        progress.advance(String::new);
+        interrupt.flow()
     });
     progress.clear();
     let explanation = match explained {
-        Ok(explanation) => explanation,
+        Ok(Some(explanation)) => explanation,
+        Ok(None) => {
+            let kept = format!("interrupted; the plan is kept as {}", plan_file.display());
+            return print_verdict(ExitStatus::Undecided, false, &kept, args, out);
+        }
         Err(divergent) => {
             print_stderr(&format!("{name}: {divergent}"));
             return Ok(ExitStatus::Nondeterminism);
@@ -120,6 +121,19 @@ pub(crate) fn execute(
         }
     }
     Ok(ExitStatus::Success)
+}
+
+fn check_can_explain(run: &FinishedRun, name: &str) -> Result<(), CommandError> {
+    let verdict = &run.verdict;
+    if !can_shrink(run) {
+        let problem = format!("{name} does not fail, so there is nothing to explain: {verdict}");
+        return Err(CommandError::Usage(problem));
+    }
+    if verdict.property.as_deref() == Some(SEQUENCES) {
+        let problem = "a sequence has no branches to compare; `replay --verbose` prints its steps";
+        return Err(CommandError::Usage(format!("{verdict}\n{problem}")));
+    }
+    Ok(())
 }
 
 fn print_explanation(

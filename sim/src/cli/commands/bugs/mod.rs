@@ -5,9 +5,11 @@ mod random_search;
 mod row;
 mod scenario_search;
 
+use super::run::verdict_word;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::BugsCommandArgs;
 use crate::cli::checked_args::{ValidatedArgs, bugs_by_slug};
+use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse::planted::Bug;
@@ -37,12 +39,17 @@ pub(crate) fn execute(
     scenarios.retain(|it| args.adapted(&it.plan).is_ok());
     let mut exit = ExitStatus::Success;
     let (total, mut seeds_to_find) = (bugs.len(), Vec::new());
-    for bug in bugs {
+    let (interrupt, mut searched) = (InterruptFlag::install()?, 0);
+    for bug in bugs.into_iter().take_while(|_| !interrupt.is_set()) {
         let line = if bugs_args.random {
-            random_search::search(bug, bugs_args, args)
+            random_search::search(bug, bugs_args, args, &interrupt)
         } else {
-            scenario_search::search(bug, &scenarios, &bugs_args.seeds, args)
+            scenario_search::search(bug, &scenarios, &bugs_args.seeds, args, &interrupt)
         };
+        if interrupt.is_set() && !line.found {
+            break;
+        }
+        searched += 1;
         seeds_to_find.extend(line.seeds_to_find);
         if !line.found {
             exit = ExitStatus::Violation;
@@ -54,20 +61,25 @@ pub(crate) fn execute(
         // Flush each row, because the next search takes a while.
         out.flush()?;
     }
-    if args.format == OutputFormat::Text {
-        let found = seeds_to_find.len();
+    let found = seeds_to_find.len();
+    if args.format == OutputFormat::Text && bugs_args.random && found > 0 {
+        seeds_to_find.sort_unstable();
+        let (median, max) = (seeds_to_find[found / 2], seeds_to_find[found - 1]);
         writeln!(
             out,
-            "detected {found} of {total} planted bugs (a bug counts only if it violated a property that is listed for it)"
+            "seeds needed to detect a bug: median {median}, maximum {max}"
         )?;
-        if bugs_args.random && found > 0 {
-            seeds_to_find.sort_unstable();
-            let (median, max) = (seeds_to_find[found / 2], seeds_to_find[found - 1]);
-            writeln!(
-                out,
-                "seeds needed to detect a bug: median {median}, maximum {max}"
-            )?;
-        }
+    }
+    let mut totals = format!(
+        "detected {found} of {searched} planted bugs (a bug counts only if it violated a property that is listed for it)"
+    );
+    if searched < total {
+        exit = exit.worse(ExitStatus::Undecided);
+        totals = format!("interrupted after {searched} of {total} searches; {totals}");
+    }
+    let word = verdict_word(exit, exit == ExitStatus::Violation);
+    if args.format == OutputFormat::Text {
+        writeln!(out, "{word}: {totals}")?;
     }
     Ok(exit)
 }

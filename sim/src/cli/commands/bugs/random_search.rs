@@ -3,6 +3,7 @@
 use super::row::{BugDetectionResult, is_detected_by_expected_property};
 use crate::cli::args::BugsCommandArgs;
 use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::interrupt::InterruptFlag;
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::run::{FinishedRun, RunSpec, run_each};
@@ -20,6 +21,7 @@ pub(super) fn search(
     bug: Bug,
     bugs_args: &BugsCommandArgs,
     args: &ValidatedArgs,
+    interrupt: &InterruptFlag,
 ) -> BugDetectionResult {
     let start = Instant::now();
     let profile = bugs_args
@@ -46,7 +48,7 @@ pub(super) fn search(
         let is_timed_out = bugs_args
             .minutes
             .is_some_and(|time_limit| start.elapsed() >= time_limit);
-        if found.is_some() || is_timed_out {
+        if found.is_some() || is_timed_out || interrupt.is_set() {
             ControlFlow::Break(())
         } else {
             ControlFlow::Continue(())
@@ -56,7 +58,10 @@ pub(super) fn search(
     let shrunk_ops = found.clone().filter(|_| bugs_args.shrink).and_then(|run| {
         let plan = fuzz::plan(profile, run.seed);
         let options = args.options(Some(bug));
-        let shrunk = shrink(&plan, run, &options, args.jobs, &after(LONGEST))?;
+        let is_timed_out = after(LONGEST);
+        let shrunk = shrink(&plan, run, &options, args.jobs, &|| {
+            is_timed_out() || interrupt.is_set()
+        })?;
         Some(shrunk.plan.calls())
     });
     let again = found

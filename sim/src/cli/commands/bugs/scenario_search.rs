@@ -4,11 +4,11 @@
 use super::row::{BugDetectionResult, is_detected_by_expected_property};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::commands::run::seeds;
+use crate::cli::interrupt::InterruptFlag;
 use crate::cli::seed_args::SeedArgs;
 use gatehouse::planted::Bug;
 use gatehouse_sim::plan::scenarios::Scenario;
 use gatehouse_sim::run::{FinishedRun, RunSpec, run_all};
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -19,6 +19,7 @@ pub(super) fn search(
     scenarios: &[Scenario],
     seed_args: &SeedArgs,
     args: &ValidatedArgs,
+    interrupt: &InterruptFlag,
 ) -> BugDetectionResult {
     let start = Instant::now();
     let options = args.brief_options(Some(bug));
@@ -40,7 +41,7 @@ pub(super) fn search(
         if found.is_none() && is_detected {
             found = Some((run, start.elapsed().as_secs_f64()));
         }
-        ControlFlow::Continue(())
+        interrupt.flow()
     });
     let (found, seconds) = found.unzip();
     BugDetectionResult {

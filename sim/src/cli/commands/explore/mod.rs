@@ -184,10 +184,7 @@ fn search(
             monitor.begin(0, runs);
         }
         monitor.progress.advance(|| "; orders".to_owned());
-        match monitor.interrupt.is_set() {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        }
+        monitor.interrupt.flow()
     };
     let orders = match why_no_orders(command, spec) {
         None => explore_orders(spec, args.jobs, &mut caveats, advance),
