@@ -409,3 +409,22 @@ fn explore_command_finds_bugs_that_need_a_crash() {
         assert_eq!(replayed["property"], found["property"]);
     }
 }
+
+#[test]
+fn report_combines_the_shards_of_explore() {
+    let report = tempfile::tempdir().unwrap();
+    let plan = with_members(report.path(), "race-restart", 1);
+    for (shard, code, text) in [
+        (2, 5, "no results from explore-race-restart-"),
+        (1, 0, "\nok: "),
+    ] {
+        json_result(
+            report.path(),
+            &format!("explore {plan} --shard {shard}/2"),
+            0,
+        );
+        let summary = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+        assert_eq!(summary.status.code(), Some(code), "{summary:?}");
+        assert_has(&stdout(&summary), &[text]);
+    }
+}

@@ -3,6 +3,7 @@
 
 mod orders;
 mod output;
+mod shard;
 
 use super::run::print_verdict;
 use super::selection::{PlanSource, SelectedPlanAndSeed, select_run, single_bug};
@@ -26,6 +27,7 @@ use gatehouse_sim::explore::{
 use gatehouse_sim::plan::{self, Plan};
 use gatehouse_sim::run::{COMMIT, Caveats, FinishedRun, RunSpec, run};
 use output::{ExploreCommandJsonOutput, print_result};
+use shard::ShardRecord;
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -81,11 +83,9 @@ pub(crate) fn execute(
     let spec = selected.spec(args, single_bug(args, "explore")?);
     check_usage(command, &spec)?;
     let mut directory = ReportDirectory::new(args.report.clone())?;
-    let bug = spec
-        .options
-        .bug
-        .map(|bug| bug.slug())
-        .or(spec.plan.bug.as_deref());
+    let planted = spec.options.bug.map(|bug| bug.slug());
+    let bug = planted.or(spec.plan.bug.as_deref());
+    let shard = ShardRecord::begin(command, args, &spec, bug)?;
     let (mut result, orders) = search(command, args, &spec, bug)?;
     if result.is_complete {
         repeat_logged_failures(&spec, bug, args, &mut directory)?;
@@ -93,10 +93,8 @@ pub(crate) fn execute(
     // The search used the checker's fast mode, so repeat the failing run to get the full explanation.
     let failing = result.failing.take().map(Arc::new);
     let failed = (failing.as_ref()).map(|plan| run(plan, spec.seed, &spec.options));
-    if failed
-        .as_ref()
-        .is_some_and(|run| run.verdict.kind == VerdictKind::Ok)
-    {
+    let has_passed = |run: &FinishedRun| run.verdict.kind == VerdictKind::Ok;
+    if failed.as_ref().is_some_and(has_passed) {
         print_stderr(
             "a schedule failed but passed when it was repeated, so the simulation is nondeterministic",
         );
@@ -108,15 +106,13 @@ pub(crate) fn execute(
         |it: &Arc<Plan>| it.variation.order.is_none() && it.variation.preemption.is_none();
     let schedules = result.passed + usize::from(failing.as_ref().is_some_and(is_schedule));
     if let Some((history, failing)) = history.as_ref().zip(failing) {
-        store_plan(history, &failing, &mut selected)?;
-        if let Some(orders) = orders
-            .as_ref()
-            .filter(|_| failing.variation.order.is_some())
-        {
-            write_orders(history, orders)?;
-        }
+        store_plan(history, &failing, orders.as_ref(), &mut selected)?;
     }
     let verdict = verdict(&result, orders.as_ref(), failed.as_ref());
+    if let Some(shard) = shard {
+        shard.finish(verdict, &spec, &mut directory)?;
+    }
+    let caveats = result.caveats;
     let output = ExploreCommandJsonOutput {
         scenario: &spec.plan.name,
         seed: spec.seed,
@@ -138,13 +134,8 @@ pub(crate) fn execute(
         run: failed.as_ref().map(FinishedRun::name),
         history,
         triage: failed.as_ref().map(triage_of).unwrap_or_default(),
-        notes: Vec::from_iter(
-            result
-                .caveats
-                .lines()
-                .chain(result.caveats.partly_decided()),
-        ),
-        omitted: result.caveats.omitted,
+        notes: Vec::from_iter(caveats.lines().chain(caveats.partly_decided())),
+        omitted: caveats.omitted,
     };
     print_result(out, &output, failed.as_ref(), &selected, (command, args))?;
     let exit = match (bug, &failed) {
@@ -265,13 +256,17 @@ fn repeat_logged_failures(
     Ok(())
 }
 
-/// Stores the plan of a failing run. The name of a run has its delays but not its stall, so a run with a stall is
+/// Stores the plan and the orders of a failing run. The name of a run has its delays but not its stall, so a run with a stall is
 /// replayed from that file.
 fn store_plan(
     history: &Path,
     failing: &Plan,
+    orders: Option<&OrderSummary>,
     selected: &mut SelectedPlanAndSeed,
 ) -> Result<(), CommandError> {
+    if let Some(orders) = orders.filter(|_| failing.variation.order.is_some()) {
+        write_orders(history, orders)?;
+    }
     if failing.stalls == selected.plan.stalls {
         keep_plan(history, &selected.plan)?;
     } else {
