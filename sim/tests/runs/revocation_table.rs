@@ -49,9 +49,12 @@ fn is_local(cell: &Cell) -> bool {
     cell.call.name.starts_with("serializable") || ["status", "watch"].contains(&cell.call.name)
 }
 
-/// Whether the member lacks the change, and may serve from its state. Each such member lags for longer than the bound.
+/// Whether the member can lack the change, and may then serve from its state. It would lag for longer than the bound.
 fn is_stale(cell: &Cell) -> bool {
-    let is_behind = matches!(cell.state, State::Lagging | State::CutOff | State::Deposed);
+    let is_behind = matches!(
+        cell.state,
+        State::Lagging | State::CutOff | State::Deposed | State::Restarted
+    );
     is_behind && cell.staleness == Staleness::Unbounded
 }
 
@@ -128,4 +131,10 @@ fn access_that_no_row_allows_is_reported() {
         .map(|call| format!("{call}--user-deleted--cut-off--after--simple--grpc--unbounded"));
     let cells = names.each_ref().map(|it| Cell::named(it).unwrap());
     assert_eq!(unexcused(&cells), names[..1]);
+}
+
+#[test]
+fn deposed_leader_tells_a_revoked_user_nothing_about_a_learner() {
+    let cell = Cell::named("member-promote--role-revoked--deposed--after--simple--grpc--unbounded");
+    assert_eq!(answer(&cell.unwrap()), Some(CellAnswer::Denied));
 }

@@ -6,6 +6,7 @@ use super::call::CallContext;
 use super::error::{ApiError, RequestError};
 use super::identity::ResolvedCaller;
 use crate::audit::AuditedRequestResources;
+use crate::node::NodeError;
 use crate::pb::etcdserverpb as pb;
 use crate::platform::{address_in, unix_socket_path};
 use crate::state::{
@@ -129,7 +130,12 @@ impl Api {
             true => MemberOp::Unchecked(Box::new(op)),
             false => op,
         };
-        let (header, applied) = self.write(call, Op::Member(op)).await?;
+        let written = self.write(call, Op::Member(op)).await;
+        // A leader rejects a change after a check on its own state, which is stale if it has been deposed.
+        if let Err(ApiError::Node(NodeError::Hindered(_))) = written {
+            (self.authorise_admin(call, RpcAuthorisationRequirement::Admin)).await?;
+        }
+        let (header, applied) = written?;
         let Applied::Members(members) = applied else {
             unreachable!("unexpected result for a membership change: {applied:?}")
         };

@@ -88,7 +88,7 @@ impl Api {
 
     /// Checks that the caller of a maintenance RPC meets `gate`, the access rule of that RPC. The method first waits
     /// for a ReadIndex, so the check is linearizable. Returns the state against which the caller was checked.
-    async fn authorise_admin(
+    pub(super) async fn authorise_admin(
         &self,
         call: &CallContext,
         gate: RpcAuthorisationRequirement,

@@ -232,6 +232,15 @@ impl ReadResponseChecker {
             Outcome::Ok(_) => Ok(()),
             Outcome::Refused { message, .. } => match Refusal::from_message(message) {
                 Some(refusal) if refusal.is_about_leadership() => Ok(()),
+                // The model lacks a learner's progress, so this shows only that the caller has access.
+                Some(Refusal::LearnerLags)
+                    if expected
+                        .as_ref()
+                        .err()
+                        .is_none_or(|it| it.is_about_members()) =>
+                {
+                    return;
+                }
                 Some(refusal) => Err(refusal),
                 None => return,
             },
