@@ -89,12 +89,15 @@ fn prove(
     }
 }
 
+/// Whether a call has succeeded, or has got an error that only a caller with access gets.
 fn has_worked(outcome: &Outcome) -> bool {
+    use Refusal::{LearnerLags, NoDowngrade, NotALearner, NotLeader};
     match outcome {
         Outcome::Ok(_) => true,
-        Outcome::Refused { message, .. } => {
-            Refusal::from_message(message) == Some(Refusal::NoDowngrade)
-        }
+        Outcome::Refused { message, .. } => matches!(
+            Refusal::from_message(message),
+            Some(NotLeader | LearnerLags | NotALearner | NoDowngrade)
+        ),
         Outcome::Unknown { .. } => false,
     }
 }
@@ -167,12 +170,9 @@ fn answer(cell: &Cell, call: &Call<'_>) -> Result<CellAnswer, String> {
                 _ => Err("the stream ended without a reason".to_owned()),
             }
         }
+        Some(outcome) if has_worked(outcome) => Ok(CellAnswer::Allowed),
         Some(Outcome::Refused { code, message }) if code != "Unavailable" => {
             match Refusal::from_message(message) {
-                // A call gets these errors only if its caller has access.
-                Some(Refusal::NotLeader | Refusal::LearnerLags | Refusal::NoDowngrade) => {
-                    Ok(CellAnswer::Allowed)
-                }
                 Some(
                     Refusal::UserEmpty
                     | Refusal::UserNotFound

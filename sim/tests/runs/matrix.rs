@@ -5,7 +5,7 @@ use gatehouse::planted::Bug;
 use gatehouse_judge::record::{History, HistoryEventKind, Outcome};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{Diagnosis, calls};
-use gatehouse_sim::matrix::{self, Cell, Phase};
+use gatehouse_sim::matrix::{self, Cell, Credential, Phase};
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{CellAnswer, FinishedRun, RunOptions, RunSpec, run, run_each};
 use std::ops::ControlFlow;
@@ -22,6 +22,13 @@ fn reversed(cell: &Cell, run: &FinishedRun) -> Option<History> {
     let opposite = match call.outcome? {
         // The history of a v2 call has no log position, and the manual allows both answers to one that overlaps the change.
         _ if cell.call.is_v2() && cell.phase == Phase::Held => return None,
+        // A v2 watch is decided when it is answered, and the name in a certificate may have lost and regained access by then.
+        _ if cell.call.is_v2()
+            && (cell.phase, cell.change.name, cell.credential)
+                == (Phase::Open, "user-recreated", Credential::Certificate) =>
+        {
+            return None;
+        }
         _ if run.notes.cell_answer == Some(CellAnswer::Allowed) => Outcome::Refused {
             code: "PermissionDenied".into(),
             message: "etcdserver: permission denied".into(),

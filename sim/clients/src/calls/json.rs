@@ -1,7 +1,6 @@
 //! Sends the calls of the generated gRPC clients either as they are, or through the JSON gateway. Every RPC therefore has a
 //! single implementation in this crate.
 
-use super::CallTransport;
 use bytes::{Buf as _, BufMut as _, Bytes};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
@@ -16,6 +15,12 @@ use std::task::{Context, Poll};
 use tonic::body::Body;
 use tonic::{Code, Status};
 use tower::Service;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CallTransport {
+    Grpc,
+    Json,
+}
 
 /// A connection to a member, with the transport of one call.
 #[derive(Clone)]

@@ -1,22 +1,13 @@
 //! A keep-alive stream that stays open between steps, as in etcd's clients. Each renewal is a call of its own in the history.
 
 use super::pipeline::next_renewal;
-use super::{CallParams, CallTransport, RecordingClient};
+use super::{CallParams, CallTransport, KeptStream, RecordingClient};
 use futures_util::{FutureExt as _, stream};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::record::Reply;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use tonic::{Status, Streaming};
-
-pub(super) struct KeptStream {
-    /// The member, the token's login and the transport. A renewal that differs in any of them needs another stream.
-    route: (u64, Option<u64>, CallTransport),
-    first_call: u64,
-    renewals: u64,
-    requests: mpsc::Sender<pb::LeaseKeepAliveRequest>,
-    responses: Streaming<pb::LeaseKeepAliveResponse>,
-}
+use tonic::Status;
 
 impl RecordingClient {
     /// Renews `lease` as the call `number`, on the client's open stream if that is still usable, or else on a new one.

@@ -28,7 +28,7 @@ mod watch;
 
 use election_revisions::ElectionLeaderKeyCreateRevisions;
 use json::CallChannel;
-use kept_stream::KeptStream;
+pub(crate) use json::CallTransport;
 pub use member::{peer_urls, split_peer_urls};
 pub use metrics::fetch_metrics;
 pub use outcome::code_name;
@@ -43,7 +43,9 @@ use gatehouse::pb::etcdserverpb::kv_client::KvClient;
 use gatehouse::pb::etcdserverpb::lease_client::LeaseClient;
 use gatehouse::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use gatehouse::pb::etcdserverpb::watch_client::WatchClient;
-use gatehouse::pb::etcdserverpb::{HashKvRequest, HashKvResponse};
+use gatehouse::pb::etcdserverpb::{
+    HashKvRequest, HashKvResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
+};
 use gatehouse::pb::v3electionpb::election_client::ElectionClient;
 use gatehouse::pb::v3lockpb::lock_client::LockClient;
 use gatehouse::platform::{Channel, is_unsent};
@@ -70,12 +72,6 @@ pub struct CallParams<'c> {
     pub token: Option<&'c ClientToken>,
     /// Timeout of the whole call.
     pub timeout: Duration,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CallTransport {
-    Grpc,
-    Json,
 }
 
 /// A finished call and its outcome.
@@ -107,6 +103,16 @@ pub struct RecordingClient {
     /// Whether a renewal uses `kept_stream`, and leaves it open.
     pub(crate) keeps_stream: bool,
     kept_stream: Option<KeptStream>,
+}
+
+/// A keep-alive stream that stays open between steps.
+struct KeptStream {
+    /// The member, the token's login and the transport. A renewal that differs in any of them needs another stream.
+    route: (u64, Option<u64>, CallTransport),
+    first_call: u64,
+    renewals: u64,
+    requests: tokio::sync::mpsc::Sender<LeaseKeepAliveRequest>,
+    responses: tonic::Streaming<LeaseKeepAliveResponse>,
 }
 
 impl RecordingClient {

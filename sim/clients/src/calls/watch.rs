@@ -253,6 +253,7 @@ pub(super) fn auth_error(status: &Status) -> Option<Text> {
         status.code(),
         Code::PermissionDenied | Code::Unauthenticated
     ) || status.message().ends_with("open it again with a new token")
+        || cause_of_new_login(status).is_some()
         || matches!(
             Refusal::from_message(status.message()),
             Some(Refusal::UserEmpty | Refusal::OldRevision)

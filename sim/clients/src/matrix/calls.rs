@@ -68,7 +68,7 @@ use Kind::{Login, Once, Read, Renewal, Stream, Waiter, Write};
 
 /// All values of the axis.
 #[rustfmt::skip]
-pub static CALLS: [MatrixCall; 65] = [
+pub static CALLS: [MatrixCall; 66] = [
     call("get",                      "Range",                Read,  "do='get',key='a/k'", ""),
     call("serializable-get",         "Range",                Read,  "do='get',key='a/k',serializable=true", ""),
     call("range-stream",             "RangeStream",          Read,  "do='get',key='a/',range_end='a0',in_parts=true", ""),
@@ -118,6 +118,7 @@ pub static CALLS: [MatrixCall; 65] = [
     call("member-remove",            "MemberRemove",         Once,  "do='member-remove',old=5", LEARNER),
     call("member-update",            "MemberUpdate",         Write, "do='member-update',of=1,second_url=#", ""),
     call("member-promote",           "MemberPromote",        Once,  "do='member-promote',new=5", LEARNER),
+    call("promote-voter",            "MemberPromote",        Write, "do='member-promote',new=1", ""),
     call("status",                   "Status",               Read,  "do='status'", ""),
     call("alarms",                   "Alarm",                Read,  "do='alarms'", ""),
     call("alarm-disarm",             "Alarm",                Write, "do='alarm-disarm',of=1", ""),

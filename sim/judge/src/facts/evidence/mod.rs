@@ -97,7 +97,7 @@ impl<'h> IndexedHistory<'h> {
         // A stream that its client has left had a connection, unless its member lost power unnoticed.
         let has_survived = || {
             let mut events = self.history.events.iter().take(call.ended).skip(call.sent);
-            call.has_left_stream()
+            call.has_left_watch()
                 && !events.any(|it| matches!(it.what, HistoryEventKind::Started { member, .. } if member == call.member))
         };
         match delivery.is_calm(call.sent_us, due_us) || has_survived() {

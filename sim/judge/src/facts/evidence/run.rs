@@ -83,6 +83,12 @@ impl<'h> ClientCall<'h> {
         self.reply().is_some()
     }
 
+    /// Whether the client has left a stream whose watch was open. An Observe call opens its watch after its first read, and
+    /// may wait for a quorum in between.
+    pub(crate) fn has_left_watch(&self) -> bool {
+        self.has_left_stream() && (self.op.is_watch() || self.evaluations > 1)
+    }
+
     /// Returns the error with which the member ended a Watch or Observe stream that it had opened.
     pub(crate) fn stream_error(&self) -> Option<&str> {
         let reply = self.reply()?;

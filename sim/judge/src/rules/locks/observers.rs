@@ -142,7 +142,7 @@ impl OpenElectionObserveCall {
         evidence: &IndexedHistory<'_>,
         call: &ClientCall<'_>,
     ) -> Option<(Property, String)> {
-        let index = self.revoked_at.filter(|_| call.has_left_stream())?;
+        let index = self.revoked_at.filter(|_| call.has_left_watch())?;
         let known_us = evidence.known_us(call, index);
         (evidence.delivery_due(call, known_us) <= call.ended_us).then(|| {
             let sentence = format!(

@@ -157,7 +157,7 @@ fn check_watch_ends(
     call: &ClientCall<'_>,
 ) -> Option<PropertyViolation> {
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
-    let (end, _) = call.returned().filter(|_| call.has_left_stream())?;
+    let (end, _) = call.returned().filter(|_| call.has_left_watch())?;
     // While auth is disabled, a member ignores a JWT that it cannot verify, and the caller may watch anonymously.
     let opened = evidence.log.entry(evidence.view_index(call)?);
     opened.filter(|entry| entry.applied.auth_enabled)?;
