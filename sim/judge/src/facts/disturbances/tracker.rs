@@ -44,6 +44,8 @@ pub(super) struct ClusterStabilityTracker<'h> {
     /// The calls that may change the members or the leader, with their start, by call number.
     changes: BTreeMap<u64, (&'h Op, u64)>,
     removed: BTreeSet<u64>,
+    /// The members that a call may have removed. Such a member can stop at any time, even if it starts after the call.
+    leaving: BTreeSet<u64>,
     wiped: BTreeSet<u64>,
     absent: BTreeSet<u64>,
     outside: BTreeSet<u64>,
@@ -110,14 +112,19 @@ impl<'h> ClusterStabilityTracker<'h> {
                 if !self.wiped.contains(member) {
                     self.absent.remove(member);
                 }
-                if !self.removed.contains(member) {
+                if !self.removed.contains(member) && !self.leaving.contains(member) {
                     self.outside.remove(member);
                 }
                 self.disturb((at_us, at_us), Some(*member), Reach::Everything);
             }
             // A wiped machine of etcd has joined again.
             HistoryEventKind::Reached { member, .. } if self.wiped.remove(member) => {
-                for members in [&mut self.absent, &mut self.removed, &mut self.outside] {
+                for members in [
+                    &mut self.absent,
+                    &mut self.removed,
+                    &mut self.leaving,
+                    &mut self.outside,
+                ] {
                     members.remove(member);
                 }
                 self.disturb((at_us, at_us), Some(*member), Reach::Everything);
@@ -176,6 +183,7 @@ impl<'h> ClusterStabilityTracker<'h> {
             }
             Op::MemberRemove { old } => {
                 self.roles.uncertain.insert(old);
+                self.leaving.insert(old);
                 self.outside.insert(old);
             }
             // A leader accepts no proposals while it hands over its role.
@@ -369,6 +377,7 @@ impl<'h> ClusterStabilityTracker<'h> {
         self.removed.extend(&former);
         self.outside.extend(former);
         self.removed.remove(&survivor);
+        self.leaving.remove(&survivor);
         for fault in self.faults.clone().into_keys() {
             if let ActiveFault::Member(member, MemberFault::Down) = fault
                 && member != survivor
