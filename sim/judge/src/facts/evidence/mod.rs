@@ -93,7 +93,7 @@ impl<'h> IndexedHistory<'h> {
     /// `known_us`. That is `u64::MAX` if a fault may have broken the connection.
     pub(crate) fn delivery_due(&self, call: &ClientCall<'_>, known_us: u64) -> u64 {
         let delivery = self.deadlines.delivery(call.member);
-        let due_us = delivery.due(known_us);
+        let due_us = delivery.due(known_us.max(self.twin_created_us(call)));
         // A stream that its client has left had a connection, unless its member lost power unnoticed.
         let has_survived = || {
             let mut events = self.history.events.iter().take(call.ended).skip(call.sent);
@@ -103,6 +103,23 @@ impl<'h> IndexedHistory<'h> {
         match delivery.is_calm(call.sent_us, due_us) || has_survived() {
             true => due_us,
             false => u64::MAX,
+        }
+    }
+
+    /// Returns the time by which the member must have created the last watch of the stream `call`, if the history lacks that
+    /// event, and otherwise 0. A stream delivers nothing while it creates a watch, and with `--max-staleness` "the call
+    /// waits" for a quorum (`docs/auth.md`).
+    fn twin_created_us(&self, call: &ClientCall<'_>) -> u64 {
+        let limits = self.history.header.limits;
+        let is_pending = call.op.as_watch().is_some_and(|watch| {
+            watch.options.twin_behind && call.evaluations <= 1 + u64::from(watch.options.twin)
+        });
+        match is_pending && limits.is_some_and(|it| it.max_staleness_ms.is_some()) {
+            true => self
+                .deadlines
+                .response(call.member)
+                .due(call.last_served_us),
+            false => 0,
         }
     }
 
