@@ -92,6 +92,7 @@ pub enum WorkloadRecord {
     Conflict(String),
     PreparedAfter((String, String), i64),
     Calm(Range<Duration>),
+    Interrupted(Range<Duration>),
 }
 
 impl ClientCall {

@@ -84,6 +84,11 @@ fn check_progress(evidence: &MirrorEvidence) -> Result<(), RunFinding> {
         zeros.filter(|zero| zero.reported < zero.measured.saturating_add(MEASUREMENT_AGE_MAX));
     let reports = shown.map(|zero| zero.reported.min(end));
     for time in reports.chain([end]) {
+        if let Some(interruption) = &evidence.interruption
+            && interruption.start <= time.min(last.saturating_add(GAP_MAX))
+        {
+            last = last.max(interruption.end);
+        }
         if time > last.saturating_add(GAP_MAX) {
             let sentence = format!(
                 "no fault was active, but the mirror did not report `0 revisions behind` from {:.3} s to {:.3} s",

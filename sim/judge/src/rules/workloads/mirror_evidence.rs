@@ -51,6 +51,8 @@ pub struct MirrorEvidence {
     pub prepared_after: BTreeMap<(String, String), i64>,
     /// The period in which the mirror ran, clients worked and no fault had an effect.
     pub calm: Range<Duration>,
+    /// The period from the end of the mirror's anonymous watch, when authentication was enabled, to its next watch.
+    pub interruption: Option<Range<Duration>>,
 }
 
 impl MirrorEvidence {
@@ -64,6 +66,7 @@ impl MirrorEvidence {
     /// Converts the evidence to the records that a history stores.
     pub fn into_records(self) -> Vec<WorkloadRecord> {
         let mut all = vec![WorkloadRecord::Calm(self.calm)];
+        all.extend(self.interruption.map(WorkloadRecord::Interrupted));
         for (side, history) in [(false, self.source), (true, self.destination)] {
             all.push(WorkloadRecord::Compacted(side, history.compacted));
             let changes = history.events.into_iter();
@@ -92,6 +95,7 @@ impl MirrorEvidence {
             WorkloadRecord::Conflict(key) => self.conflicts.extend([key]),
             WorkloadRecord::PreparedAfter(write, at) => self.prepared_after.extend([(write, at)]),
             WorkloadRecord::Calm(period) => self.calm = period,
+            WorkloadRecord::Interrupted(period) => self.interruption = Some(period),
         }
     }
 }

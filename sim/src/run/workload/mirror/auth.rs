@@ -1,6 +1,6 @@
 //! Enables authentication in a cluster of a mirror's run, and keeps a valid token for the simulator's own calls.
 
-use super::context::{CALL_TIMEOUT, MirrorContext, RETRY_PAUSE};
+use super::context::{CALL_TIMEOUT, MirrorContext, RETRY_PAUSE, now};
 use crate::support::session::Session;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::with_deadline;
@@ -19,6 +19,7 @@ const LOGIN_INTERVAL: Duration = Duration::from_secs(1);
 /// Enables authentication after `delay`, and then logs in again and again. It never returns.
 pub(super) async fn enable(context: Arc<MirrorContext>, side: MirrorSide, delay: Duration) {
     sleep(delay).await;
+    context.auth_enabled.get_or_init(now);
     let cluster = context.cluster(side);
     for channel in cluster.channels.iter().cycle() {
         let login = with_deadline(CALL_TIMEOUT, (), |_| log_in(cluster.session(channel))).await;

@@ -57,6 +57,8 @@ pub(super) struct MirrorContext {
     pub(super) last_report: Mutex<QuietMoment>,
     /// Time of the last report of the first comparison that was not killed.
     pub(super) first_compared: OnceLock<Duration>,
+    /// Time at which the simulator began to enable authentication.
+    pub(super) auth_enabled: OnceLock<Duration>,
     /// The error with which the mirror exited.
     pub(super) exit: OnceLock<String>,
 }

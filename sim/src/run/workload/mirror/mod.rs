@@ -62,6 +62,7 @@ impl Workload for MirrorWorkload {
             mirror_faults: Mutex::default(),
             last_report: Mutex::default(),
             first_compared: OnceLock::new(),
+            auth_enabled: OnceLock::new(),
             exit: OnceLock::new(),
         });
         let clients = context.clusters[0].members.clients().clone();

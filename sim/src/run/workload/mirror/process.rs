@@ -2,6 +2,7 @@
 
 use super::auth::ROOT;
 use super::context::{MirrorContext, QuietMoment, now};
+use super::progress::note_interruption;
 use bytes::Bytes;
 use gatehouse::mirror::{
     Mirror, MirrorConnectionSettings, MirrorCredentials, MirrorPhase, MirrorReport, MirrorSettings,
@@ -107,6 +108,7 @@ fn record(context: &Arc<MirrorContext>, clients: NodeId, report: MirrorReport) {
     if previous.is_comparing && !is_comparing {
         context.first_compared.get_or_init(|| previous.time);
     }
+    note_interruption(context, progress.phase, previous.time);
     let mut zero_at = None;
     if let MirrorPhase::Following {
         behind: 0,
