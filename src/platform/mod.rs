@@ -55,8 +55,8 @@ pub use time::SimClock;
 #[doc(hidden)]
 pub use self::{
     cost::{
-        limit_bandwidth, scale_limits, set_connect_time, set_read_cost, set_row_costs,
-        speed_up_passwords,
+        limit_bandwidth, observe_apply_costs, scale_limits, set_connect_time, set_read_cost,
+        set_row_costs, speed_up_passwords,
     },
     disk::{DiskActivity, SimDataFile},
     net::TlsPemData,
@@ -103,7 +103,7 @@ pub use watched_value::{WatchChannelReceiver, WatchChannelSender, watched};
 #[doc(hidden)]
 pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
 
-pub(crate) use cost::{charge_reads, charge_rows, scaled, wait_for_reads};
+pub(crate) use cost::{charge_apply, charge_reads, charge_rows, scaled, wait_for_reads};
 pub(crate) use disk::{AppendFile, DataFile, OverlayFile, ReplacedFileSpace};
 pub(crate) use hangup::HangupSignal;
 pub(crate) use memory::{drop_in_background, release_memory};

@@ -35,7 +35,7 @@ use crate::hold::{self, HoldPoint};
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
-use crate::platform::{WatchChannelSender, charge_rows, drop_in_background, wait_for_reads};
+use crate::platform::{WatchChannelSender, charge_apply, drop_in_background, wait_for_reads};
 use crate::tuning;
 use crate::window::{self, ServerDelayPoint};
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -353,7 +353,7 @@ impl EventLoop {
             let applier = &mut self.applier;
             let installed = applier.install(&snapshot, hard_state, log, proposals, observer);
             let results = installed.await?;
-            charge_rows(self.raft.raft.id, self.applier.state.version_count()).await;
+            charge_apply(self.raft.raft.id, self.applier.state.version_count()).await;
             self.deferred.sweeper.reset();
             self.publish(results).await?;
         }
@@ -417,7 +417,7 @@ impl EventLoop {
         self.deferred
             .sweeper
             .count_written(&self.applier.state, rows);
-        charge_rows(self.raft.raft.id, rows + results.rows_read).await;
+        charge_apply(self.raft.raft.id, rows + results.rows_read).await;
         // Only deleted keys take long to publish.
         if heartbeats.is_some() && !has_deleted_many_keys(&results) {
             self.end_long_step(heartbeats.take());

@@ -6,16 +6,18 @@
 mod link;
 
 #[cfg(not(simulated))]
-pub(crate) use real::{charge_connect, charge_reads, charge_rows, scaled, wait_for_reads};
+pub(crate) use real::{
+    charge_apply, charge_connect, charge_reads, charge_rows, scaled, wait_for_reads,
+};
 #[cfg(simulated)]
 pub(crate) use simulated::{
-    Socket, charge_connect, charge_reads, charge_rows, password_speedup, scaled, socket,
-    wait_for_reads,
+    Socket, charge_apply, charge_connect, charge_reads, charge_rows, password_speedup, scaled,
+    socket, wait_for_reads,
 };
 #[cfg(simulated)]
 pub use simulated::{
-    limit_bandwidth, scale_limits, set_connect_time, set_read_cost, set_row_costs,
-    speed_up_passwords,
+    limit_bandwidth, observe_apply_costs, scale_limits, set_connect_time, set_read_cost,
+    set_row_costs, speed_up_passwords,
 };
 
 #[cfg(not(simulated))]
@@ -25,6 +27,9 @@ mod real {
 
     #[inline(always)]
     pub(crate) async fn charge_rows(_member_id: u64, _rows: usize) {}
+
+    #[inline(always)]
+    pub(crate) async fn charge_apply(_member_id: u64, _rows: usize) {}
 
     #[inline(always)]
     pub(crate) fn charge_reads(_member_id: u64, _rows: usize) {}
@@ -51,7 +56,10 @@ mod simulated {
     /// A simulated TCP stream. Its incoming data is subject to the bandwidth limit between the two hosts.
     pub(crate) type Socket = BandwidthLimitedStream<LinkStream>;
 
+    type CostObserver = Box<dyn Fn(u64, Duration)>;
+
     thread_local! {
+        static APPLY_OBSERVER: RefCell<Option<CostObserver>> = RefCell::default();
         static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), SimNetworkLink>> = RefCell::default();
         static CONNECT_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
         static ROW_COSTS: RefCell<Vec<Duration>> = RefCell::default();
@@ -144,16 +152,34 @@ mod simulated {
         BandwidthLimitedStream::new(stream, link)
     }
 
+    /// Calls `observer` with the member's id and the CPU time whenever a member is charged for entries or a snapshot.
+    pub fn observe_apply_costs(observer: impl Fn(u64, Duration) + 'static) {
+        APPLY_OBSERVER.set(Some(Box::new(observer)));
+    }
+
+    /// Like [`charge_rows`], for log entries or a snapshot. The member cannot split that work, unlike maintenance.
+    pub(crate) async fn charge_apply(member_id: u64, rows: usize) {
+        let time = row_time(member_id, rows);
+        if !time.is_zero() {
+            APPLY_OBSERVER.with_borrow(|it| it.iter().for_each(|notify| notify(member_id, time)));
+            tokio::time::sleep(time).await;
+        }
+    }
+
     /// Sleeps for the simulated CPU time that the member needs to process `rows` database rows.
     pub(crate) async fn charge_rows(member_id: u64, rows: usize) {
+        let time = row_time(member_id, rows);
+        if !time.is_zero() {
+            tokio::time::sleep(time).await;
+        }
+    }
+
+    fn row_time(member_id: u64, rows: usize) -> Duration {
         let per_row = ROW_COSTS.with_borrow(|costs| {
             let position = member_id.wrapping_sub(1).checked_rem(costs.len() as u64)?;
             costs.get(usize::try_from(position).ok()?).copied()
         });
         let rows = u32::try_from(rows).unwrap_or(u32::MAX);
-        let time = per_row.unwrap_or_default().saturating_mul(rows);
-        if !time.is_zero() {
-            tokio::time::sleep(time).await;
-        }
+        per_row.unwrap_or_default().saturating_mul(rows)
     }
 }

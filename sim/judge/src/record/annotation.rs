@@ -45,7 +45,7 @@ pub enum AnnotationKind {
     ScheduledDelay,
     /// A delay of one call in one of the plan's delay windows.
     RandomDelay,
-    /// A delay in one of these windows that affects all calls of the member.
+    /// A delay that affects all calls of the member: in one of these windows, or by its simulated processor or disk.
     RandomMemberDelay,
     /// A change of the member's configuration files.
     FileChange,

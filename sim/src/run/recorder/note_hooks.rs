@@ -157,6 +157,15 @@ impl HistoryRecorder {
         });
     }
 
+    /// Annotates that the simulated processor or disk of `member` needs `time` from now on, for `purpose`.
+    pub(crate) fn note_busy(&self, member: u64, time: Duration, purpose: &str) {
+        let description = format!("n{member} needs {} ms {purpose}", time.as_millis());
+        let kind = AnnotationKind::RandomMemberDelay;
+        let mut annotation = Annotation::new(kind, now_us(), member, description);
+        annotation.until_us += micros(time);
+        self.record().collector.annotations.push(annotation);
+    }
+
     /// Notes that the plan's fault at position `number` has happened.
     pub(crate) fn note_fault(&self, number: usize) {
         self.record().collector.notes.injected_faults.insert(number);

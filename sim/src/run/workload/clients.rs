@@ -27,7 +27,7 @@ pub(in crate::run) struct ClientWorkload {
 
 impl Workload for ClientWorkload {
     async fn boot(run: WorkloadEnvironment) -> Self {
-        costs::install(&run.plan, run.seed);
+        costs::install(&run.plan, run.seed, &run.recorder);
         let kind = run.etcd.map_or(MemberKind::Gatehouse, MemberKind::Etcd);
         let context = Arc::new(RunContext {
             cluster: SimulatedCluster::boot(&run.plan, run.seed, &run.recorder, kind),
