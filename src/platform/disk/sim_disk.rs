@@ -108,6 +108,8 @@ pub(super) struct SimDiskState {
     /// to this range.
     base_latency: Range<Duration>,
     latency_rng: SeededRng,
+    /// Time at which the latency of every sync so far has passed.
+    pub(super) syncing_until: Option<Instant>,
     crash_rng: SeededRng,
     counters: DiskCounters,
     pub(super) activity: DiskActivity,
@@ -148,6 +150,7 @@ impl SimDisk {
             latency: DEFAULT_SYNC_LATENCY,
             base_latency: DEFAULT_SYNC_LATENCY,
             latency_rng: SeededRng::new(seeds.next()),
+            syncing_until: None,
             crash_rng: SeededRng::new(seeds.next()),
             counters: DiskCounters::default(),
             activity: DiskActivity::default(),
@@ -264,7 +267,9 @@ impl SimDisk {
             let sealed_until = state.first_pending_sequence + state.pending_changes.len() as u64;
             // The register is on the same device, so this flush also makes its earlier write durable.
             let register = state.register.is_pending();
-            (state.epoch, sealed_until, state.random_latency(), register)
+            let latency = state.random_latency();
+            state.syncing_until = state.syncing_until.max(Some(Instant::now() + latency));
+            (state.epoch, sealed_until, latency, register)
         };
         tokio::time::sleep(latency).await;
         if self.state().stalled {
@@ -497,6 +502,7 @@ impl SimDiskState {
         self.epoch += 1;
         self.activity.stalls_ended = self.activity.stalls_begun;
         self.cut_countdown = None;
+        self.syncing_until = None;
         self.changed.notify_waiters();
     }
 

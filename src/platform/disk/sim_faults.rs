@@ -4,6 +4,8 @@ use super::activity::DiskActivity;
 use super::injected_errors::DiskOperation;
 use super::sim_disk::SimDisk;
 use super::space::BLOCK;
+use std::time::Duration;
+use tokio::time::Instant;
 
 impl SimDisk {
     /// Makes the next `times` disk operations of the kind `operation` fail with `EIO`. If `times` is `None`, all future
@@ -66,6 +68,15 @@ impl SimDisk {
             used_bytes: state.used_blocks() * BLOCK,
             ..state.activity
         }
+    }
+
+    /// Returns the time that the running syncs still need, unless the disk stalls.
+    #[doc(hidden)]
+    pub fn sync_time_left(&self) -> Duration {
+        let until = self.state().syncing_until;
+        until.map_or(Duration::ZERO, |it| {
+            it.saturating_duration_since(Instant::now())
+        })
     }
 
     /// Ends all injected disk faults that can be undone: failing writes and syncs, the limit on free space, a stall and

@@ -113,6 +113,13 @@ impl SimulatedCluster {
                     self.recorder.end_outage(outage);
                 }
             }
+            if let Effect::Disk(member, DiskEffect::Slow(_), _) = active.effect
+                && let left = self.machine(member).disk().sync_time_left()
+                && !left.is_zero()
+            {
+                self.recorder
+                    .note_busy(member, left, "to finish a slow sync");
+            }
             if let Some(fault) = active.fault.filter(|_| !self.has_hit(active)) {
                 self.recorder.note_ineffective_fault(fault);
             }

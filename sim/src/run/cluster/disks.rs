@@ -12,6 +12,10 @@ use gatehouse_judge::record::FaultEvent;
 use std::mem::discriminant;
 use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// Longest rest of a sync for which the liveness check has room.
+const COVERED_SYNC_MAX: Duration = Duration::from_secs(1);
 
 impl SimulatedCluster {
     pub(crate) fn disk_activity(&self, member: u64) -> DiskActivity {
@@ -69,6 +73,14 @@ impl SimulatedCluster {
             && !others.into_iter().any(is_cause)
         {
             self.boot_unless_held(member);
+        }
+    }
+
+    /// Waits for the syncs that `disk-slow` has prolonged, unless the margin of the liveness check covers them.
+    pub(crate) async fn wait_for_slow_syncs(&self) {
+        let left = (1..=self.size()).map(|member| self.machine(member).disk().sync_time_left());
+        if let Some(left) = left.max().filter(|left| *left > COVERED_SYNC_MAX) {
+            tokio::time::sleep(left).await;
         }
     }
 

@@ -61,6 +61,7 @@ impl Workload for ClientWorkload {
     async fn heal(&mut self) {
         self.context.cluster.heal(true);
         self.delays.heal().await;
+        self.context.cluster.wait_for_slow_syncs().await;
         self.context.recorder.event(HistoryEventKind::Healed);
         if self.is_serving
             && let Err(failure) = liveness::check(&self.context).await
