@@ -63,6 +63,9 @@ pub(crate) struct Deadlines {
     pub(crate) commit: Deadline,
     /// The deadlines for responses and for deliveries, by member.
     members: BTreeMap<u64, [Deadline; 2]>,
+    /// The delays that can hold up a renewal, by member.
+    renewal_delays: BTreeMap<u64, Periods>,
+    renewal_us: u64,
     /// For a member that has never started.
     never: Deadline,
     /// The periods in which any injected fault was active.
@@ -146,6 +149,8 @@ impl Deadlines {
         Deadlines {
             commit: deadline(shared(None).collect(), Action::Commit, limits.commit_ms),
             members: members.collect(),
+            renewal_delays: renewal_delays(history, &found, &progress),
+            renewal_us: limits.renewal_ms.saturating_mul(1_000),
             never: Deadline::never(),
             absences: found
                 .all
@@ -189,6 +194,8 @@ impl Deadlines {
                 })
                 .collect(),
             never: Deadline::never(),
+            renewal_delays: BTreeMap::new(),
+            renewal_us: TimeLimits::default().renewal_ms * 1_000,
             faults: Periods::default(),
             absences: Vec::new(),
             token_grace_us: 0,
@@ -210,29 +217,61 @@ impl Deadlines {
         self.members.get(&member).map_or(&self.never, |it| &it[0])
     }
 
+    /// Returns the time from which a renewal that was sent to `member` at `sent_us` must keep its lease from expiring.
+    pub(crate) fn renewal_due(&self, member: u64, sent_us: u64) -> u64 {
+        match self.renewal_delays.get(&member) {
+            Some(delays) => delays.skip(sent_us, self.renewal_us),
+            None => sent_us.saturating_add(self.renewal_us),
+        }
+    }
+
     /// Returns the deadline for an action that needs only `member` and its link to the client.
     pub(crate) fn delivery(&self, member: u64) -> &Deadline {
         self.members.get(&member).map_or(&self.never, |it| &it[1])
     }
 }
 
-/// Returns the periods of the delays that can affect `action`.
-fn delays(history: &History, found: &Disturbances, limits: TimeLimits, action: Action) -> Periods {
-    let annotations = history.annotations();
-    let injected = annotations.filter(|it| match (it.kind, action) {
-        (_, Action::Delivery(member)) if member != it.member => false,
+/// Returns the periods of the simulator's delays that can affect `action`.
+fn injected(history: &History, action: Action) -> impl Iterator<Item = (u64, u64)> {
+    let injected = history
+        .annotations()
+        .filter(move |it| match (it.kind, action) {
+            (_, Action::Delivery(member)) if member != it.member => false,
+            (
+                AnnotationKind::ScheduledDelay
+                | AnnotationKind::RandomMemberDelay
+                | AnnotationKind::Hold
+                | AnnotationKind::MessageHold,
+                _,
+            ) => true,
+            (AnnotationKind::RandomDelay, Action::Response(member) | Action::Delivery(member)) => {
+                member == it.member
+            }
+            _ => false,
+        });
+    injected.map(|it| (it.from_us, it.until_us))
+}
+
+/// Returns the delays of each member's renewals. A large deletion is none, because the expiry must wait for it too.
+fn renewal_delays(
+    history: &History,
+    found: &Disturbances,
+    progress: &Progress,
+) -> BTreeMap<u64, Periods> {
+    let deletions = Periods::from_iter(found.deletions.iter().copied());
+    let of_member = |member: &u64| {
+        let all = injected(history, Action::Response(*member));
         (
-            AnnotationKind::ScheduledDelay
-            | AnnotationKind::RandomMemberDelay
-            | AnnotationKind::Hold
-            | AnnotationKind::MessageHold,
-            _,
-        ) => true,
-        (AnnotationKind::RandomDelay, Action::Response(member) | Action::Delivery(member)) => {
-            member == it.member
-        }
-        _ => false,
-    });
+            *member,
+            all.filter(|(from_us, to_us)| !deletions.overlaps(*from_us, *to_us))
+                .collect(),
+        )
+    };
+    progress.by_member.keys().map(of_member).collect()
+}
+
+/// Returns the periods of the injected delays and the large deletions that can affect `action`.
+fn delays(history: &History, found: &Disturbances, limits: TimeLimits, action: Action) -> Periods {
     // `docs/running.md`: "a lease that becomes due during the deletion expires no earlier than one election timeout
     // after it".
     let grace_us = limits.election_ms.saturating_mul(1_000) * u64::from(action == Action::Commit);
@@ -240,10 +279,7 @@ fn delays(history: &History, found: &Disturbances, limits: TimeLimits, action: A
         .deletions
         .iter()
         .map(|(from_us, to_us)| (*from_us, to_us.saturating_add(grace_us)));
-    injected
-        .map(|it| (it.from_us, it.until_us))
-        .chain(deletions)
-        .collect()
+    injected(history, action).chain(deletions).collect()
 }
 
 /// The signs of recovery. A member has recovered from a disturbance once it has applied an entry that was committed

@@ -120,17 +120,11 @@ fn check_pending_renewals(
     findings: &mut CheckFindings,
 ) {
     let (id, index, expired) = (lease.id, expiry.applied.index, expiry.first_applied);
-    let lead_us = evidence
-        .history
-        .header
-        .limits
-        .unwrap_or_default()
-        .renewal_ms
-        .saturating_mul(1_000);
     let was_in_time = |call: &&ClientCall<'_>| {
         *call.op == Op::LeaseKeepAlive { lease: id }
             && call.invoked() > lease.start.first_applied
-            && call.sent_us.saturating_add(lead_us) <= expired.at_us.min(call.ended_us)
+            && evidence.deadlines.renewal_due(call.member, call.sent_us)
+                <= expired.at_us.min(call.ended_us)
             && evidence
                 .log
                 .deciding_entry(call.number)
