@@ -67,6 +67,11 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// Reports that `call` is the renewal at `position`, counted from 0, on the keep-alive stream of the call `first`.
     fn note_renewal(&self, _first: u64, _position: u64, _call: u64) {}
 
+    /// Returns how long the simulator has so far delayed any member or call.
+    fn injected_delay(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+
     /// Returns the holds of the run, if it has any.
     fn holds(&self) -> Option<&dyn ClientHolds> {
         None

@@ -200,6 +200,10 @@ impl ClientEnvironment for RunContext {
         self.cluster.etcd().is_some()
     }
 
+    fn injected_delay(&self) -> std::time::Duration {
+        self.recorder.delayed_time()
+    }
+
     fn has_leader(&self) -> bool {
         self.recorder.leader().is_some()
     }

@@ -313,7 +313,7 @@ pub enum SetupFailure {
 }
 
 /// Timeout for all set-up steps of a plan together. No fault is injected during the set-up, so a healthy cluster needs
-/// only one leader election and a few round trips.
+/// only one leader election and a few round trips. Injected delays extend it.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs the plan's set-up steps in order, retrying each until it succeeds.
@@ -323,8 +323,9 @@ const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), SetupFailure> {
     let plan = Arc::clone(environment.plan());
     let start = tokio::time::Instant::now();
+    let is_overdue = || start.elapsed() > SETUP_TIMEOUT + environment.injected_delay();
     while !environment.has_leader() {
-        if start.elapsed() > SETUP_TIMEOUT {
+        if is_overdue() {
             return Err(SetupFailure::Stuck("no leader was elected".to_owned()));
         }
         sleep(Duration::from_millis(10)).await;
@@ -374,7 +375,7 @@ pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), Setup
                 Outcome::Refused { .. } => {}
                 Outcome::Unknown { .. } => maybe_done = true,
             }
-            if start.elapsed() > SETUP_TIMEOUT {
+            if is_overdue() {
                 return Err(SetupFailure::Stuck(format!(
                     "set-up step \"{}\" did not succeed before the timeout",
                     words::describe_op(&step.op)

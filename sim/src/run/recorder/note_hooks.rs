@@ -166,6 +166,18 @@ impl HistoryRecorder {
         self.record().collector.annotations.push(annotation);
     }
 
+    /// Returns the time that the annotated delays cover.
+    pub(crate) fn delayed_time(&self) -> Duration {
+        let (mut total_us, mut end_us) = (0, 0);
+        for annotation in &self.record().collector.annotations {
+            total_us += annotation
+                .until_us
+                .saturating_sub(annotation.from_us.max(end_us));
+            end_us = annotation.until_us.max(end_us);
+        }
+        Duration::from_micros(total_us)
+    }
+
     /// Notes that the plan's fault at position `number` has happened.
     pub(crate) fn note_fault(&self, number: usize) {
         self.record().collector.notes.injected_faults.insert(number);

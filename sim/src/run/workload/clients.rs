@@ -110,12 +110,7 @@ async fn set_up(context: &Arc<RunContext>) -> Result<(), RunFinding> {
         Err(SetupFailure::Refused(sentence)) => {
             Err(RunFinding::undecided(Property::Setup, sentence))
         }
-        Err(SetupFailure::Stuck(mut sentence)) => {
-            if !context.plan.windows.is_empty() {
-                sentence.push_str("; note that the delays in the plan's [[window]] sections also apply during setup");
-            }
-            Err(no_progress::finding(context, sentence))
-        }
+        Err(SetupFailure::Stuck(sentence)) => Err(no_progress::finding(context, sentence)),
     }
 }
 
