@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 mod deadlines;
+mod fault_timing;
 mod generated_plans;
 mod matrix;
 mod orders;

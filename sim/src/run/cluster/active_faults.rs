@@ -36,8 +36,7 @@ impl SimulatedCluster {
                 self.set_drift(member, ppm);
             }
             Effect::ClockOffset(member, ms) => {
-                has_hit = ms != 0 || ms != self.offset_ms(member);
-                self.set_clock_offset(member, ms);
+                has_hit = self.set_clock_offset(member, Some(ms)) || ms != 0
             }
             Effect::Disk(member, disk, _) => self.record(disk.start_event(member)),
             Effect::Network(ref network) => {
@@ -90,7 +89,9 @@ impl SimulatedCluster {
                 }
             }
             Effect::ClockDrift(member, _) => self.set_drift(member, self.drift_ppm(member)),
-            Effect::ClockOffset(member, _) => self.set_clock_offset(member, self.offset_ms(member)),
+            Effect::ClockOffset(member, _) => {
+                self.set_clock_offset(member, self.offset_ms(member));
+            }
             Effect::Disk(member, disk, start) => self.end_disk_effect(member, disk, start),
             Effect::Network(network) => self.record(network.events().1),
             Effect::Messages(_) => self.record(FaultEvent::GarbleEnded),
@@ -175,12 +176,12 @@ impl SimulatedCluster {
         drifts.pop().unwrap_or(self.server(member).drift_ppm)
     }
 
-    fn offset_ms(&self, member: u64) -> i64 {
+    fn offset_ms(&self, member: u64) -> Option<i64> {
         let mut offsets = self.select(|effect| match *effect {
             Effect::ClockOffset(it, ms) if it == member => Some(ms),
             _ => None,
         });
-        offsets.pop().unwrap_or(0)
+        offsets.pop()
     }
 
     pub(super) fn disk_effects(&self, member: u64) -> Vec<(DiskEffect, DiskActivity)> {

@@ -236,10 +236,17 @@ impl SimulatedCluster {
         self.record_clock(member);
     }
 
-    fn set_clock_offset(&self, member: u64, ms: i64) {
+    /// Sets a member's wall clock to the true time plus `jump_ms`. With `None`, it shows only its drift again. Returns
+    /// whether that has changed the clock.
+    fn set_clock_offset(&self, member: u64, jump_ms: Option<i64>) -> bool {
+        let (clock, ms) = (self.machine(member).clock(), jump_ms.unwrap_or(0));
         self.record(FaultEvent::ClockOffset { member, ms });
-        self.machine(member).clock().set_offset_ms(ms);
+        let ahead_ms = || (clock.error().0 + 500).div_euclid(1_000);
+        let before_ms = ahead_ms();
+        clock.set_offset_ms(0);
+        clock.set_offset_ms(jump_ms.map_or(0, |ms| ms - ahead_ms()));
         self.record_clock(member);
+        ahead_ms() != before_ms
     }
 
     /// Shuts down all machines and wipes their disks, to free their memory. madsim leaks machines that refer to each

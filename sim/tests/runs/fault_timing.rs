@@ -1,0 +1,24 @@
+//! Tests of faults whose effect depends on what has happened just before them.
+
+use crate::run_plan;
+use gatehouse_judge::record::HistoryEventKind;
+
+#[test]
+fn clock_jump_replaces_what_a_drift_has_added() {
+    let plan = r#"
+version = 1
+name = "jump"
+cluster = { members = 1, signed_tokens = { method = "EdDSA", ttl_s = 300 } }
+client = [{ name = "c", steps = [{ do = "get", key = "k", after_ms = 3000 }] }]
+fault = [
+  { kind = "clock-drift", member = 1, ppm = 100000, for_ms = 1000 },
+  { kind = "clock-jump", member = 1, ms = -200, at_ms = 2000 },
+]"#;
+    let events = run_plan(plan, false).history.events;
+    let errors_us = events.iter().filter_map(|event| match event.what {
+        HistoryEventKind::Clock { ahead_us, .. } => Some(ahead_us),
+        _ => None,
+    });
+    let lowest_us = errors_us.min().unwrap();
+    assert!(lowest_us.abs_diff(-200_000) < 1_000, "{lowest_us}");
+}
