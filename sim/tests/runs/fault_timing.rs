@@ -22,3 +22,27 @@ fault = [
     let lowest_us = errors_us.min().unwrap();
     assert!(lowest_us.abs_diff(-200_000) < 1_000, "{lowest_us}");
 }
+
+#[test]
+fn faults_that_wait_for_a_step_begin_in_order_before_the_next_request_leaves() {
+    let plan = r#"
+version = 1
+name = "overtaken"
+network = { latency_ms = 50 }
+client = [{ name = "c", member = 1, steps = [{ do = "get", key = "k", label = "a" }, { do = "put", key = "k", value = "1" }] }]
+fault = [
+  { kind = "pause", member = 3, wait_for = "a" },
+  { kind = "isolate", member = 2, wait_for = "a" },
+  { kind = "isolate", member = 1, wait_for = "a" },
+]"#;
+    let events = run_plan(plan, false).history.events;
+    let events = events.iter().map(|event| &event.what);
+    let before_healing = events.take_while(|what| **what != HistoryEventKind::Healed);
+    let seen = before_healing.filter_map(|what| match what {
+        HistoryEventKind::Fault { what } => Some(what.as_str()),
+        HistoryEventKind::Proposed { .. } => Some("the put is proposed"),
+        _ => None,
+    });
+    let seen = Vec::from_iter(seen.filter(|it| *it != "resume n3"));
+    assert_eq!(seen, ["pause n3", "isolate n2", "isolate n1"]);
+}

@@ -12,6 +12,7 @@ use gatehouse_clients::plan::{Fault, Plan, RandomRange};
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use injection::Injection;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc::Sender;
 use tokio::task::JoinHandle;
@@ -23,10 +24,22 @@ const START_SPACING: Duration = Duration::from_micros(5);
 /// The shortest sleep of madsim.
 const SLEEP_MIN: Duration = Duration::from_millis(1);
 
+/// Whether each fault of the plan has stopped waiting for its labels.
+type ReleasedFaults = Arc<[AtomicBool]>;
+
 /// Spawns one task per fault of the plan. Faults that are still active when the tasks are aborted are undone by
 /// `SimulatedCluster::heal`. Each task drops its clone of `pending` when its fault is over, or has no end.
 pub(crate) fn start(context: &Arc<RunContext>, pending: &Sender<()>) -> Vec<JoinHandle<()>> {
-    let spawn = |number| tokio::spawn(run_fault(Arc::clone(context), number, pending.clone()));
+    let released =
+        ReleasedFaults::from_iter(context.plan.faults.iter().map(|_| AtomicBool::new(false)));
+    let spawn = |number| {
+        tokio::spawn(run_fault(
+            Arc::clone(context),
+            number,
+            Arc::clone(&released),
+            pending.clone(),
+        ))
+    };
     (0..context.plan.faults.len()).map(spawn).collect()
 }
 
@@ -35,7 +48,12 @@ fn kind_name(fault: &Fault) -> String {
     fields["kind"].as_str().unwrap_or_default().to_owned()
 }
 
-async fn run_fault(context: Arc<RunContext>, number: usize, pending: Sender<()>) {
+async fn run_fault(
+    context: Arc<RunContext>,
+    number: usize,
+    released: ReleasedFaults,
+    pending: Sender<()>,
+) {
     let (earlier, fault) = (&context.plan.faults[..number], &context.plan.faults[number]);
     // The removal of a fault of another kind, as in shrinking, does not change the random choices of this one.
     let kind = kind_name(fault);
@@ -51,12 +69,30 @@ async fn run_fault(context: Arc<RunContext>, number: usize, pending: Sender<()>)
     if let Some(label) = &fault.when.wait_for_start {
         context.labels.wait_sent(label).await;
     }
+    let mut is_immediate = false;
     if let Some(label) = &fault.when.wait_for {
+        is_immediate = at.is_zero() && !context.labels.has_returned(label);
         context.labels.wait_returned(label).await;
     }
     // At one moment, faults first end, and then begin in the order of the plan.
-    let offset = START_SPACING.mul_f64(number as f64 + 1.0).min(SLEEP_MIN);
-    sleep(at.max(SLEEP_MIN) + offset).await;
+    let offset = match is_immediate {
+        true => Duration::ZERO,
+        false => START_SPACING.mul_f64(number as f64 + 1.0).min(SLEEP_MIN),
+    };
+    // The next request would leave during even the shortest sleep, so an immediate fault only yields.
+    let comes_first = |(other, is_released): (&Fault, &AtomicBool)| {
+        let mut starts = other.when.wait_for_start.iter();
+        other.when.wait_for == fault.when.wait_for
+            && starts.all(|label| context.labels.is_sent(label))
+            && !is_released.load(Ordering::Relaxed)
+    };
+    while is_immediate && earlier.iter().zip(&*released).any(comes_first) {
+        tokio::task::yield_now().await;
+    }
+    released[number].store(true, Ordering::Relaxed);
+    if !is_immediate {
+        sleep(at.max(SLEEP_MIN) + offset).await;
+    }
     let duration = duration.map(|duration| duration.saturating_sub(offset));
     let injection = Injection {
         context: &context,
