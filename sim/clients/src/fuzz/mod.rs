@@ -85,7 +85,6 @@ pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
             rng(GeneratedPlanPart::CertificateNames).chance(0.3);
     }
     faults::schedule::mix_in_crashes(&mut plan.faults, &mut rng(GeneratedPlanPart::Crashes));
-    faults::nemesis::respect_old_compactions(&mut plan);
     tuning::add(&mut plan, &mut rng(GeneratedPlanPart::Tuning));
     calm_period::add(&mut plan, &mut rng(GeneratedPlanPart::CalmPeriod));
     plan

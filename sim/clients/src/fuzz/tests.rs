@@ -135,19 +135,6 @@ fn cluster_wide_calls_are_generated_only_for_disposable_clusters() {
 }
 
 #[test]
-fn generated_plans_respect_the_documented_limits() {
-    for (call, version) in [("leader'", "0.2.0"), ("observe', for_ms = 9", "0.3.0")] {
-        let text = format!(
-            "version = 1\nname = 'a'\ncluster = {{ members = 1, versions = ['0.2.0'] }}\n[[client]]\nname = 'c'\n\
-             steps = [{{ do = 'compact', revision = 2 }}, {{ do = '{call}, name = 'e' }}]"
-        );
-        let mut plan: Plan = toml::from_str(&text).unwrap();
-        faults::nemesis::respect_old_compactions(&mut plan);
-        assert_eq!(plan.cluster.versions, [version]);
-    }
-}
-
-#[test]
 fn leases_on_a_shared_cluster_expire_within_ten_minutes() {
     let plans = live_plans(SharedOrDisposableCluster::Shared).iter();
     let steps = plans

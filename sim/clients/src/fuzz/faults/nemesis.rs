@@ -8,10 +8,9 @@ use crate::fuzz::ops::plain_put;
 use crate::fuzz::profile::FuzzProfile;
 use crate::fuzz::steps::{LEADER, after, repeated, set_delay};
 use crate::fuzz::topics::membership;
-use crate::plan::{FaultKind, LinkDirection, MemberSelector, Plan, PlanStep, RandomRange};
+use crate::plan::{FaultKind, LinkDirection, MemberSelector, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse::state::Version;
-use gatehouse_judge::operations::leaf_ops;
 use gatehouse_judge::record::Op;
 
 /// The pattern of faults in a focused plan, which is a short generated test plan with one workload. The name comes from
@@ -133,26 +132,6 @@ fn upgrade(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
         builder
             .add_fault(restart, 600 * turn + rng.between(100, 500), 0)
             .for_ms = None;
-    }
-}
-
-/// Begins an upgrade at version 0.3 if an older compaction could hide more than deletions. `docs/running.md`: "It also misses
-/// a put whose key was deleted in the same transaction. An election's Observe call that is just starting can miss a
-/// resignation."
-pub(in crate::fuzz) fn respect_old_compactions(plan: &mut Plan) {
-    let steps = plan.clients.iter().flat_map(|client| &client.steps);
-    let has = |test: fn(&Op) -> bool| steps.clone().any(|step| test(&step.op));
-    let puts_and_deletes = |op: &Op| {
-        leaf_ops(op).any(|op| op.as_put().is_some())
-            && leaf_ops(op).any(|op| matches!(op, Op::Delete { .. }))
-    };
-    let is_old = |version: &String| version.parse().is_ok_and(|it: Version| it < Version::V0_3);
-    if plan.cluster.versions.iter().any(is_old)
-        && (plan.cluster.retention.is_some() || has(|op| matches!(op, Op::Compact { .. })))
-        && (has(|op| matches!(op, Op::Observe { .. }))
-            || has(Op::is_watch) && has(puts_and_deletes))
-    {
-        plan.cluster.versions.fill(Version::V0_3.to_string());
     }
 }
 

@@ -9,6 +9,7 @@ use crate::property::Property;
 use crate::record::{Op, Outcome, ReturnedKeyValue, words};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
+use crate::rules::watches::old_compactions;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -23,6 +24,8 @@ pub(crate) struct ElectionObserveRpcChecker {
 struct OpenElectionObserveCall {
     call: u64,
     watcher: WatcherIdentity,
+    /// Revision at which the call read the candidates. Its watch starts at the next one.
+    read_revision: i64,
     /// The responses that this Observe call should receive, in order. Each response is the key-value pair of the
     /// election's leader. There is one element for each change of the leader or its value since the call began.
     leaders: Vec<ReturnedKeyValue>,
@@ -65,6 +68,7 @@ impl ElectionObserveRpcChecker {
             self.open.push(OpenElectionObserveCall {
                 call: *number,
                 watcher: pass.model.watcher(pass.evidence.run.call(*number).caller()),
+                read_revision: pass.model.kv_revision(),
                 leaders: Vec::new(),
                 indices: Vec::new(),
                 permitted_len: 0,
@@ -108,9 +112,13 @@ impl ElectionObserveRpcChecker {
             if pass.stop_index <= pass.evidence.bounds.of_call(call.number).high {
                 continue; // The replay stopped early and has reported why.
             }
-            findings.coverage.count(Rule::Observer, true);
+            let is_complete = !observer.may_miss_resignation(pass, call);
+            findings.coverage.count(Rule::Observer, is_complete);
             let missed = || observer.find_missed(pass.evidence, call, reply.kvs.len());
-            let wrong = observer.find_violation(call, &reply.kvs).or_else(missed);
+            let wrong = match is_complete {
+                true => observer.find_violation(call, &reply.kvs).or_else(missed),
+                false => observer.find_violation_despite_resignation(pass, call, &reply.kvs),
+            };
             if let Some((property, sentence)) =
                 wrong.or_else(|| observer.find_late_end(pass.evidence, call))
             {
@@ -121,6 +129,43 @@ impl ElectionObserveRpcChecker {
 }
 
 impl OpenElectionObserveCall {
+    /// Whether an old compaction removed the deletion of a candidate between the call's read and the start of its watch.
+    fn may_miss_resignation(&self, pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
+        let Op::Observe { name, .. } = call.op else {
+            return false;
+        };
+        let first = self.read_revision.saturating_add(1);
+        let changes = || {
+            pass.model
+                .keys()
+                .changes(&format!("{name}/"), &format!("{name}0"), first)
+        };
+        old_compactions::is_applied_by(pass.evidence, first, call.last_served_index)
+            && changes()
+                .iter()
+                .any(|it| it.revision == first && it.value.is_none())
+    }
+
+    /// Checks a call that may take a resigned candidate for a leader. It may still receive nothing that was written after
+    /// it lost its permission.
+    fn find_violation_despite_resignation(
+        &self,
+        pass: &RaftLogReplayState<'_>,
+        call: &ClientCall<'_>,
+        received: &[ReturnedKeyValue],
+    ) -> Option<(Property, String)> {
+        let last = pass
+            .evidence
+            .log
+            .entry(self.revoked_at?)?
+            .applied
+            .kv_revision;
+        Some(unpermitted(
+            call,
+            received.iter().find(|it| it.mod_revision > last)?,
+        ))
+    }
+
     fn find_missed(
         &self,
         evidence: &IndexedHistory<'_>,
@@ -160,7 +205,6 @@ impl OpenElectionObserveCall {
         call: &ClientCall<'_>,
         received: &[ReturnedKeyValue],
     ) -> Option<(Property, String)> {
-        let call = describe::call(call);
         let wrong = received
             .iter()
             .enumerate()
@@ -173,17 +217,20 @@ impl OpenElectionObserveCall {
             return Some((
                 Property::P19,
                 format!(
-                    "{call} received {}, expected {expected}",
+                    "{} received {}, expected {expected}",
+                    describe::call(call),
                     words::pair(received)
                 ),
             ));
         }
-        let late = words::pair(received.get(self.permitted_len)?);
-        Some((
-            Property::P13,
-            format!(
-                "{call} received {late}, although its user had already lost read permission for the election"
-            ),
-        ))
+        Some(unpermitted(call, received.get(self.permitted_len)?))
     }
+}
+
+fn unpermitted(call: &ClientCall<'_>, leader: &ReturnedKeyValue) -> (Property, String) {
+    let (call, leader) = (describe::call(call), words::pair(leader));
+    let sentence = format!(
+        "{call} received {leader}, although its user had already lost read permission for the election"
+    );
+    (Property::P13, sentence)
 }

@@ -537,9 +537,10 @@ fn expected_changes(
     let mut changes = events::expected(pass.model.keys(), &watch, from);
     if old_compactions::precedes(pass.evidence, from, call) {
         let received = &watched(call)?.changes;
-        changes.retain(|change| {
-            change.revision != from || change.value.is_some() || received.contains(change)
-        });
+        let is_kept = |change: &ReceivedWatchEvent| {
+            change.value.is_some() && !pass.model.keys().pairs(&change.key, "", from).is_empty()
+        };
+        changes.retain(|it| it.revision != from || is_kept(it) || received.contains(it));
     }
     Some(changes)
 }

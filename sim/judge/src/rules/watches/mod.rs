@@ -10,6 +10,6 @@ pub(crate) mod delivery;
 pub(crate) mod etcd_delivery;
 mod events;
 pub(crate) mod live_events;
-mod old_compactions;
+pub(super) mod old_compactions;
 mod options;
 mod streams;

@@ -11,8 +11,20 @@ pub(super) fn precedes(
     revision: i64,
     call: &ClientCall<'_>,
 ) -> bool {
-    let created = call.served.map_or(0, |served| served.index);
-    let last = created.min(upgrade_index(evidence));
+    is_applied_by(
+        evidence,
+        revision,
+        call.served.map_or(0, |served| served.index),
+    )
+}
+
+/// Whether such a compaction at `revision` was applied at the log index `index` or earlier.
+pub(in crate::rules) fn is_applied_by(
+    evidence: &IndexedHistory<'_>,
+    revision: i64,
+    index: u64,
+) -> bool {
+    let last = index.min(upgrade_index(evidence));
     let compacts = |entry: &AgreedLogEntry<'_>| match entry.call {
         Some(call) => *evidence.run.call(call).op == Op::Compact { revision },
         None => i64::from(entry.applied.compacted) == revision,
