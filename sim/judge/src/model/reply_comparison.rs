@@ -1,6 +1,11 @@
 //! Compares a recorded response with the one that the model expects.
 
-use crate::record::{Op, Reply};
+use super::span::KeyRange;
+use crate::record::{GetOptions, Op, Reply, ReturnedKeyValue, SortBy};
+use std::collections::BTreeSet;
+
+/// Largest number of keys that Go's `sort.Sort` sorts stably.
+const STABLE_SORT_KEYS_MAX: i64 = 12;
 
 /// Returns whether the recorded response `actual` to `op` is equivalent to the response `expected`.
 ///
@@ -38,6 +43,84 @@ pub(crate) fn replies_match(op: &Op, actual: &Reply, expected: &Reply) -> bool {
             is_same_revision && has_same_content(actual, expected)
         }
     }
+}
+
+/// Like [`replies_match`], for a server that may be etcd, whose sort is not stable.
+pub(crate) fn replies_match_despite_ties(op: &Op, actual: &Reply, expected: &Reply) -> bool {
+    replies_match(op, actual, expected)
+        || matches!(op, Op::GetWith { .. } | Op::Txn { .. }) && {
+            let mut expected = expected.clone();
+            adopt_order_of_ties(op, actual, &mut expected);
+            replies_match(op, actual, &expected)
+        }
+}
+
+/// Gives each sorted read in `expected` the keys of `actual`, if they differ only in the order of equal sort values.
+fn adopt_order_of_ties(op: &Op, actual: &Reply, expected: &mut Reply) {
+    match op {
+        Op::Txn {
+            success, failure, ..
+        } => {
+            let branch = match expected.succeeded {
+                Some(true) => success,
+                _ => failure,
+            };
+            let replies = actual.responses.iter().zip(&mut expected.responses);
+            for (op, (actual, expected)) in branch.iter().zip(replies) {
+                adopt_order_of_ties(op, actual, expected);
+            }
+        }
+        Op::GetWith {
+            key,
+            range_end,
+            options,
+            ..
+        } if expected.count > STABLE_SORT_KEYS_MAX
+            && differs_in_ties(options, &KeyRange::new(key, range_end), actual, expected) =>
+        {
+            expected.kvs.clone_from(&actual.kvs);
+            expected.names.clone_from(&actual.names);
+        }
+        _ => {}
+    }
+}
+
+/// If the limit cuts through equal sort values, `actual` can have keys that `expected` lacks. Only their range and their
+/// sort value are checked.
+fn differs_in_ties(
+    options: &GetOptions,
+    range: &KeyRange,
+    actual: &Reply,
+    expected: &Reply,
+) -> bool {
+    let is_tie = |a: &ReturnedKeyValue, b: &ReturnedKeyValue| match options.sort_by {
+        SortBy::Key => a.key == b.key,
+        SortBy::Version => a.version == b.version,
+        SortBy::CreateRevision => a.create_revision == b.create_revision,
+        SortBy::ModRevision => a.mod_revision == b.mod_revision,
+        SortBy::Value => a.value == b.value,
+    };
+    // The names are the lease of each key, unless the read is of a past revision, and then `more`.
+    let has_more = |reply: &Reply| reply.names.last().is_some_and(|it| it == "more");
+    let has_leases = expected.names.len() >= expected.kvs.len() + usize::from(has_more(expected));
+    let is_right = |(at, pair): (usize, &ReturnedKeyValue)| {
+        is_tie(pair, &expected.kvs[at])
+            && match expected.kvs.iter().position(|it| it.key == pair.key) {
+                Some(known) => {
+                    expected.kvs[known] == *pair
+                        && (!has_leases || expected.names[known] == actual.names[at])
+                }
+                None => {
+                    has_more(expected)
+                        && range.contains(&pair.key)
+                        && expected.kvs.last().is_some_and(|last| is_tie(pair, last))
+                }
+            }
+    };
+    let shape = |reply: &Reply| (reply.kvs.len(), reply.names.len(), has_more(reply));
+    shape(actual) == shape(expected)
+        && BTreeSet::from_iter(actual.kvs.iter().map(|it| &it.key)).len() == actual.kvs.len()
+        && actual.kvs.iter().enumerate().all(is_right)
 }
 
 /// Whether the granted lease TTL `actual` is consistent with `expected`. A member may grant more than was requested,

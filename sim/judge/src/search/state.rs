@@ -3,7 +3,7 @@
 
 use super::calls::{CallOutcomeForLinearization, ObservedCall};
 use super::slice::CallsOnOneUserOrRole;
-use crate::model::reply_comparison::replies_match;
+use crate::model::reply_comparison::{replies_match, replies_match_despite_ties};
 use crate::model::{FingerprintHasher, ReferenceModel, Refusal};
 use crate::record::{Op, Reply};
 use imbl::OrdMap;
@@ -348,7 +348,7 @@ impl SearchState {
         }
         let mut after = self.model.clone();
         let reply = after.perform(0, call.op);
-        if response.is_some_and(|response| !replies_match(call.op, response, &reply)) {
+        if response.is_some_and(|response| !replies_match_despite_ties(call.op, response, &reply)) {
             return CallExecutionResult::Invalid;
         }
         self.transition_to(after)

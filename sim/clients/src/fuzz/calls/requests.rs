@@ -21,8 +21,6 @@ pub(in crate::fuzz) struct RequestGenerator {
     pub(in crate::fuzz) revisions: [i64; 3],
     /// Length of the longest values.
     pub(in crate::fuzz) value_bytes: u64,
-    /// Whether a read may sort by another field than the key.
-    pub(in crate::fuzz) sorts: bool,
     value_counter: u64,
 }
 
@@ -41,7 +39,6 @@ impl RequestGenerator {
             leases: LEASES.into(),
             revisions,
             value_bytes: 220,
-            sorts: true,
             value_counter: 0,
         }
     }
@@ -123,7 +120,7 @@ impl RequestGenerator {
             SortBy::Value,
         ];
         let options = Box::new(GetOptions {
-            sort_by: if rng.chance(0.5) && self.sorts {
+            sort_by: if rng.chance(0.5) {
                 rng.one_of(&fields)
             } else {
                 SortBy::Key

@@ -39,10 +39,7 @@ pub(super) fn plan(target: Target, profile: FuzzProfile, mut plan: Plan, rng: &m
     model.last_added = plan.cluster.members;
     model.voters.extend(1..=plan.cluster.members);
     plan.setup.iter().for_each(|step| model.apply(&step.op, 0));
-    let mut requests = RequestGenerator::new(mix.lease_share, rng);
-    // etcd returns more than twelve keys with equal sort values in no particular order. The model knows only one order.
-    requests.sorts =
-        target == Target::Gatehouse || mix.kinds.iter().all(|(_, kind)| *kind != CallKind::WideTxn);
+    let requests = RequestGenerator::new(mix.lease_share, rng);
     let mut generator = Generator {
         target,
         requests,

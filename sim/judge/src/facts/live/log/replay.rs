@@ -5,7 +5,7 @@
 
 use super::state::ClusterState;
 use crate::model::Refusal;
-use crate::model::reply_comparison::replies_match;
+use crate::model::reply_comparison::{replies_match, replies_match_despite_ties};
 use crate::record::calls::Call;
 use crate::record::operations::is_membership_change;
 use crate::record::{CommittedEntry, FaultEvent, History, HistoryEventKind, Op, Reply};
@@ -192,7 +192,7 @@ pub(crate) fn is_same_result(call: &Call<'_>, expected: &Result<Reply, Refusal>)
         (_, expected) => return expected.as_ref().is_err_and(|it| call.error() == Some(*it)),
     };
     match call.op {
-        op if op.is_data() => replies_match(op, actual, expected),
+        op if op.is_data() => replies_match_despite_ties(op, actual, expected),
         Op::Proclaim { .. } if expected.succeeded == Some(false) => false,
         op if op.place().is_some() => actual.revision == expected.revision,
         op => {
