@@ -231,12 +231,12 @@ fn wrong_header(log: &ReplayedLog<'_>, call: &Call<'_>, reply: &Reply) -> Option
     if call.op.is_data() || may_lack_header && reply.revision == 0 {
         return None;
     }
-    let first = log.index_of(call);
+    let first = log.earliest_entry_of(call);
     let (first, last) = log
         .indices(HistoryEventInterval {
             from: first.map_or_else(
                 || log.local_interval(call, call.member).from,
-                |index| log.entry(index).event,
+                |entry| entry.event,
             ),
             to: call.ended,
         })

@@ -62,6 +62,18 @@ impl<'h> ReplayedLog<'h> {
         self.by_call.get(&call.number).copied()
     }
 
+    /// Returns the first entry that can be that of `call`. Equal requests from one member and user cannot be told apart.
+    pub(crate) fn earliest_entry_of(&self, call: &Call<'_>) -> Option<&ReplayedEntry<'h>> {
+        let chosen = self.entry(self.index_of(call)?).committed;
+        let later = self
+            .entries
+            .partition_point(|entry| entry.event < call.sent);
+        self.entries[later..].iter().find(|entry| {
+            let other = entry.committed;
+            (other.member, &other.user, &other.op) == (chosen.member, &chosen.user, &chosen.op)
+        })
+    }
+
     /// Returns the indices that were the last committed one at some moment of `interval`.
     pub(crate) fn indices(&self, interval: HistoryEventInterval) -> RangeInclusive<usize> {
         let before = |event: usize| self.entries.partition_point(|entry| entry.event < event);
