@@ -89,6 +89,8 @@ impl Stability {
             absences: absences.clone(),
             end_us: history.events.last().map_or(0, |event| event.at_us),
         };
+        let mut service = prolonged(&|_| RECOVERY_US);
+        service.absences.extend(start_periods(history, calls));
         Stability {
             faults: all
                 .iter()
@@ -96,7 +98,7 @@ impl Stability {
                 .map(|it| it.period)
                 .collect(),
             network: prolonged(&|length_us| length_us.min(BACKOFF_US_MAX)),
-            service: prolonged(&|_| RECOVERY_US),
+            service,
             election_us,
             response_us,
         }
@@ -122,6 +124,30 @@ impl Stability {
             false => self.delivered_by(call.ended_us).unwrap_or(u64::MAX),
         }
     }
+}
+
+/// Returns the period from each start of a member to its first success. A member that joins may have to repeat its
+/// announcement too, although no fault has preceded its start.
+fn start_periods(history: &History, calls: &BTreeMap<u64, Call<'_>>) -> Vec<Disturbance> {
+    let periods = history.events.iter().filter_map(|event| {
+        let FaultEvent::Restart { member } = FaultEvent::of(&event.what)? else {
+            return None;
+        };
+        let served = calls.values().filter(|call| {
+            call.member == member && call.ended_us > event.at_us && call.reply().is_some()
+        });
+        let limit_us = event.at_us.saturating_add(RECOVERY_US);
+        Some(Disturbance {
+            period: (
+                event.at_us,
+                served.map(|call| call.ended_us).fold(limit_us, u64::min),
+            ),
+            member: Some(member),
+            reach: Reach::Absence,
+            is_injected: false,
+        })
+    });
+    periods.collect()
 }
 
 /// Returns the period before a forced new cluster in which the former one may have committed entries that are lost.
