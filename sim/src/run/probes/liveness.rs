@@ -317,6 +317,17 @@ impl LivenessCheckClient {
             if self.healed_at.elapsed() >= self.limits.service {
                 if let Outcome::Refused { message, .. } = &completed.outcome {
                     plan_mistakes::check(&self.context.plan, op, message)?;
+                    if message.ends_with(plan_mistakes::NO_SPACE)
+                        && self.context.cluster.etcd().is_some()
+                    {
+                        plan_mistakes::check_etcd_quota(
+                            &self.context,
+                            &mut self.caller,
+                            token,
+                            self.limits.call,
+                        )
+                        .await?;
+                    }
                 }
                 let sentence = format!(
                     "n{} did not serve \"{}\" within {} s after all faults were healed; the last attempt, call {}, failed with {last_error}",

@@ -1,12 +1,19 @@
 //! Recognises a liveness check that fails because of its plan. If the server was wrong to reject a recorded call, the
 //! checker reports a violation, which takes precedence.
 
+use crate::run::context::RunContext;
+use gatehouse_clients::calls::{CallParams, RecordingClient};
 use gatehouse_clients::plan::{Plan, SimpleTokenConfig};
+use gatehouse_clients::token::ClientToken;
 use gatehouse_judge::finding::RunFinding;
 use gatehouse_judge::property::Property;
-use gatehouse_judge::record::Op;
+use gatehouse_judge::record::{HistoryEventKind, Op};
+use std::time::Duration;
 
 pub(super) const NO_SPACE: &str = "database space exceeded";
+
+/// Upper bound on what etcd counts against its quota for the put of the liveness check.
+const PUT_BYTES_MAX: i64 = 1 << 10;
 
 /// Returns an error if `plan` explains why the cluster keeps rejecting `op` with `message`.
 pub(super) fn check(plan: &Plan, op: &Op, message: &str) -> Result<(), RunFinding> {
@@ -35,4 +42,43 @@ pub(super) fn check(plan: &Plan, op: &Op, message: &str) -> Result<(), RunFindin
         Property::P17,
         format!("the liveness check {problem}"),
     ))
+}
+
+/// Returns an error if the database of a member of etcd fills the plan's quota. Otherwise nothing explains an alarm that
+/// keeps returning.
+pub(super) async fn check_etcd_quota(
+    context: &RunContext,
+    caller: &mut RecordingClient,
+    token: Option<&ClientToken>,
+    timeout: Duration,
+) -> Result<(), RunFinding> {
+    for member in (1..=context.cluster.size()).filter(|it| !context.cluster.is_out_of_service(*it))
+    {
+        let op = &Op::Status {};
+        let number = caller
+            .call(CallParams {
+                member,
+                op,
+                token,
+                timeout,
+            })
+            .await
+            .number;
+        let mut is_full = false;
+        context.recorder.for_each_event(|event| {
+            if let HistoryEventKind::Reported { call, cluster } = &event.what
+                && let Some(status) = cluster.status.as_ref().filter(|_| *call == number)
+                && let Some(quota_bytes) = status.planned_quota_bytes
+            {
+                is_full = status.size_bytes.saturating_add(PUT_BYTES_MAX) > quota_bytes;
+            }
+        });
+        if is_full {
+            let sentence = format!(
+                "the liveness check cannot write, because the database of n{member} is full: etcd.quota_kib must leave room after the last step"
+            );
+            return Err(RunFinding::undecided(Property::P17, sentence));
+        }
+    }
+    Ok(())
 }
