@@ -3,6 +3,7 @@
 
 use crate::run::FinishedRun;
 use gatehouse_clients::findings::Severity;
+use gatehouse_judge::property::Property;
 use gatehouse_judge::record::{HistoryEventKind, Outcome};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words;
@@ -19,7 +20,8 @@ pub(super) struct FailureSignature {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum FailingCallOrVerdictText {
     /// The failure concerns a call, namely the first call that the verdict names. The fields are the name of the call's
-    /// operation and, if the call was rejected, its error message.
+    /// operation and, if the call was rejected, its error message. A verdict about the log or the state of a member holds
+    /// whatever the call returned, so it has no message.
     Call(&'static str, Option<String>),
     /// The failure concerns no particular call. It is identified by the start of the verdict's message, with all digits
     /// removed.
@@ -66,6 +68,9 @@ fn call_subject(run: &FinishedRun, number: u64) -> Option<FailingCallOrVerdictTe
             _ => {}
         }
     }
+    let property = run.verdict.property.as_deref().and_then(Property::from_id);
+    let is_about_response = !matches!(property, Some(Property::P8 | Property::P9 | Property::P10));
+    let error = error.filter(|_| is_about_response);
     Some(FailingCallOrVerdictText::Call(kind?, error))
 }
 

@@ -86,6 +86,38 @@ fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
 }
 
 #[test]
+fn minimisation_removes_permissions_that_only_change_the_response_to_a_wrong_log_entry() {
+    let text = r#"
+version = 1
+name = "wrong-caller"
+cluster.members = 1
+liveness = { user = "root", password = "root-1" }
+setup = [
+  { do = "user-add", user = "root", password = "root-1" },
+  { do = "grant-role", user = "root", role = "root" },
+  { do = "user-add", user = "alice", password = "alice-1" },
+  { do = "grant-role", user = "alice", role = "root" },
+  { do = "auth-enable" },
+]
+[[client]]
+name = "alice"
+steps = [{ do = "login", user = "alice", password = "alice-1", label = "in" }, { do = "put", key = "a", value = "1", repeat = 9 }]
+[[client]]
+name = "anonymous"
+steps = [{ do = "put", key = "a", value = "2", wait_for = "in", repeat = 9 }]
+"#;
+    let plan: Plan = toml::from_str(text).unwrap();
+    let options = RunOptions {
+        bug: Some(Bug::SharedIdentitySlotB),
+        ..RunOptions::default()
+    };
+    let first = gatehouse_sim::run::run(&Arc::new(plan.clone()), 1, &options);
+    assert_eq!(first.verdict.property.as_deref(), Some("P8"));
+    let shrunk = shrink(&plan, first, &options, 1, &after(LONGEST)).unwrap();
+    assert!(!shrunk.plan.setup.contains(&plan.setup[3]));
+}
+
+#[test]
 fn minimiser_returns_its_best_plan_when_time_runs_out() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
     let options = RunOptions {
