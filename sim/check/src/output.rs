@@ -1,6 +1,7 @@
 //! Prints results as text or JSON.
 
 use gatehouse_judge::abbreviate::abbreviated;
+use gatehouse_judge::record::Header;
 use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
 use std::fmt::Display;
@@ -10,6 +11,17 @@ use std::io::{self, Write};
 pub fn json_line(out: &mut impl Write, object: &impl Serialize) -> io::Result<()> {
     serde_json::to_writer(&mut *out, object)?;
     out.write_all(b"\n")
+}
+
+/// Returns the name of a run. For a simulated run, it is an argument of `gatehouse-sim`, such as `token-lag:1`.
+pub(crate) fn run_name(header: &Header) -> String {
+    let (plan, run) = (&header.scenario, header.run_name());
+    if header.rules.is_some() && header.etcd.is_none() {
+        return format!("{plan} seed {run}");
+    }
+    // A generated plan is called `fuzz-PROFILE`. The name of a shrunk one goes on after the profile.
+    let profile = plan.strip_prefix("fuzz-").filter(|it| !it.contains('-'));
+    format!("{}:{run}", profile.unwrap_or(plan))
 }
 
 /// Prints the explanation of a verdict as indented lines.

@@ -2,7 +2,7 @@
 
 use super::real_cluster;
 use crate::options::OutputFormat;
-use crate::output::{json_line, print_explanation, print_wrapped};
+use crate::output::{json_line, print_explanation, print_wrapped, run_name};
 use crate::{CheckError, ExitStatus, delay_text};
 use gatehouse_judge::delays::{self, Delays};
 use gatehouse_judge::history_file::HistoryError;
@@ -91,10 +91,9 @@ pub(super) fn check(
             print_wrapped(
                 out,
                 format_args!(
-                    "{}{} seed {}, {ops} calls: {}",
+                    "{}{}, {ops} calls: {}",
                     prefix.unwrap_or_default(),
-                    header.scenario,
-                    header.run_name(),
+                    run_name(header),
                     VerdictSummary::new(&verdict, history)
                 ),
             )?;

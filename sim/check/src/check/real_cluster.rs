@@ -1,7 +1,7 @@
 //! Checks a history that `gatehouse-live` recorded, by the rule set that its header names.
 
 use crate::options::OutputFormat;
-use crate::output::{json_line, print_explanation, print_wrapped};
+use crate::output::{json_line, print_explanation, print_wrapped, run_name};
 use crate::{CheckError, ExitStatus, delay_text};
 use gatehouse_judge::delays;
 use gatehouse_judge::live::{self, Report, RuleSet};
@@ -54,11 +54,7 @@ pub(super) fn check(
             if let Some(file) = file {
                 write!(out, "{}: ", file.display())?;
             }
-            write!(
-                out,
-                "{} seed {}, {ops} calls: ",
-                header.scenario, header.seed
-            )?;
+            write!(out, "{}, {ops} calls: ", run_name(header))?;
             print_report(&report, history, rules, out)?;
             if file.is_none() {
                 delay_text::print(out, &delays::measure(history))?;

@@ -232,6 +232,9 @@ pub struct FindingRow {
 #[derive(Default)]
 pub struct FindingTable {
     rows: BTreeMap<String, FindingRow>,
+    /// Names by which commands select the failed runs, by the form of [`Reproduction::from_plan`]. Runs on a real
+    /// cluster have none.
+    pub run_names: BTreeMap<String, String>,
     /// Version of the etcd under test, as [`Triage::of`] takes it. If this is `None`, findings are not triaged.
     pub etcd_version: Option<String>,
 }
@@ -347,7 +350,7 @@ impl fmt::Display for FindingTable {
             triage,
         ];
         let mut lines = vec![heading.map(str::to_owned)];
-        lines.extend(rows.iter().map(|row| row.cells()));
+        lines.extend(rows.iter().map(|row| row.cells(&self.run_names)));
         let width = |column: usize| {
             let cells = lines.iter().map(|cells| cells[column].chars().count());
             cells.max().unwrap_or_default()
@@ -377,18 +380,19 @@ impl fmt::Display for FindingTable {
 }
 
 impl FindingRow {
-    fn cells(&self) -> [String; 6] {
+    fn cells(&self, run_names: &BTreeMap<String, String>) -> [String; 6] {
+        let name = |plan: &String| run_names.get(plan).unwrap_or(plan).clone();
         let shrunk_plan = self.reproduction.shrunk_plan;
         let first_plan = format!("{} {}", self.scenario, self.seed);
         let origin = match &self.reproduction.from_plan {
             plan if plan.is_empty() || *plan == first_plan => String::new(),
-            plan => format!(" (from {plan})"),
+            plan => format!(" (from {})", name(plan)),
         };
         [
             self.impact.to_string(),
             self.signature.clone(),
             self.count.to_string(),
-            first_plan,
+            name(&first_plan),
             shrunk_plan.map_or("-".to_owned(), |figures| figures.to_string()) + &origin,
             (self.triage.as_ref()).map_or_else(String::new, |triage| triage.label.clone()),
         ]
@@ -510,10 +514,11 @@ mod tests {
             is_first.push(table.count(&failure, ("live", seed), seed.into()));
         }
         assert_eq!(is_first, [true, true, true, false, false]);
+        table.run_names.insert("live 2".into(), "auth:2".into());
         let expected = [
             "impact          finding         plans  first plan  shrunk plan",
             "data disclosed  txn/nested      3      live 3      -",
-            "wrong refusal   token/rejected  1      live 2      -",
+            "wrong refusal   token/rejected  1      auth:2      -",
             "no progress     member/crash    1      live 1      -",
         ];
         let text = table.to_string();

@@ -145,6 +145,11 @@ impl<'r, W: Write> RunReporter<'r, W> {
         for failure in failures {
             let plan = (&*run.scenario, run.seed);
             let is_new = self.findings.count(failure, plan, self.runs);
+            let key = format!("{} {}", run.scenario, run.seed);
+            self.findings
+                .run_names
+                .entry(key)
+                .or_insert_with(|| name.to_owned());
             is_known &= !is_new;
             if is_new && self.expects_full_coverage && self.args.format == OutputFormat::Text {
                 // With a baseline, only the comparison can tell whether a finding is new.
