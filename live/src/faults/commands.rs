@@ -193,7 +193,6 @@ impl FaultCommands {
 /// injects the fault, the name of the action that ends the fault (if any), and the targeted members. Returns `None` if
 /// `--on` does not support this kind of fault.
 fn fault_actions(kind: &FaultKind) -> Option<(&'static str, Option<&'static str>, Chosen)> {
-    let one_of = |list: &Vec<u64>| Chosen::Rotate(list.clone());
     Some(match kind {
         FaultKind::Kill { member } | FaultKind::Crash { member } => {
             ("kill", Some("restart"), member.clone())
@@ -209,7 +208,7 @@ fn fault_actions(kind: &FaultKind) -> Option<(&'static str, Option<&'static str>
         | FaultKind::Isolate { member } => ("partition", Some("heal"), member.clone()),
         FaultKind::Partition { a, b, .. } => {
             let minority = if a.len() <= b.len() { a } else { b };
-            ("partition", Some("heal"), one_of(minority))
+            ("partition", Some("heal"), minority.first()?.clone())
         }
         _ => return None,
     })

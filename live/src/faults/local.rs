@@ -71,13 +71,13 @@ fn generate_kind(kind: LocalClusterFaultKind, members: u64, rng: &mut Rng) -> Op
             FaultKind::CutOff { member, direction }
         }
         LocalClusterFaultKind::Partition if members > 1 => FaultKind::Partition {
-            a: vec![target],
-            b: vec![target % members + 1],
+            a: MemberSelector::group([target]),
+            b: MemberSelector::group([target % members + 1]),
             direction,
         },
         LocalClusterFaultKind::Delay if members > 1 => FaultKind::SlowLink {
-            a: (1..=members).filter(|peer| *peer != target).collect(),
-            b: vec![target],
+            a: MemberSelector::group((1..=members).filter(|peer| *peer != target)),
+            b: MemberSelector::group([target]),
             ms: LINK_DELAY_MS,
             direction: LinkDirection::OneWay,
         },
@@ -156,17 +156,9 @@ impl LocalClusterFaultContext<'_> {
     async fn inject_link_fault(&mut self, kind: &FaultKind) {
         let all: Vec<u64> = (1..=self.cluster.count()).collect();
         let both = LinkDirection::Both;
-        // A scenario may name more members than the cluster has.
-        let wrap = |members: &[u64]| {
-            Vec::from_iter(
-                members
-                    .iter()
-                    .map(|member| member.saturating_sub(1) % self.cluster.count() + 1),
-            )
-        };
         let (links, delay_ms) = match kind {
             FaultKind::Partition { a, b, direction } => {
-                (links(&wrap(a), &wrap(b), *direction), None)
+                (self.links_between([a, b], *direction), None)
             }
             FaultKind::CutOff { member, direction } => {
                 (links(&all, &[self.choose(member)], *direction), None)
@@ -180,10 +172,13 @@ impl LocalClusterFaultContext<'_> {
                 b,
                 ms,
                 direction,
-            } => (links(&wrap(a), &wrap(b), *direction), Some(ms)),
+            } => (self.links_between([a, b], *direction), Some(ms)),
             FaultKind::Latency { ms } => (links(&all, &all, LinkDirection::OneWay), Some(ms)),
             _ => return,
         };
+        if links.is_empty() {
+            return;
+        }
         let names = links.iter().map(|(from, to)| format!("n{from}→n{to}"));
         let names = names.collect::<Vec<_>>().join(", ");
         let effect = match delay_ms.map(|ms| self.rng.between(ms.low, ms.high)) {
@@ -201,6 +196,21 @@ impl LocalClusterFaultContext<'_> {
         self.wait_for_end().await;
         self.record(FaultEvent::LiveHeal { links: &names });
         self.cluster.remove_link_fault(self.number);
+    }
+
+    fn links_between(
+        &mut self,
+        groups: [&[MemberSelector]; 2],
+        direction: LinkDirection,
+    ) -> Vec<(u64, u64)> {
+        let count = self.cluster.count();
+        // A scenario may name more members than the cluster has.
+        let wrap = |member: &u64| member.saturating_sub(1) % count + 1;
+        let groups = MemberSelector::choose_groups(groups, |it| self.choose(it));
+        let [a, b] = groups
+            .unwrap_or_default()
+            .map(|group| Vec::from_iter(group.iter().map(wrap)));
+        links(&a, &b, direction)
     }
 
     async fn wait_for_end(&mut self) {

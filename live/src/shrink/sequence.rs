@@ -214,8 +214,8 @@ fn after_root_login(mut plan: Plan) -> Option<Plan> {
 /// Returns a fault that delays all traffic to `member` for the whole plan, or `None` if the member has no peers.
 fn lag_fault(member: u64, members: u64) -> Option<Fault> {
     let kind = FaultKind::SlowLink {
-        a: (1..=members).filter(|peer| *peer != member).collect(),
-        b: vec![member],
+        a: MemberSelector::group((1..=members).filter(|peer| *peer != member)),
+        b: MemberSelector::group([member]),
         ms: LAG_MS,
         direction: LinkDirection::OneWay,
     };

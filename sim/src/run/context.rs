@@ -109,12 +109,17 @@ impl RunContext {
         members: &MemberSelector,
         rng: &mut Rng,
     ) -> u64 {
-        let candidate = match members {
+        let candidate = self.choose_once(members, rng);
+        self.recorder.fault_target_or(fault, candidate)
+    }
+
+    /// Chooses a member for a fault.
+    pub(crate) fn choose_once(&self, members: &MemberSelector, rng: &mut Rng) -> u64 {
+        match members {
             // A client rotates through a list of members. A fault happens only once, so it picks one of them at random.
             MemberSelector::Rotate(list) => rng.one_of(list),
             members => self.choose(members, &mut 0, rng),
-        };
-        self.recorder.fault_target_or(fault, candidate)
+        }
     }
 
     /// Returns the members that may be the target of a call or fault, without the current leader. In a single-member

@@ -96,6 +96,30 @@ fn each_fault_has_its_start_strength_reach_and_end() {
 }
 
 #[test]
+fn groups_select_members_and_a_member_in_both_stays_in_the_first() {
+    let one_way = "direction='one-way'";
+    for (name, options) in [("partition", one_way), ("slow-link", "ms=20")] {
+        let faults = |groups| {
+            let fields = format!("{groups} {options}");
+            [example("pause", 110, 160), fault(name, &fields, 210, 870)]
+        };
+        for (selected, numbered) in [
+            ("a=['leader'] b=[1,2,3]", "a=[1] b=[2,3]"),
+            ("a=[{fault=1}] b=['leader','last-follower']", "a=[3] b=[1]"),
+        ] {
+            let seen = Observations::of(&plan(&faults(selected)).unwrap());
+            assert_eq!(compare(&faults(numbered), &seen), Ok(()), "{selected}");
+            assert!(compare(&faults("a=[2] b=[1,3]"), &seen).is_err());
+        }
+        let seen = Observations::of(&plan(&faults("a=['leader'] b=[1]")).unwrap());
+        assert_eq!(
+            seen.omitted,
+            [format!("fault 2 ({name}), which had no effect")]
+        );
+    }
+}
+
+#[test]
 fn faults_of_one_kind_overlap() {
     let rows = lasting_rows().filter(|row| can_combine([row.0; 2]));
     let lists = rows.flat_map(|(name, examples)| {

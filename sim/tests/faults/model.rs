@@ -4,7 +4,9 @@ use crate::probes::{LATENCY, Observations, RECOVERY};
 use crate::table::name_of;
 use Effect::*;
 use gatehouse_judge::record::FaultEvent;
-use gatehouse_sim::plan::{Fault, FaultKind as Kind, LinkDirection, MessageFaultRates};
+use gatehouse_sim::plan::{
+    Fault, FaultKind as Kind, LinkDirection, MemberSelector, MessageFaultRates,
+};
 use std::ops::RangeInclusive;
 
 /// The machine of the clients, as one end of a link.
@@ -73,7 +75,7 @@ impl Model {
             Kind::Pause { .. } if self.has(Down(member), start, start) => vec![],
             Kind::Pause { .. } => vec![Paused(member)],
             Kind::Isolate { .. } => vec![Isolated(member)],
-            Kind::Partition { a, b, direction } => cut(a, b, *direction),
+            Kind::Partition { a, b, direction } => cut(&numbers(a), &numbers(b), *direction),
             Kind::CutOff { direction, .. } => cut(&MEMBERS, &[member], *direction),
             Kind::CutPeers { .. } => cut(&MEMBERS, &[member], LinkDirection::Both),
             Kind::SlowLink {
@@ -81,7 +83,7 @@ impl Model {
                 b,
                 ms,
                 direction,
-            } => links(a, b, *direction)
+            } => links(&numbers(a), &numbers(b), *direction)
                 .map(|link| Slow(link, ms.low.cast_signed()))
                 .collect(),
             Kind::Latency { ms } => vec![Latency(ms.low.cast_signed())],
@@ -298,6 +300,10 @@ fn target(kind: &Kind) -> u64 {
     serde_json::to_value(kind).unwrap()["member"]
         .as_u64()
         .unwrap_or_default()
+}
+
+fn numbers(group: &[MemberSelector]) -> Vec<u64> {
+    group.iter().map(|it| it.number().unwrap()).collect()
 }
 
 fn links(a: &[u64], b: &[u64], direction: LinkDirection) -> impl Iterator<Item = [u64; 2]> {

@@ -63,7 +63,7 @@ pub enum FaultKind {
     },
     /// Starts a spare machine for the first time. It then joins the cluster, to which it must have been added.
     Join {
-        /// Number of the spare machine.
+        /// Number of the spare machine. It has no raft role yet by which to select it.
         member: u64,
     },
     /// Pauses a member, leaving its connections open. The member resumes after `for_ms`.
@@ -79,9 +79,9 @@ pub enum FaultKind {
     /// Partitions the network between two groups of members. Clients can still reach both groups.
     Partition {
         /// The members of the first group.
-        a: Vec<u64>,
-        /// The members of the second group.
-        b: Vec<u64>,
+        a: Vec<MemberSelector>,
+        /// The members of the second group, unless they are in the first.
+        b: Vec<MemberSelector>,
         /// The directions in which messages are blocked.
         #[serde(default, skip_serializing_if = "LinkDirection::is_both")]
         direction: LinkDirection,
@@ -117,9 +117,9 @@ pub enum FaultKind {
     /// Slows down the network links between two groups of members.
     SlowLink {
         /// The members of the first group.
-        a: Vec<u64>,
-        /// The members of the second group.
-        b: Vec<u64>,
+        a: Vec<MemberSelector>,
+        /// The members of the second group, unless they are in the first.
+        b: Vec<MemberSelector>,
         /// Time for which each message is held back, in milliseconds.
         ms: RandomRange,
         /// The directions in which messages are held back.

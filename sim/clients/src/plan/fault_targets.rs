@@ -1,4 +1,4 @@
-//! References to the member that a fault hits: `member = { fault = 1 }`.
+//! The members that a fault hits, and references to them: `member = { fault = 1 }`.
 
 use super::{FaultKind, MemberSelector, Plan};
 use std::ops::Range;
@@ -39,7 +39,34 @@ impl Plan {
         });
         let setup = self.setup.iter_mut().flat_map(|it| &mut it.when.member);
         let faults = self.faults.iter_mut().map(|it| &mut it.kind);
-        clients.chain(setup).chain(faults.filter_map(target_mut))
+        clients.chain(setup).chain(faults.flat_map(fault_selectors))
+    }
+}
+
+impl MemberSelector {
+    /// Returns a group of a `partition` or `slow-link` that consists of the members with these numbers.
+    pub fn group(members: impl IntoIterator<Item = u64>) -> Vec<MemberSelector> {
+        members.into_iter().map(MemberSelector::One).collect()
+    }
+
+    /// Returns the member's number, if it is known before the run.
+    pub fn number(&self) -> Option<u64> {
+        match self {
+            MemberSelector::One(member) => Some(*member),
+            _ => None,
+        }
+    }
+
+    /// Chooses the members of the two groups of a `partition` or `slow-link`. A member that is in both stays in the
+    /// first. Returns `None` if that leaves the second group empty.
+    pub fn choose_groups(
+        groups: [&[MemberSelector]; 2],
+        mut choose: impl FnMut(&MemberSelector) -> u64,
+    ) -> Option<[Vec<u64>; 2]> {
+        let mut member = |it: &MemberSelector| it.number().unwrap_or_else(|| choose(it));
+        let [a, mut b] = groups.map(|group| Vec::from_iter(group.iter().map(&mut member)));
+        b.retain(|member| !a.contains(member));
+        (!b.is_empty()).then_some([a, b])
     }
 }
 
@@ -50,6 +77,15 @@ impl FaultKind {
             FaultKind::Join { member } => Some(MemberSelector::One(member)),
             mut kind => target_mut(&mut kind).cloned(),
         }
+    }
+}
+
+fn fault_selectors(kind: &mut FaultKind) -> Vec<&mut MemberSelector> {
+    match kind {
+        FaultKind::Partition { a, b, .. } | FaultKind::SlowLink { a, b, .. } => {
+            a.iter_mut().chain(b).collect()
+        }
+        kind => Vec::from_iter(target_mut(kind)),
     }
 }
 

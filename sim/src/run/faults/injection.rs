@@ -47,13 +47,19 @@ impl Injection<'_> {
                 let member = self.pick(member);
                 cut(MemberLinks::new(&self.peers(member), &[member], *direction))
             }
-            FaultKind::Partition { a, b, direction } => cut(MemberLinks::new(a, b, *direction)),
+            FaultKind::Partition { a, b, direction } => match self.links([a, b], *direction) {
+                Some(links) => cut(links),
+                None => return self.note(false),
+            },
             FaultKind::SlowLink {
                 a,
                 b,
                 ms,
                 direction,
-            } => Effect::Network(NetworkEffect::Slow(MemberLinks::new(a, b, *direction), *ms)),
+            } => match self.links([a, b], *direction) {
+                Some(links) => Effect::Network(NetworkEffect::Slow(links, *ms)),
+                None => return self.note(false),
+            },
             FaultKind::Latency { ms } => Effect::Network(NetworkEffect::Latency(*ms)),
             FaultKind::Loss { rate } => Effect::Network(NetworkEffect::Loss(*rate)),
             FaultKind::Messages { fates } => {
@@ -99,6 +105,16 @@ impl Injection<'_> {
     fn pick(&mut self, members: &MemberSelector) -> u64 {
         self.context
             .fault_target(self.number + 1, members, &mut self.rng)
+    }
+
+    fn links(
+        &mut self,
+        groups: [&[MemberSelector]; 2],
+        direction: LinkDirection,
+    ) -> Option<MemberLinks> {
+        let choose = |it: &MemberSelector| self.context.choose_once(it, &mut self.rng);
+        let [a, b] = MemberSelector::choose_groups(groups, choose)?;
+        Some(MemberLinks::new(&a, &b, direction))
     }
 
     fn peers(&self, member: u64) -> Vec<u64> {

@@ -229,8 +229,8 @@ fn lag(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let lagging_member = rng.between(1, 3);
     builder.lagging_member = Some(lagging_member);
     let slow = FaultKind::SlowLink {
-        a: (1..=3).filter(|member| *member != lagging_member).collect(),
-        b: vec![lagging_member],
+        a: MemberSelector::group((1..=3).filter(|member| *member != lagging_member)),
+        b: MemberSelector::group([lagging_member]),
         ms: RandomRange {
             low: 10,
             high: rng.one_of(&[40, 120]),
@@ -317,7 +317,8 @@ fn paused_leader(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let (lead_ms, is_inbound_first) = (rng.between(0, 50), rng.chance(0.8));
     for follower in followers {
         for (from, to) in [(leader, follower), (follower, leader)] {
-            let (a, b, direction) = (vec![from], vec![to], LinkDirection::OneWay);
+            let (a, b) = (MemberSelector::group([from]), MemberSelector::group([to]));
+            let direction = LinkDirection::OneWay;
             let (at_ms, extra_ms) = match (to == leader) == is_inbound_first {
                 true => (at_ms - lead_ms, rng.between(50, 250)),
                 false => (at_ms, rng.between(200, 400)),

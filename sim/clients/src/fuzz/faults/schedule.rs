@@ -201,13 +201,14 @@ fn random_groups(
     member: &MemberSelector,
     cluster: &ClusterSpec,
     rng: &mut Rng,
-) -> Option<(Vec<u64>, Vec<u64>)> {
+) -> Option<(Vec<MemberSelector>, Vec<MemberSelector>)> {
     let alone = match member {
         MemberSelector::One(member) => *member,
         _ => rng.between(1, cluster.members),
     };
     let (a, b): (Vec<u64>, Vec<u64>) =
         (1..=cluster.members).partition(|member| *member != alone && rng.chance(0.8));
+    let (a, b) = (MemberSelector::group(a), MemberSelector::group(b));
     let is_split = !a.is_empty() && !b.is_empty();
     is_split.then(|| if rng.chance(0.7) { (a, b) } else { (b, a) })
 }

@@ -283,7 +283,10 @@ impl Generator {
 /// Returns the members that cannot serve during a fault.
 fn stopped_by(kind: &FaultKind, cluster: &ClusterSpec) -> Vec<u64> {
     match kind {
-        FaultKind::Partition { a, b, .. } => if a.len() < b.len() { a } else { b }.clone(),
+        FaultKind::Partition { a, b, .. } => {
+            let minority = if a.len() < b.len() { a } else { b };
+            minority.iter().filter_map(MemberSelector::number).collect()
+        }
         FaultKind::ClockDrift { .. } | FaultKind::ClockJump { .. } | FaultKind::DiskSlow { .. } => {
             Vec::new()
         }

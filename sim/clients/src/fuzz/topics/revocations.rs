@@ -118,7 +118,7 @@ fn add_readers(
 fn fault(lagging: u64, rng: &mut Rng) -> FaultKind {
     let (member, others) = (
         MemberSelector::One(lagging),
-        Vec::from_iter((1..=3).filter(|it| *it != lagging)),
+        MemberSelector::group((1..=3).filter(|it| *it != lagging)),
     );
     let (ms, direction) = (
         RandomRange {
@@ -134,14 +134,14 @@ fn fault(lagging: u64, rng: &mut Rng) -> FaultKind {
         },
         2 => FaultKind::Pause { member },
         3 => FaultKind::SlowLink {
-            a: vec![lagging],
+            a: vec![member],
             b: others,
             ms,
             direction,
         },
         _ => FaultKind::SlowLink {
             a: others,
-            b: vec![lagging],
+            b: vec![member],
             ms,
             direction,
         },

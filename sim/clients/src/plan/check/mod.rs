@@ -603,22 +603,19 @@ impl Plan {
         }
     }
 
-    fn check_groups(&self, field: &str, a: &[u64], b: &[u64]) -> CheckResult {
+    fn check_groups(&self, field: &str, a: &[MemberSelector], b: &[MemberSelector]) -> CheckResult {
         for (name, side) in [("a", a), ("b", b)] {
             let field = format!("{field}, {name}");
             if side.is_empty() {
                 return invalid(field, "each of the two groups needs at least one member");
             }
             side.iter()
-                .try_for_each(|member| self.check_member(&field, *member))?;
+                .try_for_each(|member| self.check_members(&field, member))?;
         }
-        match a.iter().find(|member| b.contains(member)) {
-            Some(both) => invalid(
-                format!("{field}, b"),
-                format!("member {both} is in both groups"),
-            ),
-            None => Ok(()),
+        if b.iter().all(|it| it.number().is_some() && a.contains(it)) {
+            return invalid(format!("{field}, b"), "needs a member that is not in `a`");
         }
+        Ok(())
     }
 }
 

@@ -334,8 +334,8 @@ fn plan_with_an_invalid_fault_or_delay_is_rejected() {
             "fault 1, member: machine 3 is not a spare; cluster.spares sets the number of spares",
         ),
         (
-            "[[fault]]\nkind = \"partition\"\na = [1]\nb = [1, 2]",
-            "fault 1, b: member 1 is in both groups",
+            "[[fault]]\nkind = \"partition\"\na = [1, 2]\nb = [1]",
+            "fault 1, b: needs a member that is not in `a`",
         ),
         (
             "[[fault]]\nkind = \"partition\"\na = []\nb = [2]",
