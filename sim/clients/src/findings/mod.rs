@@ -485,7 +485,7 @@ mod tests {
         assert_eq!(superseded, ["", "live 1"]);
         let shrunk = "20 calls, not reproduced in 10 runs (from live 2)";
         assert_eq!(
-            table.ranked()[0].cells(),
+            table.ranked()[0].cells(&BTreeMap::new()),
             ["data disclosed", "a", "3", "live 1", shrunk, ""]
         );
     }
@@ -552,7 +552,7 @@ mod tests {
             table.count(&failure, ("plan", 1), 0);
             assert_eq!(table.needs_reproduction(&failure), is_example);
             table.set_reproduction(&failure, Reproduction::default());
-            assert!(table.ranked()[0].cells()[5].starts_with(label));
+            assert!(table.ranked()[0].cells(&BTreeMap::new())[5].starts_with(label));
         }
     }
 
