@@ -43,7 +43,8 @@ fn prove(
         let is_caller = plan.clients[finished.client].name == "alice";
         warm_up &= !(is_caller && label == Some("call"));
         let outcome = call.and_then(|it| it.outcome);
-        if (warm_up || !is_caller) && !outcome.is_some_and(has_worked) {
+        let may_fail = is_caller && !warm_up || label == Some("warm") && cell.has_early_attempt();
+        if !may_fail && !outcome.is_some_and(has_worked) {
             let result = outcome.map_or("skipped".to_owned(), words::outcome);
             return Err(format!(
                 "the step {} was {result}",

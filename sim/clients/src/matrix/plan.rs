@@ -171,6 +171,15 @@ impl Cell {
         !self.change.is_gain && self.call.kind != Kind::Once
     }
 
+    /// Whether the caller makes the same call before it gains access, so that a member could remember the denial.
+    pub fn has_early_attempt(&self) -> bool {
+        self.change.is_gain && self.change.name != "new-token" && self.call.kind != Kind::Once
+    }
+
+    fn calls_twice(&self) -> bool {
+        self.has_warm_up() || self.has_early_attempt()
+    }
+
     fn starts_without_auth(&self) -> bool {
         self.change.name == "auth-enabled"
     }
@@ -360,7 +369,7 @@ impl Cell {
     /// Returns the steps that alice's client makes as root, because a resignation needs the response to its campaign.
     fn preparation(&self) -> Vec<String> {
         let waits = self.phase == Phase::Open && matches!(self.call.kind, Kind::Waiter(_));
-        let numbers: &[&str] = match self.has_warm_up() {
+        let numbers: &[&str] = match self.calls_twice() {
             // A v2 watch waits as long as its key has no history.
             true if waits && self.call.is_v2() => &["1"],
             true => &["1", "2"],
@@ -397,14 +406,16 @@ impl Cell {
                 self.jwt_ttl_s()
             ),
             Credential::Certificate | Credential::Password => PROBE.to_owned(),
-            _ if self.starts_without_auth() || self.gets_new_token() => MARKER.to_owned(),
+            _ if ["auth-enabled", "new-token", "new-user"].contains(&self.change.name) => {
+                MARKER.to_owned()
+            }
             _ => "do='login',user='alice',password='alice-1'".to_owned(),
         });
         amend(
             &mut steps,
             "member='leader',wait_for='root',label='prepared'",
         );
-        steps.push(if self.has_warm_up() {
+        steps.push(if self.calls_twice() {
             self.call_step('1', 10)
         } else {
             PROBE.to_owned()
