@@ -601,6 +601,7 @@ fn freeze_header(header: &record::Header) -> serde_json::Result<Header> {
         leader_restarts_leases: false,
         resumes_after_login: false,
         checks_backups_per_entry: false,
+        logs_v2_callers: false,
         limits: None,
         versions: Vec::new(),
         omitted: Vec::new(),

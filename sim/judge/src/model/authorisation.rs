@@ -10,7 +10,7 @@ use crate::record::operations::{key_accesses, touches_keys};
 use crate::record::{GrantKind, Op};
 
 impl ReferenceModel {
-    pub(super) fn authorise(&self, caller: Caller, op: &Op) -> Result<(), Refusal> {
+    pub(crate) fn authorise(&self, caller: Caller, op: &Op) -> Result<(), Refusal> {
         if !self.accounts.is_enabled() || matches!(op, Op::AuthStatus {}) {
             return Ok(());
         }

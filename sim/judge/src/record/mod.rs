@@ -150,6 +150,10 @@ pub struct Header {
     /// miss such a revocation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub checks_backups_per_entry: bool,
+    /// Whether the log entry of each v2 request names its caller, so that a `change` record must. That is not so with
+    /// `--v2-auth=receiver` or with members of earlier versions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub logs_v2_callers: bool,
     /// Server versions with which the first members began, such as `0.2.0`. All others had the newest version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<String>,

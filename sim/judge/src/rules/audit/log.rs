@@ -11,7 +11,7 @@ use super::targets::user_and_role;
 use crate::facts::evidence::{AgreedLogEntry, IndexedHistory};
 use crate::finding::Subjects;
 use crate::property::Property;
-use crate::record::{Event, FaultEvent, HistoryEventKind, Op, V2Ask};
+use crate::record::{Event, FaultEvent, HistoryEventKind};
 use crate::report::findings::CheckFindings;
 use crate::rules::audit::records::WRITE_DELAY_US;
 use serde::Deserialize;
@@ -111,8 +111,9 @@ pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
     {
         return;
     }
-    let changes = auth_changes(evidence);
-    for (member, events) in events_by_member(events) {
+    let members = events_by_member(events);
+    let changes = auth_changes(evidence, &members);
+    for (member, events) in members {
         let Some((event, read_us)) = events.read else {
             continue;
         };
@@ -178,32 +179,23 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
     members
 }
 
-/// Returns the indices of the log entries that are known to have changed the auth state.
-fn auth_changes(evidence: &IndexedHistory<'_>) -> BTreeSet<u64> {
-    let mut changes = BTreeSet::new();
-    // The log entry of a v2 request does not show whether the request was accepted. Only the response does. If an
-    // accepted request has several entries, the last one took effect.
-    let mut last_v2_entries = BTreeMap::new();
-    for entry in evidence.log.entries().filter(|entry| entry.is_ok()) {
-        let applied = entry.applied;
-        if AUTH_CHANGES
-            .iter()
-            .any(|(_, kind)| *kind == applied.kind.as_str())
-        {
-            changes.insert(applied.index);
-        } else if let Some((call, _)) = evidence.run.proposals.get(&applied.request_id) {
-            let call = evidence.run.call(*call);
-            if call.is_ok() && is_v2_auth_change(call.op) {
-                last_v2_entries.insert(call.number, applied.index);
-            }
-        }
-    }
-    changes.extend(last_v2_entries.into_values());
-    changes
-}
-
-fn is_v2_auth_change(op: &Op) -> bool {
-    matches!(op, Op::V2 { ask, .. } if !ask.is_read() && !matches!(ask, V2Ask::Put { .. }))
+/// Returns the indices of the log entries that are known to have changed the auth state. The entry of a v2 request does not
+/// show that, so it counts if any member has recorded it as a change.
+fn auth_changes(
+    evidence: &IndexedHistory<'_>,
+    members: &BTreeMap<u64, MemberAuditEvents<'_>>,
+) -> BTreeSet<u64> {
+    let lines = members.values().flat_map(|member| &member.lines);
+    let v2_records = lines.filter(|line| line.contains("\"V2"));
+    let v2_records = v2_records.filter_map(|line| serde_json::from_str::<AuditRecord>(line).ok());
+    let recorded = v2_records.filter(|record| record.event == "change");
+    let recorded = BTreeSet::from_iter(recorded.map(|record| record.index));
+    let entries = evidence.log.entries().filter(|entry| entry.is_ok());
+    let changes = entries.map(|entry| entry.applied).filter(|applied| {
+        let is_v3_change = AUTH_CHANGES.iter().any(|(_, kind)| applied.kind == *kind);
+        is_v3_change || applied.kind == "v2" && recorded.contains(&applied.index)
+    });
+    changes.map(|applied| applied.index).collect()
 }
 
 /// Finds the first `change` record of an audit log that is out of order or disagrees with the raft log. Returns a

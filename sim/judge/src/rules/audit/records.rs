@@ -253,6 +253,13 @@ impl<'h> CallRecords<'h> {
         })
     }
 
+    /// Whether the log has a `change` record of the call `name` at the log index `index`.
+    pub(crate) fn has_change(&self, name: &str, index: u64) -> bool {
+        let lines = self.lines.iter().filter(|line| line.contains(name));
+        let mut records = lines.filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        records.any(|it| it["event"] == "change" && it["call"] == name && it["index"] == index)
+    }
+
     /// Returns a clause that shows the record of the same call, if only one field of it is wrong and its index is right.
     pub(crate) fn near_miss(&self, missing: &ExpectedRecord) -> Option<String> {
         let mut lines = self.lines.iter().filter(|_| missing.has_index());

@@ -10,7 +10,7 @@ use crate::finding::Subjects;
 use crate::model::inconclusive_errors::is_inconclusive;
 use crate::model::{Refusal, may_have_defect, why_unexplained};
 use crate::property::Property;
-use crate::record::{Op, Outcome};
+use crate::record::{IssuedJwt, Op, Outcome};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 use crate::rules::tokens::ignored_tokens::may_ignore_token;
@@ -77,7 +77,7 @@ impl RejectedCallChecker {
             };
             let is_login = matches!(call.op, Op::Login { .. });
             if refusal == Refusal::InvalidToken
-                && (jwt_expiry::may_be_expired(evidence, call)
+                && (jwt_expiry::may_be_expired(evidence, call) && !outlives_expiry(evidence, call)
                     || key_rotation::may_be_untrusted(evidence, call))
             {
                 continue;
@@ -183,6 +183,9 @@ fn is_justified(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>, refusal: R
         };
     }
     match refusal {
+        Refusal::InvalidToken if outlives_expiry(pass.evidence, call) => {
+            model.authorise(call.caller().waiting(), call.op) == Err(refusal)
+        }
         // The token has been invalidated, which is permanent, or was never issued.
         Refusal::InvalidToken => call.token.is_some_and(|login| !model.is_token_valid(login)),
         // A call that waits for a lock loses its permission when its user is deleted. The error is not an invalid-token
@@ -200,6 +203,17 @@ fn is_justified(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>, refusal: R
             refuses(call.caller()) || call.op.place().is_some() && refuses(call.caller().waiting())
         }
     }
+}
+
+/// Whether `call` has joined the queue of a lock or election with a token from a login. `docs/auth.md`: "a running call whose
+/// token expires" continues.
+fn outlives_expiry(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+    let token = call.token.and_then(|it| evidence.run.signed.get(&it));
+    // Without a lease, the first entry only grants one.
+    matches!(call.op, Op::Lock { lease, .. } | Op::Campaign { lease, .. } if *lease != 0)
+        && token.is_none_or(|it| it.revision != IssuedJwt::NO_REVISION)
+        && (evidence.first_step_entry(call))
+            .is_some_and(|entry| entry.is_ok() && !entry.applied.user.is_empty())
 }
 
 /// Whether the member may have ignored the token of `call`. A JWT that claims a future auth revision is ignored while
@@ -283,6 +297,9 @@ fn report(
         ),
         (_, Refusal::InvalidToken) => {
             let token = match call.token {
+                Some(_) if outlives_expiry(pass.evidence, call) => {
+                    "it was already waiting, and its token was not revoked".to_owned()
+                }
                 Some(login) => describe_valid_token(pass, call, login, &mut subjects),
                 None => "no token was presented".to_owned(),
             };

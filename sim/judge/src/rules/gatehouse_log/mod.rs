@@ -27,6 +27,7 @@ use crate::finding::RunFinding;
 use crate::record::History;
 use crate::report::coverage::RuleCoverage;
 use crate::report::findings::CheckFindings;
+use crate::rules::access::cluster_errors::ClusterErrorChecker;
 use crate::rules::access::running_backups::RunningBackupChecker;
 use crate::rules::access::staleness::RevokedAccessStats;
 use crate::rules::audit::denials::MissingPermissions;
@@ -60,10 +61,12 @@ pub(crate) fn check(
     let mut queues = LockQueueChecker::of(&evidence, &mut findings);
     let mut observers = ElectionObserveRpcChecker::of(&evidence);
     let mut backups = RunningBackupChecker::of(&evidence);
+    let mut cluster_errors = ClusterErrorChecker::of(&evidence);
     let mut missing = MissingPermissions::of(&evidence);
     let pass = replay::replay(&evidence, &mut findings, |pass, indices, findings| {
         view_reads.visit_state(pass, indices.clone(), findings);
         rejections.visit_state(pass, indices.clone(), findings);
+        cluster_errors.visit_state(pass, indices.clone(), findings);
         watches.visit_state(pass, indices.clone());
         observers.visit_state(pass, indices.clone());
         backups.visit_state(pass, indices.clone());

@@ -2,7 +2,7 @@
 //! describes a call that can have caused it (property P24).
 
 use super::call::{V2Response, answer, is_unsent};
-use crate::record::calls::Call;
+use crate::record::calls::{Call, notes::V2_NO_VALUE};
 use crate::record::words::describe_op;
 use crate::record::{
     History, HistoryEventKind, Op, Outcome, V2Ask, V2ExtendedAsk, V2ExtendedCall, calls,
@@ -13,15 +13,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Error that a client records if a watch ends without a change. A running member ends a watch in this way when its
-/// caller has lost access.
-const WATCH_ENDED: &str = "the response contains no value";
-
 /// Returns the first violation in the audit records of the v2 calls.
 pub(super) fn check(history: &History) -> Option<Verdict> {
     check_callers(history)
         .or_else(|| check_calls(history))
         .or_else(|| check_changes(history))
+        .or_else(|| check_changes_are_recorded(history))
 }
 
 fn check_calls(history: &History) -> Option<Verdict> {
@@ -59,7 +56,8 @@ fn expected_records(
         Outcome::Ok(_) => &[&["allowed"]],
         Outcome::Refused { code, .. } if code == "PermissionDenied" => &[&["denied"]],
         Outcome::Refused { .. } => &[&["failed"]],
-        Outcome::Unknown { message, .. } if name == "V2Watch" && message == WATCH_ENDED => {
+        // A running member ends a watch in this way when its caller has lost access.
+        Outcome::Unknown { message, .. } if name == "V2Watch" && message == V2_NO_VALUE => {
             &[&["allowed"], &["denied"]]
         }
         Outcome::Unknown { .. } => &[&["allowed", "denied", "failed", "unknown"]],
@@ -225,12 +223,9 @@ fn check_changes(history: &History) -> Option<Verdict> {
                         .filter(|call| call.sent < at && !has_ended(call, at));
                     let is_cause = |call: &Call<'_>| {
                         let certificate = certificates.get(call.client).copied();
-                        describes(
-                            &record,
-                            call.op,
-                            certificate,
-                            is_auth_on(&sent, call.sent, at),
-                        )
+                        let is_auth_on = is_auth_on(&sent, call.sent, at);
+                        (!history.header.logs_v2_callers || record["credential"] != "unknown")
+                            && describes(&record, call.op, certificate, is_auth_on)
                     };
                     if !running.clone().any(is_cause) {
                         let fields = ["call", "target_user", "target_role", "credential", "user"];
@@ -260,6 +255,37 @@ fn check_changes(history: &History) -> Option<Verdict> {
         }
     }
     None
+}
+
+/// Returns a violation if a member has acknowledged a change of users or roles, but has no `change` record of it. The rule for
+/// the raft log then demands that record of the other members.
+fn check_changes_are_recorded(history: &History) -> Option<Verdict> {
+    let sent = calls::read(history);
+    let is_recorded = |records: &CallRecords<'_>, call: &Call<'_>| {
+        let Some((_, (name, AuditLevel::Auth, _))) = user_and_request(call.op) else {
+            return true;
+        };
+        let mut events = history.events.iter().take(call.ended).skip(call.sent);
+        events.any(|event| match &event.what {
+            HistoryEventKind::Applied(it) if it.member == call.member && it.kind == "v2" => {
+                records.has_change(name, it.index)
+            }
+            _ => false,
+        })
+    };
+    CallRecords::by_member(history)
+        .iter()
+        .find_map(|(member, records)| {
+            let (call, ..) = records.due_calls().find(|(call, reception, outcome)| {
+                let is_done = matches!(outcome, Outcome::Ok(_)) && reception.count > 0;
+                is_done && !is_recorded(records, &sent[call])
+            })?;
+            let sentence = format!(
+                "the audit log of n{member} lacks the change that call {call} ({}) has made",
+                describe_op(sent[&call].op)
+            );
+            Some(Verdict::violation("P24", sentence, vec![call]))
+        })
 }
 
 /// Whether `call` was answered before the event `at`. A call with an unknown outcome can take effect at any later time.

@@ -1,7 +1,9 @@
 //! Calls and responses of the v2 model.
 
 use super::request::V2Request;
-use crate::record::Outcome;
+use crate::facts::deadlines::Deadlines;
+use crate::record::calls::{self, Call, notes::V2_NO_VALUE};
+use crate::record::{History, HistoryEventKind, Outcome};
 use crate::text::Text;
 use std::collections::BTreeSet;
 
@@ -56,6 +58,26 @@ pub(super) enum V2Response {
 
 pub(super) fn is_unsent(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Refused { message, .. } if message.starts_with("not sent: "))
+}
+
+/// Returns the watches that an undisturbed member of a simulated Gatehouse has ended without a value. That is its denial,
+/// because it has sent the response's status already.
+pub(super) fn denied_watches(history: &History) -> BTreeSet<u64> {
+    let is_ended = |call: &Call<'_>| matches!(call.outcome, Some(Outcome::Unknown { message, .. }) if message == V2_NO_VALUE);
+    let ended = Vec::from_iter(calls::in_order(history).filter(is_ended));
+    if ended.is_empty() || history.header.limits.is_none() {
+        return BTreeSet::new();
+    }
+    let deadlines = Deadlines::of(history);
+    let is_undisturbed = |call: &&Call<'_>| {
+        let mut events = history.events.iter().take(call.ended).skip(call.sent);
+        (deadlines.delivery(call.member)).is_calm(call.sent_us, call.ended_us)
+            && !events.any(
+                |it| matches!(&it.what, HistoryEventKind::Installed(to) if to.member == call.member),
+            )
+    };
+    let denied = ended.iter().filter(is_undisturbed);
+    denied.map(|call| call.number).collect()
 }
 
 /// Converts a call's outcome to a v2 response. Returns `None` if the outcome is unknown or the member was unavailable.

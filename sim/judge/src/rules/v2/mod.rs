@@ -31,7 +31,8 @@ use crate::report::coverage::{Rule, RuleCoverage};
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use call::{
-    AuthChangesCompletedBeforeCall, V2Call, V2DetailedResponse, V2Response, answer, is_unsent,
+    AuthChangesCompletedBeforeCall, V2Call, V2DetailedResponse, V2Response, answer, denied_watches,
+    is_unsent,
 };
 use model::V2Model;
 use request::V2Request;
@@ -88,9 +89,10 @@ pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
         header,
         events: rest,
     };
+    let denied = denied_watches(history);
     Some(HistorySplitByApiVersion {
-        calls: read(history, false),
-        calls_with_context: read(history, true),
+        calls: read(history, &denied, false),
+        calls_with_context: read(history, &denied, true),
         members,
         audit_violation: audit::check(history),
         rest: (others > 0).then_some(rest),
@@ -101,8 +103,8 @@ pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
 /// checker's messages identify these calls by their call numbers.
 ///
 /// If `with_context` is true, each call also lists the auth changes that had completed before the call was sent, and the
-/// responses have no details.
-fn read(history: &History, with_context: bool) -> Calls<V2Model> {
+/// responses have no details. The calls in `denied` count as denied.
+fn read(history: &History, denied: &BTreeSet<u64>, with_context: bool) -> Calls<V2Model> {
     let mut calls = Calls::counted_in("call");
     let mut pending: BTreeMap<u64, PendingV2Call> = BTreeMap::new();
     // Completed changes of users and roles, each with the member that answered it.
@@ -149,7 +151,8 @@ fn read(history: &History, with_context: bool) -> Calls<V2Model> {
                     continue;
                 };
                 calls.at(*call);
-                let answer = answer(outcome);
+                let answer =
+                    answer(outcome).or(denied.contains(call).then_some(V2Response::Denied));
                 if answer == Some(V2Response::Done) && pending_call.is_auth_change {
                     changes.push((*call, pending_call.member));
                 }
