@@ -101,3 +101,16 @@ fn unknown_value_and_impossible_cell_are_rejected() {
         "the call does not stay open",
     );
 }
+
+#[test]
+fn report_combines_the_shards_of_the_matrix() {
+    let report = tempfile::tempdir().unwrap();
+    for (shard, code, text) in [(2, 5, "no results from matrix-put-get-"), (1, 0, "\nok: ")] {
+        let output = run_line(report.path(), &format!("{CELLS} --shard {shard}/2"));
+        assert_eq!(output.status.code(), Some(0), "{output:?}");
+        let line = format!("report {}", report.path().display());
+        let summary = run_line(report.path(), &line);
+        assert_eq!(summary.status.code(), Some(code), "{summary:?}");
+        assert_has(&stdout(&summary), &[text]);
+    }
+}

@@ -19,6 +19,7 @@ mod result_handler;
 pub(crate) mod run;
 pub(crate) mod scenarios;
 mod selection;
+mod shard_record;
 pub(crate) mod shrink;
 pub(crate) mod twice;
 pub(crate) mod why;

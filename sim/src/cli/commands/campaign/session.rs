@@ -1,5 +1,5 @@
-//! The session file beside the results of `fuzz`, or of a shard of `explore`. It says which seeds were requested and whether the command
-//! has finished. It is separate because every line of the results is a run.
+//! The session file beside the results of `fuzz`, or of a shard of `explore` or `matrix`. It says which seeds were requested
+//! and whether the command has finished. It is separate because every line of the results is a run.
 
 use gatehouse_check::file_error::with_path;
 use gatehouse_sim::run::COMMIT;

@@ -3,10 +3,10 @@
 
 mod orders;
 mod output;
-mod shard;
 
 use super::run::print_verdict;
 use super::selection::{PlanSource, SelectedPlanAndSeed, select_run, single_bug};
+use super::shard_record::ShardRecord;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::ExploreArgs;
 use crate::cli::checked_args::ValidatedArgs;
@@ -27,7 +27,6 @@ use gatehouse_sim::explore::{
 use gatehouse_sim::plan::{self, Plan};
 use gatehouse_sim::run::{COMMIT, Caveats, FinishedRun, RunSpec, run};
 use output::{ExploreCommandJsonOutput, print_result};
-use shard::ShardRecord;
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -85,7 +84,7 @@ pub(crate) fn execute(
     let mut directory = ReportDirectory::new(args.report.clone())?;
     let planted = spec.options.bug.map(|bug| bug.slug());
     let bug = planted.or(spec.plan.bug.as_deref());
-    let shard = ShardRecord::begin(command, args, &spec, bug)?;
+    let shard = ShardRecord::begin(&search_name(command, &spec), command.shard, args, bug)?;
     let (mut result, orders) = search(command, args, &spec, bug)?;
     if result.is_complete {
         repeat_logged_failures(&spec, bug, args, &mut directory)?;
@@ -110,7 +109,7 @@ pub(crate) fn execute(
     }
     let verdict = verdict(&result, orders.as_ref(), failed.as_ref());
     if let Some(shard) = shard {
-        shard.finish(verdict, &spec, &mut directory)?;
+        shard.finish(verdict, Some(&spec), &mut directory)?;
     }
     let caveats = result.caveats;
     let output = ExploreCommandJsonOutput {
@@ -254,6 +253,14 @@ fn repeat_logged_failures(
         }
     }
     Ok(())
+}
+
+fn search_name(command: &ExploreArgs, spec: &RunSpec) -> String {
+    let (plan, seed) = (&spec.plan.name, spec.seed);
+    format!(
+        "explore-{plan}-{seed}-d{}-c{}",
+        command.delays, command.crashes
+    )
 }
 
 /// Stores the plan and the orders of a failing run. The name of a run has its delays but not its stall, so a run with a stall is

@@ -7,12 +7,13 @@ mod results;
 use super::history_page::write_page;
 use super::reporter::describe_run;
 use super::selection::single_bug;
+use super::shard_record::ShardRecord;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::MatrixArgs;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
-use crate::cli::output::{json_run, print_wrapped};
+use crate::cli::output::{json_line, json_run, print_wrapped};
 use crate::cli::progress::ProgressDisplay;
 use crate::cli::report_directory::{ReportDirectory, write_plan};
 use crate::cli::run_log;
@@ -22,6 +23,7 @@ use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::report::CheckedRun;
 use gatehouse_sim::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use results::{CellResult, Results};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::ops::ControlFlow;
@@ -40,7 +42,10 @@ pub(crate) fn execute(
 ) -> Result<ExitStatus, CommandError> {
     let cells = select(command, args)?;
     if command.list {
-        (cells.iter()).try_for_each(|cell| writeln!(out, "{}", cell.name()))?;
+        cells.iter().try_for_each(|cell| match args.format {
+            OutputFormat::Text => writeln!(out, "{}", cell.name()),
+            OutputFormat::Json => json_line(out, &json!({ "scenario": cell.name() })),
+        })?;
         return Ok(ExitStatus::Success);
     }
     let options = args.options(single_bug(args, "matrix")?);
@@ -57,8 +62,21 @@ pub(crate) fn execute(
         cells: Vec::new(),
         bug: options.bug.map(|bug| (bug.slug(), false)),
     };
+    let mut directory = ReportDirectory::new(args.report.clone())?;
+    let bug = options.bug.map(|bug| bug.slug());
+    let record = ShardRecord::begin(&selection_name(command), command.shard, args, bug)?;
     run_cells(&cells, &spec, &mut results, args, out)?;
     let (exit, verdict) = (results.exit_status(), results.verdict(command.seed));
+    if let Some(record) = record {
+        let kind = match exit {
+            ExitStatus::Success => VerdictKind::Ok,
+            ExitStatus::Undecided => VerdictKind::Undecided,
+            _ => VerdictKind::Violation,
+        };
+        let proved = results.cells.iter().find(|it| it.answer.is_ok());
+        let proved = proved.map(|it| spec(&it.cell, false));
+        record.finish(kind, proved.as_ref(), &mut directory)?;
+    }
     let shard = command.shard.map(|it| format!("-{it}")).unwrap_or_default();
     let page = args.report.join(format!("matrix{shard}.html"));
     let has_passed = exit == ExitStatus::Success && results.example().is_none();
@@ -75,10 +93,23 @@ pub(crate) fn execute(
     let passed = results.cells.iter().filter(|it| !it.has_failed());
     let unproved = passed.filter_map(|it| Some((it.cell, it.answer.as_ref().err()?)));
     for (cell, reason) in unproved.take(UNPROVED_SHOWN_MAX) {
-        print_wrapped(out, format_args!("{}: {reason}", cell.name()))?;
+        print_wrapped(
+            out,
+            format_args!("{}:{}: {reason}", cell.name(), command.seed),
+        )?;
     }
     writeln!(out, "page: {}\n{verdict}", page.display())?;
     Ok(exit)
+}
+
+/// Names the cells that `command` selects in all its shards, and their seed.
+fn selection_name(command: &MatrixArgs) -> String {
+    let selection = match (&command.filter[..], command.all) {
+        ([], true) => "all".to_owned(),
+        ([], false) => "slice".to_owned(),
+        (values, _) => values.join("-"),
+    };
+    format!("matrix-{selection}-{}", command.seed)
 }
 
 /// Runs `cells` until they are done or the command is interrupted. `spec` returns the run of a cell, brief or not.
@@ -89,7 +120,6 @@ fn run_cells(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(), CommandError> {
-    ReportDirectory::new(args.report.clone())?;
     // A stored failure counts for `report` until its run has passed.
     let logged = run_log::read(&args.report)?.runs.into_iter();
     let failed_before = BTreeSet::from_iter(
@@ -190,7 +220,7 @@ fn select(command: &MatrixArgs, args: &ValidatedArgs) -> Result<Vec<Cell>, Comma
     });
     if cells.is_empty() {
         return Err(CommandError::Usage(format!(
-            "no cell has the values {}",
+            "no cell has the values {}. The credential, transport and staleness rotate, but `run` takes the name of any combination",
             command.filter.join(" ")
         )));
     }
