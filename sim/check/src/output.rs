@@ -6,6 +6,7 @@ use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
 use std::fmt::Display;
 use std::io::{self, Write};
+use std::path::Path;
 
 /// Prints `object` as one line of JSON.
 pub fn json_line(out: &mut impl Write, object: &impl Serialize) -> io::Result<()> {
@@ -14,14 +15,18 @@ pub fn json_line(out: &mut impl Write, object: &impl Serialize) -> io::Result<()
 }
 
 /// Returns the name of a run. For a simulated run, it is an argument of `gatehouse-sim`, such as `token-lag:1`.
-pub(crate) fn run_name(header: &Header) -> String {
+/// `file` is the run's history.
+pub(crate) fn run_name(file: &Path, header: &Header) -> String {
     let (plan, run) = (&header.scenario, header.run_name());
     if header.rules.is_some() && header.etcd.is_none() {
         return format!("{plan} seed {run}");
     }
-    // A generated plan is called `fuzz-PROFILE`. The name of a shrunk one goes on after the profile.
-    let profile = plan.strip_prefix("fuzz-").filter(|it| !it.contains('-'));
-    format!("{}:{run}", profile.unwrap_or(plan))
+    // The simulator keeps a plan beside the history, unless the plan's name selects it.
+    let kept = file.with_extension("toml");
+    match kept.is_file() {
+        true => format!("{}:{run}", kept.display()),
+        false => format!("{}:{run}", plan.strip_prefix("fuzz-").unwrap_or(plan)),
+    }
 }
 
 /// Prints the explanation of a verdict as indented lines.

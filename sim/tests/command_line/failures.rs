@@ -64,11 +64,13 @@ fn every_name_and_command_of_a_failure_repeats_it() {
         let stored = output(&format!("report {history}"));
         let (stored_name, _) = block(&stored)[0].split_once(": ").unwrap();
         assert_eq!(block(&stored.replace(stored_name, name)), block(&first));
-        // A history does not know the path of its plan.
-        if !name.contains(".toml") && !line.starts_with("matrix") {
-            let checked = output(&format!("check {history}"));
-            assert!(checked.starts_with(&format!("{name}, ")), "{checked}");
-        }
+        let checked = output(&format!("check {history}"));
+        let (checked_name, _) = checked.split_once(',').unwrap();
+        let kept = history.replace(".jsonl", ".toml:");
+        assert!(
+            checked_name == name || checked_name.starts_with(&kept),
+            "{checked}"
+        );
 
         output(&format!("report {}", report.display()));
         let page = read_to_string(history.replace(".jsonl", ".html")).unwrap();

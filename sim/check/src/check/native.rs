@@ -61,8 +61,7 @@ pub(super) fn check(
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CheckError> {
     if let Some(rules) = history.header.rules {
-        let file = Some(file).filter(|_| !is_only_file);
-        return real_cluster::check(file, history, rules, output, out);
+        return real_cluster::check(file, is_only_file, history, rules, output, out);
     }
     let Judgement { verdict, staleness } = assess(history);
     let ops = calls::read(history).len() + workloads::count_calls(history);
@@ -93,7 +92,7 @@ pub(super) fn check(
                 format_args!(
                     "{}{}, {ops} calls: {}",
                     prefix.unwrap_or_default(),
-                    run_name(header),
+                    run_name(file, header),
                     VerdictSummary::new(&verdict, history)
                 ),
             )?;

@@ -12,10 +12,11 @@ use serde_json::json;
 use std::io::{self, Write};
 use std::path::Path;
 
-/// Checks a `history` from a real cluster against the rule set `rules`, and prints every violation found. If `file` is
-/// given, the text output begins with that path.
+/// Checks a `history` from a real cluster against the rule set `rules`, and prints every violation found. Unless `file` is
+/// the only one, the text output begins with its path.
 pub(super) fn check(
-    file: Option<&Path>,
+    file: &Path,
+    is_only_file: bool,
     history: &History,
     rules: RuleSet,
     output: OutputFormat,
@@ -51,12 +52,12 @@ pub(super) fn check(
             }),
         )?,
         OutputFormat::Text => {
-            if let Some(file) = file {
+            if !is_only_file {
                 write!(out, "{}: ", file.display())?;
             }
-            write!(out, "{}, {ops} calls: ", run_name(header))?;
+            write!(out, "{}, {ops} calls: ", run_name(file, header))?;
             print_report(&report, history, rules, out)?;
-            if file.is_none() {
+            if is_only_file {
                 delay_text::print(out, &delays::measure(history))?;
             }
         }
