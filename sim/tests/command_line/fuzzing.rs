@@ -24,7 +24,7 @@ fn fuzz_seed_gives_the_same_trace_hash_in_every_command() {
     let twice = ["twice", "--profile", "disk", "--seeds", "5..6"];
     assert_eq!(
         stdout(&simulate(report.path(), &twice)),
-        "2 runs, each with the same trace hash in both processes\n"
+        "ok: 2 runs, each with the same trace hash in both processes\n"
     );
 }
 

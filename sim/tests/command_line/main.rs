@@ -230,7 +230,7 @@ fn determinism_command_compares_trace_hashes_across_two_processes() {
     assert_eq!(output.status.code(), Some(0), "{}", stdout(&output));
     assert_eq!(
         stdout(&output),
-        "4 runs, each with the same trace hash in both processes\n"
+        "ok: 4 runs, each with the same trace hash in both processes\n"
     );
 }
 

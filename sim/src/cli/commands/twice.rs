@@ -131,8 +131,8 @@ pub(crate) fn execute(
         }
     }
     let same = format!(
-        "{} runs, each with the same trace hash in both processes",
-        first.len()
+        "{}, each with the same trace hash in both processes",
+        gatehouse_clients::plural::counted(first.len() as u64, "run")
     );
     if is_interrupted {
         return print_verdict(
@@ -143,10 +143,7 @@ pub(crate) fn execute(
             out,
         );
     }
-    if args.format == OutputFormat::Text {
-        writeln!(out, "{same}")?;
-    }
-    Ok(ExitStatus::Success)
+    print_verdict(ExitStatus::Success, false, &same, args, out)
 }
 
 fn seed_arguments(seed_args: &SeedArgs) -> Vec<String> {
