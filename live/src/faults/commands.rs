@@ -207,8 +207,13 @@ fn fault_actions(kind: &FaultKind) -> Option<(&'static str, Option<&'static str>
         | FaultKind::CutPeers { member }
         | FaultKind::Isolate { member } => ("partition", Some("heal"), member.clone()),
         FaultKind::Partition { a, b, .. } => {
-            let minority = if a.len() <= b.len() { a } else { b };
-            ("partition", Some("heal"), minority.first()?.clone())
+            let b = Vec::from_iter(b.iter().filter(|it| !a.contains(it)).cloned());
+            let minority = if a.len() <= b.len() { a } else { &b };
+            let chosen = match minority.iter().map(Chosen::number).collect() {
+                Some(numbers) => Chosen::Rotate(numbers),
+                None => minority.first()?.clone(),
+            };
+            ("partition", Some("heal"), chosen)
         }
         _ => return None,
     })
