@@ -14,6 +14,7 @@ use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{assess_briefly, diagnose};
 use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
+use gatehouse_sim::matrix::Cell;
 use gatehouse_sim::plan::ExpectedBug;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::run::{FinishedRun, PASSWORD_MARKER, RunOptions, log_lines, run};
@@ -88,7 +89,13 @@ fn load(word: &str) -> Result<Scenario, Box<dyn Error>> {
             file: run_name::generated(profile, run.seed).into(),
             plan: Arc::new(fuzz::plan(profile, run.seed)),
         },
-        None => scenarios::from_files(&[file])?.remove(0),
+        None => match Cell::named(plan) {
+            Some(cell) if cell.why_impossible().is_none() => Scenario {
+                file,
+                plan: Arc::new(cell.plan()),
+            },
+            _ => scenarios::from_files(&[file])?.remove(0),
+        },
     };
     if let Some(run) = run {
         run.apply_to(Arc::make_mut(&mut scenario.plan));
@@ -100,6 +107,8 @@ fn failure_text_test() -> Trial {
     Trial::test(
         "failure_has_its_race_and_a_name_that_selects_its_run",
         || {
+            let cell = "put--role-revoked--leader--after--jwt--grpc--unbounded";
+            assert_eq!(load(&format!("{cell}:2")).unwrap().plan.name, cell);
             let name = "race-revoked-write:1+11";
             let mut scenario = load(name).map_err(|error| error.to_string())?;
             let bug = "check-at-api-layer/a";

@@ -103,7 +103,7 @@ fn has_worked(outcome: &Outcome) -> bool {
     }
 }
 
-/// Whether the member of `call` was in `state` when the step `done` returned.
+/// Whether the member of `call` was in `state` when the step `done` returned, or when the call ended before that.
 fn is_in_state(
     state: State,
     history: &History,
@@ -117,7 +117,7 @@ fn is_in_state(
     for event in history
         .events
         .iter()
-        .take_while(|it| it.at_us <= done.ended_us)
+        .take_while(|it| it.at_us <= done.ended_us.min(call.ended_us))
     {
         match &event.what {
             HistoryEventKind::Role {
@@ -158,7 +158,7 @@ fn is_in_state(
 }
 
 fn answer(cell: &Cell, call: &Call<'_>) -> Result<CellAnswer, String> {
-    let has_no_quorum = matches!(cell.state, State::CutOff | State::Deposed | State::CaughtUp);
+    let has_no_quorum = matches!(cell.state, State::CutOff | State::Deposed);
     let is_stream = call.op.is_watch() || matches!(call.op, Op::Observe { .. });
     match call.outcome {
         Some(Outcome::Ok(_)) if !is_stream || call.has_left_stream() => Ok(CellAnswer::Allowed),

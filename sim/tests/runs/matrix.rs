@@ -5,6 +5,7 @@ use gatehouse::planted::Bug;
 use gatehouse_judge::record::{History, HistoryEventKind, Outcome};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{Diagnosis, calls};
+use gatehouse_sim::description::RunDescription;
 use gatehouse_sim::matrix::{self, Cell, Credential, Phase};
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{CellAnswer, FinishedRun, RunOptions, RunSpec, run, run_each};
@@ -13,8 +14,40 @@ use std::ops::ControlFlow;
 /// Time for which a stream stays open after the run, if its end is reversed.
 const STREAM_US: u64 = 2_000_000;
 
-/// Returns the history of a cell with the opposite decision: a denial for a success, and otherwise the response to the warm-up.
-fn reversed(cell: &Cell, run: &FinishedRun) -> Option<History> {
+fn refused(code: &str, message: &str) -> Outcome {
+    Outcome::Refused {
+        code: code.into(),
+        message: format!("etcdserver: {message}").into(),
+    }
+}
+
+fn unknown(message: &str) -> Outcome {
+    Outcome::Unknown {
+        code: "Unavailable".into(),
+        message: message.into(),
+    }
+}
+
+/// Returns the histories of a cell with the opposite decision: one for each way to deny an allowed call, and otherwise one with
+/// the response to the warm-up.
+fn reversals(cell: &Cell, run: &FinishedRun) -> Vec<History> {
+    let mut denials = vec![refused("PermissionDenied", "permission denied")];
+    // After the other changes, a member may reject the token.
+    let keeps_token = match cell.change.name {
+        "role-revoked" | "permission-revoked" | "role-deleted" => true,
+        "token-expired" => {
+            cell.phase == Phase::Open && ["lock", "campaign"].contains(&cell.call.name)
+        }
+        _ => cell.change.is_gain,
+    };
+    if run.notes.cell_answer == Some(CellAnswer::Allowed) && keeps_token && !cell.call.is_v2() {
+        denials.push(refused("Unauthenticated", "invalid auth token"));
+    }
+    let histories = denials.into_iter().map(|it| reversed(cell, run, it));
+    histories.flatten().collect()
+}
+
+fn reversed(cell: &Cell, run: &FinishedRun, denial: Outcome) -> Option<History> {
     let plan = cell.plan();
     let (step, all) = (plan.labelled("call").unwrap(), calls::read(&run.history));
     let own = Vec::from_iter(all.values().filter(|call| call.client == step.client.name));
@@ -29,10 +62,7 @@ fn reversed(cell: &Cell, run: &FinishedRun) -> Option<History> {
         {
             return None;
         }
-        _ if run.notes.cell_answer == Some(CellAnswer::Allowed) => Outcome::Refused {
-            code: "PermissionDenied".into(),
-            message: "etcdserver: permission denied".into(),
-        },
+        _ if run.notes.cell_answer == Some(CellAnswer::Allowed) => denial,
         Outcome::Refused { .. } if cell.has_warm_up() => warm_up.outcome?.clone(),
         Outcome::Refused { .. } => Outcome::Ok(Box::default()),
         _ if run.notes.cell_answer == Some(CellAnswer::Unavailable) => return None,
@@ -81,6 +111,18 @@ fn reversed(cell: &Cell, run: &FinishedRun) -> Option<History> {
     Some(history)
 }
 
+fn run_cell(cell: &Cell) -> FinishedRun {
+    run(&cell.plan().into(), 1, &RunOptions::default())
+}
+
+fn describe(cell: &Cell) -> String {
+    let (run, mut text) = (run_cell(cell), Vec::new());
+    let name = format!("{}:1", run.scenario);
+    let description = RunDescription::of_run(&name, &run, "cargo run --", "");
+    description.print(&mut text).unwrap();
+    String::from_utf8(text).unwrap()
+}
+
 #[test]
 fn slice_passes_and_the_checker_judges_each_decision() {
     let cells = matrix::slice();
@@ -92,15 +134,21 @@ fn slice_passes_and_the_checker_judges_each_decision() {
             ..RunOptions::default()
         },
     };
-    let (mut pending, mut problems, mut reversals) = (cells.iter(), Vec::new(), 0);
+    let (mut pending, mut problems, mut reversed_cells) = (cells.iter(), Vec::new(), 0);
     let mut allowed = Vec::new();
     run_each(cells.len(), spec, 2, |run| {
         let cell = pending.next().unwrap();
         allowed.extend((run.notes.cell_answer == Some(CellAnswer::Allowed)).then_some(*cell));
         if run.verdict.kind != VerdictKind::Ok || run.notes.cell_answer.is_none() {
-            problems.push(format!("replay {}: {}", run.scenario, run.verdict));
-        } else if let Some(history) = reversed(cell, &run) {
-            reversals += 1;
+            problems.push(match problems.is_empty() {
+                true => describe(cell),
+                false => format!("{}:1: {}", run.scenario, run.verdict),
+            });
+            return ControlFlow::Continue(());
+        }
+        let histories = reversals(cell, &run);
+        reversed_cells += usize::from(!histories.is_empty());
+        for history in histories {
             let verdict = Diagnosis::briefly(&history).finding.verdict;
             // The manual lets a member answer a local call from any state that it had, so only its record is wrong.
             let is_noticed = verdict
@@ -115,9 +163,82 @@ fn slice_passes_and_the_checker_judges_each_decision() {
         }
         ControlFlow::Continue(())
     });
-    assert!(problems.is_empty(), "{problems:#?}");
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
     assert_eq!(revocation_table::unexcused(&allowed), [""; 0]);
-    assert!(reversals * 4 > cells.len() * 3, "{reversals}");
+    assert!(reversed_cells * 4 > cells.len() * 3, "{reversed_cells}");
+}
+
+#[test]
+fn error_that_stands_for_a_decision_is_judged() {
+    let lags = "can only promote a learner member which is in sync with leader";
+    #[rustfmt::skip]
+    let cases = [
+        ("member-add--role-revoked--deposed--after--simple--grpc", unknown("etcdserver: unhealthy cluster"), "P2"),
+        ("member-promote--role-revoked--deposed--after--simple--grpc", refused("FailedPrecondition", lags), "P2"),
+        ("move-leader--role-revoked--follower--after--simple--grpc", refused("FailedPrecondition", "not leader"), "P2"),
+        ("lock--token-expired--leader--open--jwt--grpc", refused("Unauthenticated", "invalid auth token"), "P7"),
+        ("campaign--token-expired--follower--open--simple--grpc", refused("Unauthenticated", "invalid auth token"), "P7"),
+        ("v2-watch--role-granted--leader--after--password--json", unknown(calls::notes::V2_NO_VALUE), "P20"),
+    ];
+    for (name, error, property) in cases {
+        let cell = Cell::named(&format!("{name}--unbounded")).unwrap();
+        let mut plan = cell.plan();
+        // The audit record of the original answer would reveal the change.
+        plan.cluster.audit = None;
+        let mut history = run(&plan.into(), 1, &RunOptions::default()).history;
+        let own = calls::read(&history)
+            .into_values()
+            .filter(|call| call.client == "alice");
+        let last = own.last().unwrap().number;
+        history
+            .events
+            .retain(|it| !matches!(it.what, HistoryEventKind::Served { call, .. } if call == last));
+        for event in &mut history.events {
+            if let HistoryEventKind::Return { call, outcome } = &mut event.what
+                && *call == last
+            {
+                *outcome = error.clone();
+            }
+        }
+        let verdict = Diagnosis::briefly(&history).finding.verdict;
+        assert_eq!(verdict.property.as_deref(), Some(property), "{name}");
+    }
+}
+
+#[test]
+fn each_member_must_record_a_v2_change_with_its_caller() {
+    let name = "v2-grant--new-user--leader--after--password--json--unbounded";
+    let history = run_cell(&Cell::named(name).unwrap()).history;
+    let remove: fn(&str) -> Option<String> = |_| None;
+    let hide_caller: fn(&str) -> Option<String> = |line| {
+        let mut record: serde_json::Value = serde_json::from_str(line).unwrap();
+        record["credential"] = "unknown".into();
+        record.as_object_mut().unwrap().remove("user");
+        Some(record.to_string())
+    };
+    for (members, edit) in [
+        (1..=3, remove),
+        (2..=2, remove),
+        (3..=3, remove),
+        (1..=3, hide_caller),
+    ] {
+        let mut history = history.clone();
+        for event in &mut history.events {
+            if let HistoryEventKind::AuditLog { member, lines } = &mut event.what
+                && members.contains(member)
+            {
+                let edited = lines.iter().cloned().filter_map(|line| {
+                    match line.contains(r#""event":"change""#) {
+                        true => edit(&line),
+                        false => Some(line),
+                    }
+                });
+                *lines = edited.collect();
+            }
+        }
+        let verdict = Diagnosis::briefly(&history).finding.verdict;
+        assert_eq!(verdict.property.as_deref(), Some("P24"), "{members:?}");
+    }
 }
 
 #[test]

@@ -91,9 +91,12 @@ pub fn etcd_only_parts(plan: &Plan) -> Vec<&'static str> {
         .located_steps()
         .any(|(_, step)| step.when.unread_ms.is_some());
     let is_initial = |machine: u64| machine <= plan.cluster.members;
-    let returns = plan.located_steps().any(|(_, step)| {
-        matches!(step.op, Op::MemberAdd { new, .. } | Op::MemberPromote { new } if is_initial(new))
-    }) || plan.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Join { member } if is_initial(member)));
+    let returns =
+        plan.located_steps()
+            .any(|(_, step)| matches!(step.op, Op::MemberAdd { new, .. } if is_initial(new)))
+            || plan.faults.iter().any(
+                |fault| matches!(fault.kind, FaultKind::Join { member } if is_initial(member)),
+            );
     let parts = [
         (!plan.stalls.is_empty()).then_some("[[stall]]"),
         (!plan.etcd.is_empty()).then_some("[etcd]"),

@@ -154,6 +154,8 @@ impl Cell {
         let is_v2 = call.is_v2();
         let is_about_roles =
             ["role-revoked", "role-deleted", "role-granted"].contains(&change.name);
+        let ends_in_time = change.name == "key-removed"
+            || change.wait_ms > 0 && credential == Credential::ProviderToken;
         #[rustfmt::skip]
         let rules = [
             (!change.credentials.contains(&credential), "the change does not concern this credential"),
@@ -163,6 +165,7 @@ impl Cell {
             (call.kind == Kind::Login && (change.name == "auth-enabled" || change.wait_ms > 0), "a login needs auth, and no token"),
             (phase == Phase::Open && !is_lasting, "the call does not stay open"),
             (phase == Phase::Open && change.is_gain, "a call cannot be open before it has access"),
+            (phase == Phase::Open && ends_in_time && state == State::CaughtUp && call.kind != Kind::Renewal, "the call would end before the snapshot"),
             (phase == Phase::Held && call.rpc == "AuthStatus", "the call has no check"),
             (phase == Phase::Held && change.is_gain && change.name != "role-granted", "a call cannot be checked without its credential"),
             (phase == Phase::Held && change.wait_ms > 0 && state == State::Deposed, "the call would time out during the wait and the election"),

@@ -113,12 +113,14 @@ impl Cell {
         self.plan_with(self.call.role())
     }
 
-    /// Returns the cell's plan without Gatehouse's tuning and maintenance roles. It may still need something that etcd lacks.
+    /// Returns the cell's plan without Gatehouse's tuning, audit log and maintenance roles. It may still need something that
+    /// etcd lacks.
     pub fn plan_for_etcd(&self) -> Plan {
         let role = self.call.role();
         let needs_root = role.contains(':') && self.change.name != "role-deleted";
         let mut plan = self.plan_with(if needs_root { "root" } else { role });
         plan.tuning.clear();
+        plan.cluster.audit = None;
         plan
     }
 
@@ -215,6 +217,7 @@ impl Cell {
         let needs_learner = self.call.step.contains("=5");
         #[rustfmt::skip]
         let settings = [
+            (true, "cluster.audit='reads'".to_owned()),
             (has_jwts, format!("cluster.signed_tokens.ttl_s={ttl_s}")),
             (has_key_files, format!("cluster.signed_tokens.key_files={{rotations={rotations},after_ms=300}}")),
             (!has_jwts && self.change.name == "token-expired", format!("tokens.ttl_ms={SIMPLE_TTL_MS}")),
@@ -264,8 +267,9 @@ impl Cell {
                 _ => "kind='crash',member='follower',wait_for='prepared',for_ms=50".to_owned(),
             }];
         }
-        // Only a member that is cut off spends the wait for an expiry in its state.
-        let at_ms = if self.state == State::CutOff {
+        // An expiry ends an open call, so its member must be in its state by then.
+        let is_open = self.phase == Phase::Open && self.has_call_first();
+        let at_ms = if self.state == State::CutOff || is_open && self.state != State::CaughtUp {
             0
         } else {
             self.change.wait_ms

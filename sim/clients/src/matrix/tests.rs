@@ -30,6 +30,7 @@ fn cell_is_a_valid_plan_that_its_name_determines() {
     for cell in all().into_iter().step_by(7).chain(slice()) {
         let plan = cell.plan();
         assert_eq!(plan.check(), Ok(()), "{}", cell.name());
+        assert_eq!(crate::fuzz::etcd_only_parts(&plan), [""; 0]);
         assert_eq!(Cell::named(&plan.name), Some(cell));
         assert!(
             plan.clients
