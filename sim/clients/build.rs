@@ -1,7 +1,7 @@
 //! Embeds the scenario files in the crate.
 
 use std::fmt::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
 /// Generates the lists of scenario files that `src/plan/scenarios.rs` embeds in the program. In a development build
@@ -22,15 +22,8 @@ fn main() -> io::Result<()> {
         let mut files = Vec::new();
         if is_optimised || !set("GATEHOUSE_CHECKOUT") {
             println!("cargo::rerun-if-changed={}", directory.display());
-            for entry in fs::read_dir(&directory)? {
-                files.push(entry?.path());
-            }
+            files = plan_files(&directory)?;
         }
-        files.retain(|file| {
-            file.extension()
-                .is_some_and(|extension| extension == "toml")
-        });
-        files.sort();
         let _ = writeln!(lists, "const {name}: &[(&str, &str)] = &[");
         for file in files {
             let stem = file.file_stem().unwrap_or_default().display();
@@ -43,4 +36,22 @@ fn main() -> io::Result<()> {
         io::Error::other("OUT_DIR is not set; run the build script through cargo")
     })?;
     fs::write(Path::new(&out).join("built_in.rs"), lists)
+}
+
+/// Returns the plans in `directory` and in its folders for topics, sorted by file name.
+fn plan_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        if !path.is_dir() {
+            files.push(path);
+        } else if !path.ends_with("found") && !path.ends_with("etcd") {
+            for entry in fs::read_dir(path)? {
+                files.push(entry?.path());
+            }
+        }
+    }
+    files.retain(|file| file.extension().is_some_and(|it| it == "toml"));
+    files.sort_by(|one, other| one.file_name().cmp(&other.file_name()));
+    Ok(files)
 }

@@ -83,6 +83,7 @@ fn load(word: &str) -> Result<Scenario, Box<dyn Error>> {
     let (plan, run) = run_name::split(word).map_or((word, None), |(plan, run)| (plan, Some(run)));
     // Cargo starts a test in the folder of its package, and not where the user is.
     let typed = Path::new(&std::env::var_os("PWD").unwrap_or_default()).join(plan);
+    let typed = scenarios::moved_file(&typed).unwrap_or(typed);
     let file = if typed.is_file() { typed } else { plan.into() };
     let mut scenario = match FuzzProfile::named(plan).zip(run.as_ref()) {
         Some((profile, run)) => Scenario {

@@ -22,7 +22,7 @@ fn every_name_and_command_of_a_failure_repeats_it() {
     for (number, (line, options)) in [
         (format!("run {own} --seed 2"), ""),
         (
-            "run scenarios/race-restart.toml".into(),
+            "run scenarios/cluster/race-restart.toml".into(),
             " --bug token-table-volatile",
         ),
         (

@@ -59,8 +59,8 @@ fn json_lines(output: &Output) -> Vec<serde_json::Value> {
         .collect()
 }
 
-const LOGIN: &str = "scenarios/login-vs-change-password.toml";
-const SINGLE: &str = "scenarios/single-member.toml";
+const LOGIN: &str = "scenarios/auth/login-vs-change-password.toml";
+const SINGLE: &str = "scenarios/cluster/single-member.toml";
 
 #[test]
 fn run_command_prints_one_json_line_per_run() {
@@ -253,7 +253,7 @@ fn invalid_input_exits_2_with_an_error_message() {
         ),
         (
             &["twice", "token-lga"],
-            "did you mean scenarios/token-lag.toml?",
+            "did you mean scenarios/auth/token-lag.toml?",
         ),
         (&["run", broken], "line 3, column 1"),
         (
@@ -305,6 +305,20 @@ fn run_command_accepts_a_scenario_name_instead_of_a_path() {
 }
 
 #[test]
+fn path_of_a_scenario_works_without_the_folder_of_its_topic() {
+    let report = tempfile::tempdir().unwrap();
+    let arguments = [
+        "replay",
+        "scenarios/single-member.toml:1",
+        "--format",
+        "json",
+    ];
+    let run = simulate(report.path(), &arguments);
+    assert_eq!(run.status.code(), Some(0), "{}", stderr(&run));
+    assert_eq!(json_lines(&run)[0]["scenario"], "single-member");
+}
+
+#[test]
 fn virtual_time_of_a_greedy_run_includes_its_unrecorded_calls() {
     let report = tempfile::tempdir().unwrap();
     let arguments = ["run", "greedy-anonymous", "--seed", "1", "--format", "json"];
@@ -328,7 +342,7 @@ fn scenarios_command_exports_without_overwriting_modified_files() {
         assert_eq!(stdout(&output).lines().count(), names.len());
     }
     let exported = directory.join("token-lag.toml");
-    let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/token-lag.toml");
+    let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/auth/token-lag.toml");
     let text = std::fs::read_to_string(&exported).unwrap();
     assert_eq!(text, std::fs::read_to_string(original).unwrap());
     std::fs::write(&exported, "changed").unwrap();

@@ -38,7 +38,7 @@ fn run_of_all_scenarios_begins_with_the_races_and_ends_with_the_total() {
     write(scenarios.join("a.toml"), "version = 1\nname = 'a'").unwrap();
     write(
         scenarios.join("b.toml"),
-        include_str!("../../../scenarios/race-login.toml"),
+        include_str!("../../../scenarios/races/race-login.toml"),
     )
     .unwrap();
     let text = stdout(

@@ -331,7 +331,7 @@ fn error_does_not_repeat_a_long_line_of_input() {
 fn report_repeats_a_failure_of_an_edited_scenario_beside_fuzz_results() {
     let report = tempfile::tempdir().unwrap();
     let file = |name: &str| report.path().join(name);
-    let scenario = include_str!("../../../scenarios/race-token-lag.toml");
+    let scenario = include_str!("../../../scenarios/races/race-token-lag.toml");
     std::fs::write(
         file("mine.toml"),
         scenario.replace("after_ms = 20", "expect = \"denied\""),
@@ -387,7 +387,7 @@ fn report_tells_a_generated_plan_from_its_edited_copy() {
 #[test]
 fn passing_run_of_an_edited_scenario_keeps_its_own_plan() {
     let directory = tempfile::tempdir().unwrap();
-    let original = include_str!("../../../scenarios/single-member.toml");
+    let original = include_str!("../../../scenarios/cluster/single-member.toml");
     let file = directory.path().join("edited.toml");
     for (tuning, is_kept) in [("", false), ("[tuning]\njournal_records = 1\n", true)] {
         std::fs::write(&file, format!("{original}\n{tuning}")).unwrap();

@@ -1,5 +1,5 @@
-//! Finds scenarios (stored test plans). A name is looked up in the directory `scenarios/`, and then among the scenarios
-//! that are built into the program.
+//! Finds scenarios (stored test plans). A name is looked up in the directory `scenarios/` and its folders, and then among
+//! the scenarios that are built into the program.
 
 use super::suggestions::nearest;
 use super::{Plan, PlanReadError, read};
@@ -11,6 +11,10 @@ use std::sync::Arc;
 // Defines `BUILT_IN`, `BUILT_IN_FOUND` and `BUILT_IN_ETCD`: the name and text of each scenario, of each plan that found a
 // real bug, and of each plan for a bug of etcd. See the build script.
 include!(concat!(env!("OUT_DIR"), "/built_in.rs"));
+
+/// The folders of `scenarios/` whose plans are found by name, but are not scenarios. Every other folder is a topic. The
+/// build script has the same list.
+const OTHER_FOLDERS: [&str; 2] = ["found", "etcd"];
 
 /// A scenario (a stored test plan), with the file that it came from.
 #[derive(Clone, Debug)]
@@ -171,7 +175,10 @@ fn file_of(name: &str) -> Option<PathBuf> {
     if name.contains(['/', '.']) {
         return None;
     }
-    let folders = roots().flat_map(|root| ["", "found", "etcd"].map(|it| root.join(it)));
+    let folders = roots().flat_map(|root| {
+        let (topics, others) = (topics(&root), OTHER_FOLDERS.map(|it| root.join(it)));
+        std::iter::once(root).chain(topics).chain(others)
+    });
     let mut files = folders.map(|folder| folder.join(format!("{name}.toml")));
     files.find(|file| file.is_file())
 }
@@ -183,8 +190,39 @@ pub fn name_of(file: &Path) -> Option<&str> {
     (is_same && !Path::new(name).is_file()).then_some(name)
 }
 
-/// Returns the scenario files in the directory `path`, sorted by name.
+/// Returns the file `scenarios/TOPIC/NAME.toml` if `file` is `scenarios/NAME.toml` and does not exist. Earlier releases
+/// had no folders for topics, and their paths must keep working.
+pub fn moved_file(file: &Path) -> Option<PathBuf> {
+    let (root, name) = (file.parent()?, file.file_name()?);
+    let absolute = std::path::absolute(file).ok()?;
+    if file.exists() || !absolute.parent()?.ends_with("scenarios") {
+        return None;
+    }
+    let mut files = topics(&Path::new(".").join(root)).into_iter();
+    let found = files.find(|topic| topic.join(name).is_file())?;
+    Some(root.join(found.file_name()?).join(name))
+}
+
+/// Returns the folders of `root` that hold scenarios, sorted by name.
+fn topics(root: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(root).into_iter().flatten().flatten();
+    let mut folders: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    folders.retain(|it| it.is_dir() && !OTHER_FOLDERS.iter().any(|other| it.ends_with(other)));
+    folders.sort();
+    folders
+}
+
+/// Returns the scenario files in the directory `path` and its topics, sorted by file name.
 fn scenario_files(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
+    let mut files = plan_files(path)?;
+    for topic in topics(path) {
+        files.extend(plan_files(&topic)?);
+    }
+    files.sort_by(|one, other| one.file_name().cmp(&other.file_name()));
+    Ok(files)
+}
+
+fn plan_files(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
     let failed = |cause| ScenarioError::Directory {
         path: path.to_owned(),
         cause,
@@ -199,12 +237,11 @@ fn scenario_files(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
             files.push(file);
         }
     }
-    files.sort();
     Ok(files)
 }
 
 /// Loads the plans in `files`, in order. A path that does not exist is also tried as the name of a scenario, or of a
-/// plan in `scenarios/found`.
+/// plan in `scenarios/found`, and as the former path of a [moved file](moved_file).
 ///
 /// # Errors
 /// Returns the error for the first file that cannot be loaded.
@@ -218,7 +255,7 @@ fn read_file(file: PathBuf) -> Result<Scenario, ScenarioError> {
 }
 
 fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
-    let cause = match read_file(file.to_owned()) {
+    let cause = match read_file(moved_file(file).unwrap_or_else(|| file.to_owned())) {
         Err(ScenarioError::Read(cause)) => cause,
         read => return read,
     };
@@ -268,4 +305,54 @@ fn most_similar(typed: &str) -> Option<Scenario> {
     let known = with_built_in();
     let near = nearest(typed, known.iter().map(|it| it.plan.name.as_str()))?;
     known.iter().find(|it| it.plan.name == near).cloned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn write_plan(root: &Path, path: &str) {
+        let file = root.join(path);
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, "version = 1\nname = 'plan'").unwrap();
+    }
+
+    #[test]
+    fn scenarios_of_all_topics_are_listed_by_file_name() {
+        let root = tempfile::tempdir().unwrap();
+        let listed = ["z/a.toml", "b.toml", "auth/c.toml"];
+        for path in listed.iter().chain(&["found/d.toml", "etcd/e.toml"]) {
+            write_plan(root.path(), path);
+        }
+        let files = scenario_files(root.path()).unwrap();
+        assert_eq!(files, listed.map(|it| root.path().join(it)));
+    }
+
+    #[test]
+    fn every_scenario_is_found_by_its_name_and_by_its_path_without_the_topic() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+        let files = scenario_files(&root).unwrap();
+        assert!(files.len() > 100);
+        for file in files {
+            let flat = root.join(file.file_name().unwrap());
+            assert_eq!(from_file(&flat).unwrap().file, file);
+            let name = file.file_stem().unwrap().to_str().unwrap();
+            assert_eq!(*named(name).unwrap().plan, read(&file).unwrap());
+        }
+    }
+
+    #[test]
+    fn only_a_missing_file_of_a_directory_named_scenarios_counts_as_moved() {
+        let root = tempfile::tempdir().unwrap();
+        for path in [
+            "scenarios/a.toml",
+            "scenarios/auth/a.toml",
+            "other/auth/a.toml",
+        ] {
+            write_plan(root.path(), path);
+        }
+        for path in ["scenarios/a.toml", "scenarios/b.toml", "other/a.toml"] {
+            assert_eq!(moved_file(&root.path().join(path)), None, "{path}");
+        }
+    }
 }
