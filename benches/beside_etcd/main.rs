@@ -18,7 +18,7 @@
 )]
 
 #[cfg(not(simulated))]
-#[path = "../../tests/it/client.rs"]
+#[path = "../../tests/it/support/client.rs"]
 #[expect(
     dead_code,
     reason = "only the integration tests use all of this module"
@@ -27,7 +27,7 @@ mod client;
 #[cfg(not(simulated))]
 mod cpu;
 #[cfg(not(simulated))]
-#[path = "../../tests/it/etcd.rs"]
+#[path = "../../tests/it/support/etcd.rs"]
 #[expect(
     dead_code,
     reason = "only the integration tests use all of this module"
@@ -36,7 +36,7 @@ mod etcd;
 #[cfg(not(simulated))]
 mod floor;
 #[cfg(not(simulated))]
-#[path = "../../tests/it/harness.rs"]
+#[path = "../../tests/it/support/harness.rs"]
 #[expect(
     dead_code,
     reason = "only the integration tests use all of this module"

@@ -14,7 +14,7 @@
 #[cfg(not(simulated))]
 mod bulk_load;
 #[cfg(not(simulated))]
-#[path = "../../tests/it/client.rs"]
+#[path = "../../tests/it/support/client.rs"]
 #[expect(
     dead_code,
     reason = "only the integration tests use all of this module"
@@ -32,7 +32,7 @@ mod deletion;
 #[cfg(not(simulated))]
 mod greedy;
 #[cfg(not(simulated))]
-#[path = "../../tests/it/harness.rs"]
+#[path = "../../tests/it/support/harness.rs"]
 #[expect(
     dead_code,
     reason = "only the integration tests use all of this module"
@@ -45,10 +45,10 @@ mod links;
 #[cfg(not(simulated))]
 mod longest_call;
 #[cfg(not(simulated))]
-#[path = "../../tests/it/slow_links/relay.rs"]
+#[path = "../../tests/it/replication/slow_links/relay.rs"]
 mod relay;
 #[cfg(not(simulated))]
-#[path = "../../tests/it/slow_links/relayed_cluster.rs"]
+#[path = "../../tests/it/replication/slow_links/relayed_cluster.rs"]
 mod relayed_cluster;
 
 #[cfg(not(simulated))]

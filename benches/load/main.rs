@@ -15,14 +15,14 @@
     dead_code,
     reason = "only the tests in `tests/it` use all of this module"
 )]
-#[path = "../../tests/it/client.rs"]
+#[path = "../../tests/it/support/client.rs"]
 mod client;
 #[cfg(not(simulated))]
 #[expect(
     dead_code,
     reason = "only the tests in `tests/it` use all of this module"
 )]
-#[path = "../../tests/it/harness.rs"]
+#[path = "../../tests/it/support/harness.rs"]
 mod harness;
 
 /// Benchmark of the cost of the audit log.

@@ -12,21 +12,21 @@
 )]
 
 #[cfg(not(simulated))]
-#[path = "../../tests/it/client.rs"]
+#[path = "../../tests/it/support/client.rs"]
 #[expect(
     dead_code,
     reason = "only the integration tests use all of this module"
 )]
 mod client;
 #[cfg(not(simulated))]
-#[path = "../../tests/it/etcd.rs"]
+#[path = "../../tests/it/support/etcd.rs"]
 #[expect(
     dead_code,
     reason = "only the integration tests use all of this module"
 )]
 mod etcd;
 #[cfg(not(simulated))]
-#[path = "../../tests/it/harness.rs"]
+#[path = "../../tests/it/support/harness.rs"]
 #[expect(
     dead_code,
     reason = "only the integration tests use all of this module"

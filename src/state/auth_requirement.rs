@@ -1,5 +1,5 @@
 //! The table of what each RPC requires of its caller while auth is enabled. The server enforces the table, and
-//! `tests/it/access_table.rs` derives its cases from it. Permissions on individual keys depend on the request and are checked
+//! `tests/it/auth/access_table.rs` derives its cases from it. Permissions on individual keys depend on the request and are checked
 //! in `auth/authorize.rs`.
 
 use super::State;

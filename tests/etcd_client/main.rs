@@ -6,7 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 /// Harness that runs members as child processes.
-#[path = "../it/harness.rs"]
+#[path = "../it/support/harness.rs"]
 #[expect(
     dead_code,
     reason = "the tests in `tests/it` use the rest of the harness"

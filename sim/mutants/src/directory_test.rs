@@ -9,7 +9,7 @@ use std::io;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-const TEST: &str = "etcd_takeover::replay::generated_etcd_directory_gives_the_same_data_and_members_as_a_restart_of_etcd";
+const TEST: &str = "migration::etcd_takeover::replay::generated_etcd_directory_gives_the_same_data_and_members_as_a_restart_of_etcd";
 
 /// Limit of real time for one directory, in seconds. The test's own timeouts are shorter.
 const TIME_LIMIT: &str = "180";
@@ -120,7 +120,9 @@ mod tests {
 
     #[test]
     fn named_test_exists() {
-        let source = fs::read_to_string(repository_root().join("tests/it/etcd_takeover/replay.rs"));
+        let source = fs::read_to_string(
+            repository_root().join("tests/it/migration/etcd_takeover/replay.rs"),
+        );
         assert!(source.unwrap().contains(TEST.rsplit(':').next().unwrap()));
     }
 }

@@ -3,7 +3,7 @@
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
-use crate::http::http_request;
+use crate::transport::http::http_request;
 use gatehouse::pb::etcdserverpb as pb;
 use serde_json::{Value, json};
 use std::fs;

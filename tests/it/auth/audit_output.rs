@@ -1,10 +1,10 @@
 //! Tests of the audit log on full disks, pipes and standard output, and of the size of its records.
 
-use crate::audit::{hang_up, log_path, matching, only, parse, prepare, start, stop_and_read};
+use crate::auth::audit::{hang_up, log_path, matching, only, parse, prepare, start, stop_and_read};
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually, gatehouse, run_to_exit};
-use crate::http::http_request;
+use crate::transport::http::http_request;
 use futures_util::future::try_join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use serde_json::{Value, json};

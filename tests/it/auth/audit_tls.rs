@@ -1,9 +1,9 @@
 //! Tests of the audit records about TLS handshakes and certificates.
 
-use crate::audit::{log_path, matching, only, parse, start, stop_and_read};
-use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
+use crate::auth::audit::{log_path, matching, only, parse, start, stop_and_read};
 use crate::etcdctl::set_up_auth_with;
 use crate::harness::GatehouseCluster;
+use crate::tls::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
 use serde_json::json;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

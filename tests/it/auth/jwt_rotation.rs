@@ -3,7 +3,7 @@
 use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcdctl::set_up_auth;
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually, scratch_dir};
-use crate::http::http_request;
+use crate::transport::http::http_request;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::v3lockpb::LockRequest;
 use std::fs;

@@ -1,14 +1,14 @@
 //! Tests of the maintenance roles on real members: with `etcdctl` and JSON, in a rolling upgrade, and in snapshots that
 //! are restored in Gatehouse and in etcd.
 
-use crate::audit;
-use crate::backup::restore_command;
+use crate::auth::audit;
 use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcd::EtcdVersion;
-use crate::etcd_migration::{restore_etcd, restore_gatehouse};
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, eventually, run_to_exit};
-use crate::http::client::http_request;
+use crate::migration::etcd_migration::{restore_etcd, restore_gatehouse};
+use crate::storage::backup::restore_command;
+use crate::transport::http::client::http_request;
 use gatehouse::pb::etcdserverpb as pb;
 use std::path::Path;
 

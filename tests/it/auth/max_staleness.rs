@@ -1,12 +1,12 @@
 //! Tests `--max-staleness` on three members. One of them misses a change that ends access, and then gets every RPC and route.
 
-use crate::access_table::send_call;
+use crate::auth::access_table::send_call;
 use crate::client::{GrpcTestClient, block_on};
-use crate::cluster::find_leader;
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::GatehouseCluster;
-use crate::http::client::http_request;
-use crate::slow_links::relay::{NetworkLinkConfig, TcpRelay};
+use crate::replication::cluster::find_leader;
+use crate::replication::slow_links::relay::{NetworkLinkConfig, TcpRelay};
+use crate::transport::http::client::http_request;
 use base64::Engine as _;
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
@@ -358,7 +358,7 @@ impl<'a> Caller<'a> {
     }
 
     fn assert_routes_fail(&self) {
-        let rows = include_str!("../../src/api/http/gateway/paths.rs").lines();
+        let rows = include_str!("../../../src/api/http/gateway/paths.rs").lines();
         let routes =
             Vec::from_iter(
                 rows.filter_map(|row| match Vec::from_iter(row.split('"'))[..] {

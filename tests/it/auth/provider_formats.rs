@@ -3,9 +3,9 @@
 use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcdctl::set_up_auth;
 use crate::harness::{GatehouseCluster, scratch_dir};
-use crate::http::http_request;
 use crate::pki::wait_for_log;
 use crate::rng::Rng;
+use crate::transport::http::http_request;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::json;
 use std::fs;

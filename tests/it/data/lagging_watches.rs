@@ -2,8 +2,8 @@
 //! task runs there between the steps of one read.
 
 use crate::client::{GrpcTestClient, block_on};
+use crate::data::watch_cancellation::{WatchSession, create};
 use crate::harness::GatehouseCluster;
-use crate::watch_cancellation::{WatchSession, create};
 use gatehouse::pb::etcdserverpb as pb;
 use pb::watch_request::RequestUnion;
 

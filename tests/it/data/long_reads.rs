@@ -1,9 +1,9 @@
 //! Tests that reading or checking many keys does not stop a member's other work.
 
 use crate::client::{GrpcTestClient, block_on};
+use crate::data::watch_cancellation::WatchSession;
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, scratch_dir};
-use crate::watch_cancellation::WatchSession;
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::watch_create_request::FilterType;

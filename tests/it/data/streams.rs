@@ -2,7 +2,7 @@
 
 use crate::client::{GrpcTestClient, block_on};
 use crate::harness::GatehouseCluster;
-use crate::http::client::http_request;
+use crate::transport::http::client::http_request;
 use futures_util::future::try_join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::watch_request::RequestUnion;

@@ -2,7 +2,7 @@
 //! the permissions of the user `u` and of the role `guest`.
 
 use super::EtcdDifferenceTest;
-use crate::http::client::{HttpResponse, http_request};
+use crate::transport::http::client::{HttpResponse, http_request};
 use crate::v2::server_pair::{FORM, basic_auth};
 use serde_json::{Value, json};
 

@@ -5,12 +5,12 @@
 //! `GATEHOUSE_HEAVY_SEEDS=0..200` selects the loads; by default there are 8.
 
 use super::seeds;
-use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::EtcdVersion;
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, etcd, eventually, gatehouse, scratch_dir};
 use crate::rng::Rng;
+use crate::tls::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
 use futures_util::future::{try_join, try_join_all};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{

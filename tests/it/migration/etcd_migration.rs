@@ -1,10 +1,10 @@
 //! Tests of migrating data from etcd to Gatehouse and back through snapshots.
 
-use crate::backup::{assert_failed, restore_command};
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, free_port, gatehouse, run_to_exit, scratch_dir};
+use crate::storage::backup::{assert_failed, restore_command};
 use gatehouse::pb::{authpb, etcdserverpb as pb, mvccpb};
 use pb::request_op::Request;
 use std::collections::BTreeMap;

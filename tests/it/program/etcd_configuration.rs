@@ -1,12 +1,12 @@
 //! Tests that start members with flags, environment variables and configuration files written for etcd.
 
-use crate::certificates::{TLS_DIR, etcdctl_with_cert};
 use crate::etcd::EtcdVersion;
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{
     GatehouseCluster, GatehouseMember, WAIT_TIMEOUT, free_port, gatehouse, run_to_exit,
 };
-use crate::http::http_request;
+use crate::tls::certificates::{TLS_DIR, etcdctl_with_cert};
+use crate::transport::http::http_request;
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

@@ -3,7 +3,7 @@
 
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, GatehouseMember, WAIT_TIMEOUT, eventually};
-use crate::http::client::http_request;
+use crate::transport::http::client::http_request;
 use std::fs;
 use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;

@@ -1,11 +1,11 @@
 //! Tests of listen URLs: Unix sockets, ports shared by TLS and plaintext, wildcard addresses and socket options. All
 //! connections stay on this machine.
 
-use crate::certificates::{TLS_DIR, tls_flags};
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually, free_port, run_to_exit};
-use crate::http::client::curl;
-use crate::http::http_request;
+use crate::tls::certificates::{TLS_DIR, tls_flags};
+use crate::transport::http::client::curl;
+use crate::transport::http::http_request;
 use gatehouse::platform::bind;
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener, TcpStream};

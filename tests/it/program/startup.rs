@@ -2,10 +2,10 @@
 //! that the member or its cluster has already served.
 
 use crate::client::{GrpcTestClient, block_on, grpc_error};
-use crate::cluster::retry;
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, eventually, free_port, gatehouse};
-use crate::http::client::http_request;
+use crate::replication::cluster::retry;
+use crate::transport::http::client::http_request;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
 use std::net::TcpStream;

@@ -1,9 +1,9 @@
 //! Tests corruption detection on a cluster restored from two different backups. Its members have different data, which
 //! raft alone would never notice.
 
-use crate::backup::restore_command;
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, eventually, run_to_exit};
+use crate::storage::backup::restore_command;
 use std::path::PathBuf;
 
 /// Starts a single-member cluster, sets `foo` to `value`, and returns the cluster and the path of its backup.

@@ -4,9 +4,9 @@
 //! `GATEHOUSE_KILLS_SECONDS=60 cargo test-real --test it kills -- --nocapture` runs for longer and prints a summary.
 
 use crate::client::{GrpcTestClient, block_on};
-use crate::cluster::{assert_has_writes, assert_members_agree, retry, write_until};
 use crate::etcdctl::set_up_auth;
 use crate::harness::GatehouseCluster;
+use crate::replication::cluster::{assert_has_writes, assert_members_agree, retry, write_until};
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,10 +1,10 @@
 //! Tests of the Maintenance service: leader transfer, downgrade, defragmentation and alarms.
 
 use crate::client::{GrpcTestClient, block_on, grpc_error};
-use crate::cluster::find_leader;
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::GatehouseCluster;
+use crate::replication::cluster::find_leader;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::downgrade_request::DowngradeAction;
 use std::time::Duration;

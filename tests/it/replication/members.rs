@@ -1,10 +1,10 @@
 //! Tests of listing, adding, promoting and removing members with `etcdctl member`.
 
 use crate::client::{GrpcTestClient, block_on};
-use crate::cluster::assert_members_agree;
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
-use crate::http::client::http_request;
+use crate::replication::cluster::assert_members_agree;
+use crate::transport::http::client::http_request;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
 use tonic::{Code, Request};

@@ -4,9 +4,9 @@
 //! The endpoints are given as URLs. When this `etcdctl` release calls a single member, it sends the whole URL as the
 //! HTTP/2 `:authority`, which the server has to accept.
 
-use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth_with};
 use crate::harness::{GatehouseCluster, eventually};
+use crate::tls::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};

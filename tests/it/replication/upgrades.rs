@@ -2,10 +2,10 @@
 //! release.
 
 use crate::client::{GrpcTestClient, block_on};
-use crate::cluster::assert_members_agree;
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, eventually};
-use crate::http::client::http_request;
+use crate::replication::cluster::assert_members_agree;
+use crate::transport::http::client::http_request;
 use std::process::Command;
 
 const OLD_VERSION_FLAG: &str = "--emulated-version=0.1";

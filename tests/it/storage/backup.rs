@@ -1,9 +1,9 @@
 //! Tests of saving a backup and restoring a new cluster from it.
 
 use crate::client::{GrpcTestClient, block_on, grpc_error};
-use crate::cluster::assert_members_agree;
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, gatehouse, run_to_exit};
+use crate::replication::cluster::assert_members_agree;
 use gatehouse::node::stored_state;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::Disk;

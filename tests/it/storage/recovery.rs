@@ -3,7 +3,7 @@
 use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually, gatehouse};
-use crate::members::{cluster_entry, join, member_rows, started_row};
+use crate::replication::members::{cluster_entry, join, member_rows, started_row};
 use std::io::Write as _;
 use std::net::TcpStream;
 use std::path::Path;

@@ -1,10 +1,10 @@
 //! Tests that `gatehouse snapshot restore` takes the commands that operators have written for `etcdutl`.
 
-use crate::backup::assert_failed;
 use crate::client::{GrpcTestClient, block_on};
-use crate::etcd_migration::testdata_path;
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, gatehouse, run_to_exit};
+use crate::migration::etcd_migration::testdata_path;
+use crate::storage::backup::assert_failed;
 use gatehouse::pb::etcdserverpb as pb;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;

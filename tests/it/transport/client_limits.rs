@@ -2,10 +2,10 @@
 //! requests that take more memory than their size, and the growth of the store during a backup.
 
 use crate::client::{GrpcTestClient, block_on, grpc_error};
-use crate::cluster::assert_members_agree;
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
-use crate::http::client::http_request;
+use crate::replication::cluster::assert_members_agree;
+use crate::transport::http::client::http_request;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _};

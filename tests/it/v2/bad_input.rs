@@ -3,7 +3,7 @@
 
 use super::server_pair::{FORM, V2ServerPair};
 use crate::harness::GatehouseCluster;
-use crate::http::client::{http_request, send_raw};
+use crate::transport::http::client::{http_request, send_raw};
 use serde_json::json;
 
 /// Invalid requests as (request line, header, body, expected error text). The expected status is always 400.

@@ -1,7 +1,7 @@
 //! Tests of v2 keys and directories.
 
 use super::server_pair::{FORM, V2ServerPair};
-use crate::http::client::http_request;
+use crate::transport::http::client::http_request;
 use serde_json::json;
 
 #[test]
@@ -384,7 +384,8 @@ fn v2_head_request_responds_like_get_but_without_body() {
     servers.send_ok("PUT /v2/keys/a", "value=1");
     let (status, body) = servers.send("HEAD /v2/keys/a", "");
     assert_eq!((status, body), (200, json!("")));
-    let response = crate::http::client::http_request(servers.address(), "HEAD /v2/keys/a", &[], "");
+    let response =
+        crate::transport::http::client::http_request(servers.address(), "HEAD /v2/keys/a", &[], "");
     let length = response.header("content-length").unwrap();
     assert!(length.parse::<u64>().unwrap() > 0);
 }

@@ -1,9 +1,9 @@
 //! Tests of v2 authentication and key permissions, for users, guests and client certificates.
 
 use super::server_pair::{V2ServerPair, basic_auth};
-use crate::certificates::{TLS_DIR, tls_flags};
 use crate::harness::GatehouseCluster;
-use crate::http::client::{curl, http_request};
+use crate::tls::certificates::{TLS_DIR, tls_flags};
+use crate::transport::http::client::{curl, http_request};
 use std::path::Path;
 
 /// Sends each request in `rows` to both Gatehouse and etcd, and asserts the HTTP status of the response. Each element

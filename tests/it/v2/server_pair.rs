@@ -6,7 +6,7 @@
 
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::harness::GatehouseCluster;
-use crate::http::client::{HttpResponse, http_request};
+use crate::transport::http::client::{HttpResponse, http_request};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::harness::{GatehouseCluster, eventually, scratch_dir};
-use crate::http::client::http_request;
+use crate::transport::http::client::http_request;
 use serde_json::{Value, json};
 
 /// Replaces the strings and numbers in a JSON value with their type names, so that only its structure is compared.

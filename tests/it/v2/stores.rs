@@ -2,7 +2,7 @@
 
 use crate::client::{GrpcTestClient, block_on};
 use crate::harness::GatehouseCluster;
-use crate::http::client::http_request;
+use crate::transport::http::client::http_request;
 use crate::v2::server_pair::FORM;
 
 fn get(cluster: &GatehouseCluster, key: &str) -> u16 {

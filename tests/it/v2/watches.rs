@@ -2,7 +2,7 @@
 
 use super::server_pair::V2ServerPair;
 use crate::harness::eventually;
-use crate::http::client::{HttpResponse, http_request};
+use crate::transport::http::client::{HttpResponse, http_request};
 use serde_json::{Value, json};
 use std::thread;
 use std::time::Duration;

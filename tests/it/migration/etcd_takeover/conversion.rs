@@ -2,12 +2,12 @@
 //! they contain afterwards.
 
 use super::node::{copy_directory, etcd_command, prepare, start_etcd, start_gatehouse};
-use crate::backup::{assert_failed, restore_command};
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdVersion, wait_until_serving};
-use crate::etcd_migration::{offline_tool, testdata_path};
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseMember, free_port, gatehouse, run_to_exit};
+use crate::migration::etcd_migration::{offline_tool, testdata_path};
+use crate::storage::backup::{assert_failed, restore_command};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};

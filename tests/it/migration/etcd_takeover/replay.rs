@@ -3,10 +3,10 @@
 use super::directory::{DirectoryPlan, GeneratedDirectory, UNCOMMITTED_KEY};
 use super::dump::ServerDataDump;
 use super::node::{copy_directory, start_gatehouse};
-use crate::backup::restore_command;
 use crate::etcd::{EtcdVersion, wait_until_serving};
 use crate::harness::{eventually, run_to_exit};
 use crate::rng::Rng;
+use crate::storage::backup::restore_command;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::{env, fs, panic, thread};

@@ -4,11 +4,11 @@
 mod leases;
 mod process;
 
-use crate::backup::restore_command;
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, etcd, eventually, memory_bytes, run_to_exit};
+use crate::storage::backup::restore_command;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use process::MirrorProcess;
 use std::fs;
@@ -474,7 +474,8 @@ fn writes_outside_the_prefix_cause_no_lag_and_no_scan_of_a_recent_source() {
         let mirror = MirrorProcess::start(&from, &new.addresses(), &["--prefix=app/"]);
         mirror.wait_for_zero_lag();
         let ranges = || {
-            let page = crate::http::client::http_request(&from, "GET /metrics", &[], "").body;
+            let page =
+                crate::transport::http::client::http_request(&from, "GET /metrics", &[], "").body;
             let is_ranges =
                 |line: &&str| line.starts_with("grpc_server_started_total{grpc_method=\"Range\"");
             let line = page.lines().find(is_ranges).unwrap();

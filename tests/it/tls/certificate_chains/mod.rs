@@ -22,7 +22,7 @@ use tower::Service as _;
 const TLS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/tls");
 const ORACLE_DIR: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/tests/it/certificate_chains/oracle"
+    "/tests/it/tls/certificate_chains/oracle"
 );
 const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/certificates.md");
 

@@ -1,10 +1,10 @@
 //! Tests of the JSON gateway. The main test sends the same sequence of requests to Gatehouse and to Debian's `etcd`.
 
 use super::client::{HttpResponse, curl, http_request};
-use crate::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{set_up_auth, set_up_auth_with};
 use crate::harness::GatehouseCluster;
+use crate::tls::certificates::{TLS_DIR, etcdctl_with_cert, tls_flags};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};

@@ -1,10 +1,10 @@
 //! Tests of the health and version endpoints, on the client port and on dedicated ports.
 
 use super::client::{curl, http_request, send_raw};
-use crate::certificates::{TLS_DIR, tls_flags};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, free_port};
+use crate::tls::certificates::{TLS_DIR, tls_flags};
 use std::path::Path;
 
 const HEALTHY: &str = r#"{"health":"true","reason":""}"#;

@@ -88,7 +88,7 @@ fn documented_metrics_match_served_metrics() {
     let metrics = MetricsScrape::fetch(&address);
     let served = metrics.schemas.iter();
     let served = served.map(|(name, (_, labels))| (name.clone(), labels.clone()));
-    let listed = include_str!("../../../src/api/service/metrics/names.txt").lines();
+    let listed = include_str!("../../../../src/api/service/metrics/names.txt").lines();
     let listed = listed.filter(|line| !line.starts_with('#')).map(|line| {
         let mut words = line.split(' ').map(str::to_owned);
         let name = words.next().unwrap();

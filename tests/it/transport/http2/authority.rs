@@ -6,11 +6,11 @@ use super::connection::{
     CONTINUATION, DATA, END_HEADERS, END_STREAM, HEADERS, Http2Connection, frame,
 };
 use super::encoder::{Field, HeaderEncoder};
-use crate::certificates::{TLS_DIR, tls_flags};
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::harness::{GatehouseCluster, free_port};
 use crate::rng::Rng;
+use crate::tls::certificates::{TLS_DIR, tls_flags};
 use std::path::Path;
 
 const REQUESTS_PER_CONNECTION: u32 = 30;

@@ -1,7 +1,7 @@
 //! HTTP/2 client connection that sends given frames, over TCP, TLS or a Unix socket.
 
-use crate::certificates::TLS_DIR;
 use crate::harness::WAIT_TIMEOUT;
+use crate::tls::certificates::TLS_DIR;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};

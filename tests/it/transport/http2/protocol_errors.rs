@@ -2,8 +2,8 @@
 
 use super::connection::{DATA, END_HEADERS, END_STREAM, HEADERS, Http2Connection, frame};
 use crate::harness::GatehouseCluster;
-use crate::http::client::send_raw;
 use crate::pki::wait_for_log;
+use crate::transport::http::client::send_raw;
 use std::net::TcpStream;
 
 const MESSAGE: &str = "HTTP protocol error";

@@ -1,5 +1,5 @@
 //! Parses X.509 certificates and revocation lists, and verifies certificate chains by the rules of Go's `crypto/x509`,
-//! which etcd uses. It must never accept a chain that Go rejects; `tests/it/certificate_chains/` compares the two.
+//! which etcd uses. It must never accept a chain that Go rejects; `tests/it/tls/certificate_chains/` compares the two.
 //!
 //! No library has these rules. webpki ignores the validity, usage and CA flag of a trusted certificate, and rejects
 //! version 1, pinned certificates, critical policies, and URI and e-mail constraints. Verifiers that follow RFC 5280

@@ -1,5 +1,5 @@
 //! Tests with handmade logs, for the cases that a real etcd produces rarely or only in a larger cluster.
-//! `tests/it/etcd_takeover/` compares the replay with real etcd.
+//! `tests/it/migration/etcd_takeover/` compares the replay with real etcd.
 
 mod membership;
 
