@@ -13,6 +13,8 @@ RUN useradd --system --uid 2379 --home-dir /data gatehouse && install -d -o gate
 COPY --from=build /installed/bin/gatehouse /usr/local/bin/
 # Kubernetes can verify `runAsNonRoot` only if the user is a number.
 USER 2379
+# Relative paths, such as that of a backup, must lead to a directory that the user can write.
+WORKDIR /data
 VOLUME /data
 EXPOSE 2379 2380
 # The defaults are environment variables rather than flags, so users who pass their own flags need not repeat them.

@@ -1,10 +1,11 @@
-# Runs `.ci/run` for every push to main and every pull request.
+# Runs `.ci/run` for every push to main, every pull request and every release.
 name: ci
 
 on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -36,4 +37,6 @@ jobs:
         with:
           node-version: 22
       - uses: Swatinem/rust-cache@v2
+        with:
+          cache-on-failure: true
       - run: bash .ci/run

@@ -28,6 +28,7 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           shared-key: fuzz
+          cache-on-failure: true
       - run: bash .ci/nightly "${{ inputs.minutes || '60' }}" "${{ matrix.shard }}/4"
       - uses: actions/upload-artifact@v7
         if: always()
@@ -50,6 +51,7 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           shared-key: fuzz
+          cache-on-failure: true
       - uses: actions/download-artifact@v8
         with:
           pattern: shard-*
@@ -110,9 +112,11 @@ jobs:
           init-shell: none
       - uses: Swatinem/rust-cache@v2
         with:
-          # One cache for each job would exceed the repository's quota. This job builds the release simulator.
+          # One cache for each job would exceed the repository's quota. This job builds both the release and the
+          # development profile.
           shared-key: jobs
-          save-if: ${{ matrix.job == 'determinism' }}
+          save-if: ${{ matrix.job == 'rules' }}
+          cache-on-failure: true
       - run: bash .ci/nightly --only "${{ matrix.job }}"
       - uses: actions/upload-artifact@v7
         if: always()

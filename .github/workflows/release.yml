@@ -1,4 +1,4 @@
-# Builds the packages for a version tag, such as v0.1.0, and uploads them to its release page.
+# Tests a version tag, such as v0.1.0. Then builds its packages and images for x86-64 and arm64, and publishes them.
 name: release
 
 on:
@@ -10,8 +10,15 @@ permissions:
   packages: write
 
 jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
+
   packages:
-    runs-on: ubuntu-latest
+    needs: test
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v7
@@ -28,22 +35,48 @@ jobs:
               DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends build-essential ca-certificates git
               git config --global --add safe.directory /source
               PATH=/rust/bin:$PATH bash packages/build packages/out'
-      - run: cd packages/out && sha256sum -- * > SHA256SUMS
-      - run: gh release create "$GITHUB_REF_NAME" --title "$GITHUB_REF_NAME" --notes "See CHANGELOG.md." packages/out/*
-        env:
-          GH_TOKEN: ${{ github.token }}
+      # The tests above run only on x86-64.
+      - name: Run the packaged simulator
+        run: |
+          tar --extract --file packages/out/*.tar.gz --strip-components 1 --directory "$RUNNER_TEMP"
+          cd "$RUNNER_TEMP" && ./gatehouse-sim run --all
+      - uses: actions/upload-artifact@v7
+        with:
+          name: packages-${{ matrix.runner }}
+          path: packages/out
 
   image:
     needs: packages
-    runs-on: ubuntu-latest
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v7
       - run: |
-          image=ghcr.io/${GITHUB_REPOSITORY,,}
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}-$(dpkg --print-architecture)
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
-          docker build --file Containerfile --tag "$image:${GITHUB_REF_NAME#v}" .
-          docker run --rm --entrypoint test "$image:${GITHUB_REF_NAME#v}" -s /etc/ssl/certs/ca-certificates.crt
-          docker push "$image:${GITHUB_REF_NAME#v}"
+          docker build --file Containerfile --tag "$image" .
+          docker run --rm --entrypoint test "$image" -s /etc/ssl/certs/ca-certificates.crt
+          docker push "$image"
         env:
           TOKEN: ${{ github.token }}
+
+  publish:
+    needs: image
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          pattern: packages-*
+          merge-multiple: true
+      - run: sha256sum -- * > SHA256SUMS
+      - run: |
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --title "$GITHUB_REF_NAME" --notes "See CHANGELOG.md." ./*
+        env:
+          GH_TOKEN: ${{ github.token }}
