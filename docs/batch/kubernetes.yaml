@@ -24,14 +24,16 @@ spec:
             requests: { cpu: "2", memory: 4Gi }
           env:
             - { name: SHARES, value: "8" }
-            - { name: SEEDS, value: "1..1000000" }
+            # If empty, the seeds follow from the date (UTC). All pods must then start on the same day.
+            - { name: SEEDS, value: "" }
             - { name: MINUTES, value: "60" }
             - { name: REPORTS, value: "/reports" }
           command:
             - sh
             - -c
             - |
-              exec gatehouse-sim fuzz --seeds "$SEEDS" --minutes "$MINUTES" \
+              first=$(($(date -u +%s) / 86400 * 1000000 + 1))
+              exec gatehouse-sim fuzz --seeds "${SEEDS:-$first..$((first + 999999))}" --minutes "$MINUTES" \
                 --shard "$((JOB_COMPLETION_INDEX + 1))/$SHARES" --report "$REPORTS"
           volumeMounts:
             - { name: reports, mountPath: /reports }

@@ -8,7 +8,12 @@
 #SBATCH --time=01:30:00
 set -euo pipefail
 
-seeds=${SEEDS:-1..1000000}
+# The seeds follow from the day on which the job was submitted, so they are new every day and the same for all tasks.
+if [ -z "${SEEDS:-}" ]; then
+  submitted=$(SLURM_TIME_FORMAT=%s squeue --noheader --jobs "$SLURM_JOB_ID" --format %V | sed -n 1p)
+  first=$((${submitted:?} / 86400 * 1000000 + 1))
+fi
+seeds=${SEEDS:-$first..$((first + 999999))}
 minutes=${MINUTES:-60}
 reports=${REPORTS:-$HOME/gatehouse-reports}
 
