@@ -221,6 +221,19 @@ impl Plan {
             if let Some(member) = window.member {
                 self.check_member(&format!("{field}, member"), member)?;
             }
+            let hides = |earlier: &DelayWindow| {
+                earlier.name == window.name
+                    && (earlier.member.is_none() || earlier.member == window.member)
+            };
+            if let Some(earlier) = self.windows[..at].iter().position(hides) {
+                let earlier = earlier + 1;
+                return invalid(
+                    field,
+                    format!(
+                        "has no effect, because window {earlier} already applies to this point and member"
+                    ),
+                );
+            }
             span(&format!("{field}, ms"), window.ms)?;
             rate(&format!("{field}, chance"), window.chance, 1.0)?;
         }

@@ -439,6 +439,24 @@ fn plan_expecting_an_unknown_coverage_counter_is_rejected() {
 }
 
 #[test]
+fn window_is_rejected_if_an_earlier_one_covers_all_its_members() {
+    let plan = |first: &str, second: &str| {
+        let window = "[[window]]\nname = 'commit-to-publish'\nms = 5";
+        format!("{BASE}{window}\n{first}\n{window}\n{second}\n")
+    };
+    for (first, second) in [("", ""), ("", "member = 1"), ("member = 1", "member = 1")] {
+        assert_eq!(
+            validation_error(&plan(first, second)),
+            "window 2: has no effect, because window 1 already applies to this point and member"
+        );
+    }
+    for second in ["", "member = 2"] {
+        let plan: Plan = toml::from_str(&plan("member = 1", second)).unwrap();
+        assert_eq!(plan.check(), Ok(()));
+    }
+}
+
+#[test]
 fn checker_is_given_the_largest_clock_drift_in_the_plan() {
     let drift = |text: &str| {
         let plan: Plan = toml::from_str(text).unwrap();
