@@ -15,8 +15,23 @@ where
     Own: DeserializeOwned,
     Rest: DeserializeOwned,
 {
+    split_with_defaults(deserializer, own, |_, _| ())
+}
+
+/// Like [`split`], but `add_defaults` first gets the fields of `Own`, and may add to those of `Rest`.
+pub(super) fn split_with_defaults<'de, D, Own, Rest>(
+    deserializer: D,
+    own: &'static [&'static str],
+    add_defaults: fn(&toml::Table, &mut toml::Table),
+) -> Result<(Own, Rest), D::Error>
+where
+    D: Deserializer<'de>,
+    Own: DeserializeOwned,
+    Rest: DeserializeOwned,
+{
     deserializer.deserialize_map(TomlTableSplitVisitor {
         own,
+        add_defaults,
         types: PhantomData,
     })
 }
@@ -25,6 +40,7 @@ where
 /// its work inside `visit_map`, because only errors raised there get the line number of the table.
 struct TomlTableSplitVisitor<Own, Rest> {
     own: &'static [&'static str],
+    add_defaults: fn(&toml::Table, &mut toml::Table),
     types: PhantomData<(Own, Rest)>,
 }
 
@@ -47,6 +63,7 @@ impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de>
             };
             table.insert(name, value);
         }
+        (self.add_defaults)(&mine, &mut others);
         let own = mine
             .try_into()
             .map_err(|error: toml::de::Error| A::Error::custom(error.message()))?;

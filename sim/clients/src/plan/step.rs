@@ -1,6 +1,6 @@
 //! A step of a client: an operation, with its timing, target member and token.
 
-use super::split::split;
+use super::split::split_with_defaults;
 use super::{ExternalJwt, MemberSelector, RandomRange};
 use gatehouse::platform::UNSENT;
 use gatehouse_judge::Refusal;
@@ -238,8 +238,16 @@ impl ExpectedOutcome {
 
 impl<'de> Deserialize<'de> for PlanStep {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PlanStep, D::Error> {
-        let (when, op) = split(deserializer, &OPTION_FIELDS)?;
+        let (when, op) = split_with_defaults(deserializer, &OPTION_FIELDS, default_revision)?;
         Ok(PlanStep { op, when })
+    }
+}
+
+/// Makes a required `revision` optional if `at_revision` replaces it anyway.
+fn default_revision(options: &toml::Table, op: &mut toml::Table) {
+    let name = op.get("do").and_then(toml::Value::as_str);
+    if matches!(name, Some("compact" | "hash-kv-at")) && options.contains_key("at_revision") {
+        op.entry("revision").or_insert(toml::Value::Integer(0));
     }
 }
 
@@ -373,6 +381,21 @@ mod tests {
         };
         let text = toml::to_string(&step).unwrap();
         assert_eq!(toml::from_str::<PlanStep>(&text).unwrap(), step);
+    }
+
+    #[test]
+    fn relative_revision_needs_no_absolute_one() {
+        for name in ["compact", "hash-kv-at"] {
+            let step =
+                |fields: &str| toml::from_str::<PlanStep>(&format!("do = '{name}'\n{fields}"));
+            let relative = "at_revision = { latest = -1 }";
+            let both = format!("{relative}\nrevision = 0");
+            assert_eq!(step(relative).unwrap(), step(&both).unwrap());
+            assert_eq!(
+                step("").unwrap_err().message().split(" (").next(),
+                Some("missing field `revision`")
+            );
+        }
     }
 
     #[test]
