@@ -29,7 +29,7 @@ macro_rules! bugs {
                 }
             }
 
-            /// Returns ids of properties, such as `P6`, which `scenarios/README.md` lists. The bug counts as detected if
+            /// Returns ids of properties, such as `P6`, which `docs/properties.md` lists. The bug counts as detected if
             /// the checker reports a violation of one of them.
             pub fn properties(self) -> &'static [&'static str] {
                 match self {

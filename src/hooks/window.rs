@@ -1,6 +1,10 @@
 //! Delay windows: named points between two steps of the server where a race can occur. The simulator can add a delay at
 //! each point, and it counts how often the point is reached. In a real build [`pass`] is an empty future that the
 //! optimiser removes.
+//!
+//! A plan names a point as [`ServerDelayPoint::name`] does. It can also name `shared-read-to-next`, which any call
+//! reaches when it reads the view, the status, a lease's deadline or the open watches, even where the code has no
+//! `await`.
 
 /// A delay window: a point between two steps of the server where the simulator can add a delay. Each variant is named
 /// after the step before the point and the step after it.

@@ -1,5 +1,5 @@
 //! Test plans for an etcd cluster, and the clients that execute them. The programs `gatehouse-sim` and `gatehouse-live`
-//! share this crate. Its interface for users is the plan file, which `scenarios/README.md` describes:
+//! share this crate. Its interface for users is the plan file, which `docs/plans.md` describes:
 //!
 //! ```toml
 //! version = 1

@@ -1,4 +1,4 @@
-//! Tests that each fault does what `scenarios/README.md` says. `table` has examples of every kind, `probes` runs them,
+//! Tests that each fault does what `docs/plans.md` says. `table` has examples of every kind, `probes` runs them,
 //! `model` predicts their effects, and `measurements` compares the history with that. `cases` has what the model lacks.
 //! All times are in milliseconds since the start of the clients.
 //!

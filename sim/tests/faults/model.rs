@@ -1,4 +1,4 @@
-//! The section `[[fault]]` of `scenarios/README.md` as a timeline of effects. It shares no code with the simulator.
+//! The section `[[fault]]` of `docs/plans.md` as a timeline of effects. It shares no code with the simulator.
 
 use crate::probes::{LATENCY, Observations, RECOVERY};
 use crate::table::name_of;

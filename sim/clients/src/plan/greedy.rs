@@ -1,5 +1,9 @@
 //! The section `[greedy]` of a plan: clients that take as much as they can from a healthy cluster, beside an ordinary
 //! user. The cluster has the size and the timeouts in `[cluster]`.
+//!
+//! The ordinary user is absent if the section sets `alone = true`. The members' limits are lowered, so that a small
+//! load reaches them. Those on writes and lease renewals are divided by 64, and those on the memory for requests are 12
+//! MiB. `scenarios/load/greedy-*` are examples.
 
 use serde::{Deserialize, Serialize};
 

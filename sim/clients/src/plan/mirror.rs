@@ -1,5 +1,5 @@
 //! The section `[mirror]` of a plan: a mirror between two clusters, the clients that move from one to the other, and
-//! the faults. Both clusters have the size, the timeouts and the JWTs in `[cluster]`.
+//! the faults. Both clusters have the size, the timeouts and the JWTs in `[cluster]`. `scenarios/mirror/` has examples.
 
 use super::RandomRange;
 use serde::{Deserialize, Serialize};

@@ -244,7 +244,7 @@ pub enum Op {
     },
     /// MemberAdd: allows a new machine to join the cluster.
     MemberAdd {
-        /// Number of the new member.
+        /// Number of the new member. In a plan, it is a spare machine, of which the first is `members` + 1.
         new: u64,
         /// Whether to add the member as a learner, which has no vote until it is promoted.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -285,7 +285,8 @@ pub enum Op {
     },
     /// Alarm: lists the active alarms.
     Alarms {},
-    /// MoveLeader: transfers raft leadership. Only the current leader accepts this call.
+    /// MoveLeader: transfers raft leadership. Only the current leader accepts this call, so a plan's step needs
+    /// `member = "leader"`.
     MoveLeader {
         /// Number of the member that is to become the leader.
         to: u64,
@@ -412,11 +413,12 @@ pub enum Op {
     MemberUpdate {
         /// Number of the member to update.
         of: u64,
-        /// Number that stands for the second URL, or 0 for none.
+        /// Number that stands for the second URL (1 to 255), or 0 for none.
         #[serde(default, skip_serializing_if = "is_zero")]
         second_url: u8,
     },
-    /// Downgrade: cancels a downgrade. None is ever in progress, so a caller with access gets that error.
+    /// Downgrade: cancels a downgrade. None is ever in progress, so a caller with access gets
+    /// `no inflight downgrade job`.
     Downgrade {},
 }
 
