@@ -1,5 +1,6 @@
-//! An etcd-compatible cluster for simulations under madsim. It runs the complete Gatehouse server, with raft, users and
-//! passwords, on simulated machines whose power, network, disks and clocks a test can make fail.
+//! An etcd-compatible cluster for simulations under [madsim](https://github.com/madsim-rs/madsim). It runs the complete
+//! Gatehouse server, with raft, users and passwords, on simulated machines whose power, network, disks and clocks a
+//! test can make fail.
 //!
 //! ```no_run
 //! # async fn test() -> Result<(), tonic::Status> {
@@ -14,6 +15,126 @@
 //! [`Cluster`] configures a cluster, and [`Members`] controls the running one. With the feature `etcd-client`,
 //! `client::connect` replaces that crate's `Client::connect`. Gatehouse's own simulator builds its members on
 //! [`Machine`].
+//!
+//! # Use it in your tests
+//!
+//! Add these lines to your `Cargo.toml`, with the address of Gatehouse's repository in place of `URL`:
+//!
+//! ```toml
+//! [dependencies]
+//! etcd-client = "0.21"
+//! tokio = { version = "0.2.30", package = "madsim-tokio", features = ["macros", "rt", "rt-multi-thread", "time"] }
+//!
+//! [lints.rust]
+//! unexpected_cfgs = { level = "warn", check-cfg = ["cfg(madsim)"] }
+//!
+//! [target.'cfg(madsim)'.dependencies]
+//! gatehouse-madsim = { git = "URL", features = ["etcd-client"] }
+//! madsim = "0.2.34"
+//! ```
+//!
+//! A simulation has no tokio runtime, so tokio's `spawn`, timers and sockets panic with "there is no reactor running".
+//! The lines above therefore replace tokio with `madsim-tokio`. In a normal build, that crate is the real tokio. In a
+//! build with `--cfg madsim`, it simulates tasks, timers and sockets. Your dependencies keep using the real tokio, so
+//! `etcd-client`'s `Client::connect` still panics. In a simulation, call `gatehouse_madsim::client::connect` instead,
+//! with the same arguments.
+//!
+//! This test writes a key, kills the leader, and reads the key from the remaining members:
+//!
+//! ```rust,no_run
+//! # #[cfg(feature = "etcd-client")]
+//! # mod example {
+//! use etcd_client::{Client, ConnectOptions, Error};
+//!
+//! pub async fn connect(endpoints: Vec<String>) -> Result<Client, Error> {
+//!     let options = Some(ConnectOptions::new().with_user("root", "secret"));
+//!     #[cfg(not(madsim))]
+//!     let client = Client::connect(endpoints, options);
+//!     #[cfg(madsim)]
+//!     let client = gatehouse_madsim::client::connect(endpoints, options);
+//!     client.await
+//! }
+//!
+//! #[cfg(madsim)]
+//! #[madsim::test]
+//! async fn acknowledged_write_survives_leader_failure() {
+//!     let handle = madsim::runtime::Handle::current();
+//!     let etcd = gatehouse_madsim::Cluster::new(3).auth("secret").start(&handle).await;
+//!     let node = handle.create_node().ip([10, 0, 0, 1].into()).build();
+//!     let test = node.spawn(async move {
+//!         let mut client = connect(etcd.endpoints()).await.unwrap();
+//!         client.put("a", "1", None).await.unwrap();
+//!         etcd.kill(etcd.leader().unwrap());
+//!         while client.get("a", None).await.is_err() {}
+//!         assert_eq!(client.get("a", None).await.unwrap().kvs()[0].value(), b"1");
+//!     });
+//!     test.await.unwrap();
+//! }
+//! # }
+//! ```
+//!
+//! Run it with madsim's flags. If you put them into `.cargo/config.toml` instead, your release builds become
+//! simulations too.
+//!
+//! ```console
+//! $ RUSTFLAGS='--cfg madsim --cfg getrandom_backend="linux_getrandom"' cargo test
+//! ```
+//!
+//! The build of `etcd-client` needs `protoc` (Debian: `protobuf-compiler`). Put it in `PATH`, because raft-rs does not
+//! build in your crate if `PROTOC` names a release after 3. The environment variable `MADSIM_TEST_NUM` sets how many
+//! seeds each test runs with, and `MADSIM_TEST_SEED` sets the first of them.
+//!
+//! # What a test can do to the cluster
+//!
+//! Call these methods on the started cluster (`etcd` in the test above). Members are numbered from 1.
+//!
+//! | method | effect |
+//! |---|---|
+//! | `kill`, `restart` | `kill` cuts a member's power, so unsynced writes may be lost, wholly or in part. `restart` boots the member again from the data on its disk |
+//! | `pause`, `resume` | `pause` freezes a member's machine while simulated time goes on |
+//! | `isolate`, `rejoin` | `isolate` disconnects a member from the network |
+//! | `cut`, `join` | `cut` interrupts the connection between two members |
+//! | `machine_of(1).disk()` | returns the disk of member 1. On it, `set_failing(DiskOperation::Sync, None)` makes all further syncs fail, `set_room` limits the free space, `set_latency` slows syncs down, and `heal` ends these three faults. A member that cannot write or sync its data stops, and stays down until you call `heal` and then `restart` |
+//! | `machine_of(1).disk().rot` | `rot(n)` corrupts up to `n` random bytes of the data on that disk. `heal` does not repair them |
+//! | `machine_of(1).clock()` | returns the clock of member 1. On it, `set_offset_ms` shifts the wall clock from the true time; `set_drift_ppm` makes the clock run fast by the given parts per million, or slow if the value is negative |
+//! | `leader` | returns the leader's member number, or `None` if there is no leader. If the leader is paused, or stopped by a disk error, the method may still return its number until another member is elected |
+//! | `endpoints` | returns the members' client URLs |
+//! | `channel`, `channel_to` | each returns a connection (a `tower` service) for client libraries other than `etcd-client`: `channel` fails over between members, and `channel_to` uses one member |
+//! | `tonic_channel_to` | returns a connection to one member, for gRPC clients that tonic generated, such as those in `gatehouse_madsim::pb` |
+//!
+//! These methods use madsim's own network, so they combine with your calls of `NetSim`. Unlike with the faults of a
+//! plan, peers see the connections of a killed member close at once, a connect across a cut is refused, and traffic
+//! resumes after madsim's backoff.
+//!
+//! # Clients
+//!
+//! Clients must run on a madsim node that has an IP address. The test function itself has no IP address, so calls made
+//! directly from it fail with "connection refused". Create a separate client on each node, because a client's
+//! connections belong to the node that first uses it. The members have the addresses `10.79.0.1` and so on;
+//! `Cluster::network` sets the first three octets.
+//!
+//! `client::connect` and `channel` use one member at a time, whereas the real `etcd-client` spreads its calls over the
+//! members. The simulated client switches members when the connection breaks, or when a call times out, is dropped, or
+//! fails with `Unavailable` or `Unknown`. It prefers members that have a leader. The failed call is not resent. A
+//! failed write may or may not have been applied. Your program must itself reopen any watch or lease keep-alive stream
+//! that has failed. As in etcd, a loss of quorum ends a watch only if the client set `with_require_leader`.
+//!
+//! `client::connect` ignores the options for keepalive, connect timeout and TLS, and applies all others. It rejects
+//! `https` endpoints. The members support neither TLS nor JWTs. The client detects an unresponsive member within two
+//! seconds.
+//!
+//! # Example
+//!
+//! `sim/members/examples/unfenced_worker.rs` is a complete program for both production and simulation; only `main` and
+//! `connect` differ between the two. Two workers increment a shared counter for each finished job, under a lock that
+//! expires with its lease. The first command below finds a seed on which a paused worker loses the lock, resumes, and
+//! overwrites the counter with a stale value. With the argument `fenced`, each write checks that the worker still has
+//! the lock, and no seed loses a job:
+//!
+//! ```console
+//! $ cargo run -p gatehouse-madsim --features etcd-client --example unfenced_worker
+//! $ cargo run -p gatehouse-madsim --features etcd-client --example unfenced_worker -- fenced
+//! ```
 
 extern crate simulated_tokio as tokio;
 
