@@ -324,20 +324,33 @@ mod tests {
     }
 
     #[test]
-    fn advisories_are_well_formed_and_agree_with_the_manual() {
+    fn advisories_are_well_formed_and_agree_with_their_plans_and_the_manual() {
         let read = |page: &str| {
             let path = format!("{}/../../docs/{page}", env!("CARGO_MANIFEST_DIR"));
             std::fs::read_to_string(path).unwrap()
         };
-        let tables = read("testing-etcd.md");
         let differences = read("differences.md");
         for advisory in &PUBLISHED.advisory {
             let releases = advisory.since.iter().chain(&advisory.fixed_in);
             let releases: Vec<_> = releases.map(|each| parse_release(each).unwrap()).collect();
             assert!(releases.is_sorted(), "{advisory:?}");
-            let mut rows = tables.lines().filter(|line| line.contains(&advisory.id));
-            let is_listed = rows.any(|row| row.contains(&advisory.signatures[0]));
-            assert!(is_listed, "{advisory:?}");
+            if let Some(plan) = crate::plan::scenarios::text_of(&advisory.id.replace('#', "etcd-"))
+            {
+                let field = |name| {
+                    plan.lines()
+                        .find_map(|it| it.strip_prefix(name))
+                        .unwrap()
+                        .to_owned()
+                };
+                assert!(
+                    field("# finding: ").contains(&advisory.signatures[0]),
+                    "{advisory:?}"
+                );
+                assert!(
+                    advisory.fixed_in.contains(&field("# fixed in: ")),
+                    "{advisory:?}"
+                );
+            }
             for signature in &advisory.signatures {
                 let is_known = is_known_signature(signature) || covers(CRASH, signature);
                 assert!(is_known, "{signature}");

@@ -7,33 +7,45 @@ use std::collections::BTreeMap;
 /// Separates a function from its caller in the name of a site.
 const CALLED_BY: &str = " < ";
 
-/// A limit of etcd that a plan can set.
+/// A limit of etcd that a plan can set in its section `[etcd]`, in snake case: `watch_batch = 10`. No value may exceed
+/// 100,000. An `--etcd-flag` overrides the plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum EtcdLimit {
-    /// Number of changes after which etcd commits its database.
+    /// Number of changes after which etcd commits its database (`--backend-batch-limit`).
     BackendBatch,
-    /// Time after which etcd commits its database, in milliseconds.
+    /// Time after which etcd commits its database, in milliseconds (`--backend-batch-interval`).
     BackendBatchMs,
-    /// Number of revisions in one step of a compaction.
+    /// Number of revisions in one step of a compaction (`--compaction-batch-limit`).
     CompactionBatch,
-    /// Number of responses that wait for one watch stream before its watches count as slow.
+    /// Number of responses that wait for one watch stream before its watches count as slow. The default is 128.
     WatchBuffer,
-    /// Number of revisions in one response to a watch that is catching up.
+    /// Number of revisions in one response to a watch that is catching up. The default is 1,000.
     WatchBatch,
-    /// Time between two progress notifications of an idle watch, in milliseconds.
+    /// Time between two progress notifications of an idle watch, in milliseconds, at least 100
+    /// (`--watch-progress-notify-interval`). A watch asks for them with the option `progress`.
     ProgressNotifyMs,
-    /// Size of the largest request, in bytes. Watch responses are split into fragments of 512 KiB more.
+    /// Size of the largest request, in bytes, at least 1,024 (`--max-request-bytes`). Watch responses are split into
+    /// fragments of 512 KiB more. In a plan, only watches with `prev_kv` ask for fragments.
     RequestBytes,
-    /// Size of the database from which etcd rejects new data, in KiB.
+    /// Size of the database from which etcd rejects new data, in KiB (`--quota-backend-bytes`). A plan that exceeds it
+    /// must delete keys, compact and defragment every member before it ends, or the run is `undecided`.
     QuotaKib,
     /// Time between two checkpoints of a lease's remaining time, in milliseconds. Without it, etcd makes none.
+    /// It also enables their persistence if the release has that.
     LeaseCheckpointMs,
 }
 
 /// Makes goroutines of etcd sleep at some sites. A *site* is a call of a lock or a sync, and is named by its function
 /// and line and by those of two callers. A *pass* is one execution of a site by one member.
+///
+/// No stall begins before the plan's `setup` has ended, or after half of `limit_ms`. Start-up code therefore stalls
+/// only in a member that starts later or restarts. To list a plan's sites, give it a `[[stall]]` with only `ms = 1`,
+/// which stalls once at every site, and search the run's history for `stalls`.
+///
+/// Each lock in a function is a separate site, and so is the same lock reached through other callers. One `[[stall]]`
+/// can therefore crash a member more than once.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -42,10 +54,10 @@ pub struct Stall {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<u64>,
     /// A package, type, function or line in the name of the site, perhaps followed by ` < ` and its callers. By default,
-    /// all sites match.
+    /// all sites match. It may match any of the three functions, as `mvcc.(*store)` does.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub site: String,
-    /// Fraction of the matching sites that the seed selects.
+    /// Fraction of the matching sites that the seed selects. The default is 1.
     #[serde(default = "super::always", skip_serializing_if = "super::is_always")]
     pub share: f64,
     /// Label of a step. Passes count once it has been sent.
@@ -57,18 +69,18 @@ pub struct Stall {
     /// Label of a step. Passes count until it has been sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_start: Option<String>,
-    /// Number of passes of each site before the first that stalls.
+    /// Number of passes of each site before the first that stalls. The default is 0.
     #[serde(default, skip_serializing_if = "super::is_zero")]
     pub skip: u64,
-    /// Number of consecutive passes of each site that stall.
+    /// Number of consecutive passes of each site that stall. The default is 1.
     #[serde(
         default = "super::fault::one",
         skip_serializing_if = "super::fault::is_one"
     )]
     pub times: u64,
-    /// Length of each stall, in milliseconds.
+    /// Length of each stall, in milliseconds: at most 10,000, and at most a quarter of `limit_ms`.
     pub ms: RandomRange,
-    /// Whether the member is killed at the end of the stall, and restarted.
+    /// Whether the member is killed at the end of the stall, and restarted 10 ms later.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub crash: bool,
 }

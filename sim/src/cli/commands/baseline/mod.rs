@@ -3,6 +3,8 @@
 //! Both builds run the same plans and seeds. A change of timing makes a seed another run, so a rare finding can be
 //! missing from the baseline by chance. Its plan is therefore tried there with further seeds before it counts as new.
 //! Two bugs can share a signature, so a finding that both builds have is also compared plan by plan.
+//! It is new if one plan shows it in at least 7 of 10 seeds on the tested build, and in none of 30 on the baseline. A
+//! finding that the baseline did not have is tried there with 30 to 400 seeds.
 
 mod cache;
 mod retries;
