@@ -1,4 +1,7 @@
 //! The `why` command: finds the event at which the failure of a run became inevitable.
+//!
+//! Up to three candidates for the decisive event are tested again on new branches, and each test confirms a wrong one
+//! with a probability of at most 0.2 %.
 
 use super::reporter::describe_run;
 use super::run::print_verdict;
