@@ -7,6 +7,10 @@
 //!
 //! The same clients alternate between the two servers and an empty gRPC server (`floor.rs`), so that changes in the
 //! machine's speed affect all of them. Compare the ratios, not the absolute numbers.
+//!
+//! Clients use simple tokens and values of 256 bytes. Each has its own connection, and waits for a response before it
+//! sends the next call. Each server gets forty turns of 100 ms. The main figure is the server's CPU time for each call.
+//! Throughput says less, because the clients can use half of a small machine's CPU time.
 
 #![cfg_attr(
     not(simulated),

@@ -1,6 +1,12 @@
 //! Measures Gatehouse and the `etcd` in `PATH` on slow networks and during maintenance: `cargo bench-real --bench
 //! conditions -- [leases] [large-put] [forming] [throughput] [compaction] [defragment] [delete] [delete-3] [revoke]`.
 //! `greedy` selects the rows with a greedy client, which can also be named one by one. The results are in `docs/performance.md`.
+//!
+//! A loopback relay in front of each peer port delays and throttles the traffic between members. Clients reach the
+//! members directly. Maintenance and greedy clients are measured while another client sends puts.
+//!
+//! During a deletion of 500,000 keys, three clients of the leader send puts, linearizable gets and lease renewals. They
+//! go on until Gatehouse has synced its database file, because that sync writes the deletion's tombstones.
 
 #![cfg_attr(
     not(simulated),

@@ -1,5 +1,8 @@
 //! Load tests of members on real sockets: `cargo bench-real --bench load`. Prints the measurements and fails if one
 //! misses its target. Arguments select benchmarks by name: `cargo bench-real --bench load -- watchers`.
+//!
+//! `audit` compares the put throughput of two members, one with an audit log and one without. `logins` measures how
+//! much logins with a bcrypt cost of 10 delay another client's puts.
 
 #![cfg_attr(
     not(simulated),

@@ -1,6 +1,11 @@
 //! Measures large stores in Gatehouse and in Debian's `etcd` (package `etcd-server`): `cargo bench-real --bench scale
 //! -- [keys] [values] [watches] [upgrade]`. Prints the time, memory and disk space that each server needs. The results
 //! are in `docs/performance.md`.
+//!
+//! `keys` writes keys of 64 bytes with values of 8 bytes, and `values` writes values of 2 KiB, a hundred per
+//! transaction. A *page* is a read of the first 500 keys. Times are medians of 31 calls. In `watches`, one client puts
+//! a key that 1,000 streams watch. Then sixteen clients put 10,000 keys, each of which has its own watch, with a
+//! hundred watches per stream. Latency counts from the start of a put to the delivery of its event.
 
 #![cfg_attr(
     not(simulated),

@@ -1,4 +1,4 @@
-//! Run-time switches for mutation testing (`docs/how-it-is-tested.md`).
+//! Run-time switches for mutation testing (`sim/mutants`).
 //!
 //! The server in this repository never calls [`is_active`]. `cargo mutate` inserts one call for each mutant into a copy
 //! of the source. The switches apply to the whole process, so a process that changes them runs one plan at a time.

@@ -1,4 +1,4 @@
-// Package robustness checks simulated histories and real clusters with etcd's robustness validators. See docs/how-it-is-tested.md.
+// Package robustness checks simulated histories and real clusters with etcd's robustness validators. The script `run` describes them.
 package robustness
 
 import (

@@ -1,5 +1,37 @@
 //! `cargo mutate`: measures how many mechanical mutants of the server the simulator's generated plans detect
-//! (`docs/how-it-is-tested.md`).
+//! (`docs/how-it-is-tested.md` has the results).
+//!
+//! A *mutant* disables a condition, skips a statement, moves the boundary of a comparison, or drops an operand or a `+
+//! 1`. The score is the share of harmful mutants that make a generated plan fail. Scenarios and unit tests do not
+//! count.
+//!
+//! A mutant *survived* if its change took effect in some plans but none of them failed. It was *never executed* if its
+//! change took effect in no plan, for example because the disabled condition was never true. Both count as misses in
+//! the score.
+//!
+//! No simulation runs the code that reads etcd's data directories. `--unsimulated N` tests its mutants on generated
+//! directories instead.
+//!
+//! ```text
+//! $ cargo mutate --only src/state/auth/login.rs --plans 200 # one file or folder, or the ids of mutants
+//! $ cargo mutate with ID replay 113 --profile auth          # any command of the simulator, with one mutant
+//! $ cargo mutate report [FILE]                              # stored results
+//! ```
+//!
+//! `cargo mutate` works on a copy of the source in `target/mutants`. It compiles the server once, with a run-time
+//! switch for every mutant, whereas `cargo-mutants` would compile it once per mutant. To save time, it switches on
+//! several surviving mutants in the same run. One mutant can hide another's effect, so the score is a lower bound.
+//! `--group 1` tests each mutant alone.
+//!
+//! If a mutant survives, find the promise of the manual that it breaks, and add a workload or a check for that promise.
+//! A plan written only for that mutant would not find similar bugs.
+//!
+//! # Equivalent mutants
+//!
+//! A mutant is equivalent if the mutated real server still keeps every promise of the manual, for every input. For
+//! example, the mutant may remove a redundant check, or disable a cache at a bounded cost. `sim/mutants/equivalent/`
+//! lists each with its reason. A mutant is harmful if it changes a response, stored data, the audit log, a metric or a
+//! startup error, or causes an unbounded leak. This holds even if the simulator cannot reach or observe the mutant.
 
 mod args;
 mod build;
