@@ -14,6 +14,7 @@ mod args;
 mod program;
 
 /// The memory of a write is allocated on one thread and freed on another, which is slow with glibc's allocator.
+/// mimalloc saves a few percent of CPU time, but needs more memory.
 #[cfg(not(simulated))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

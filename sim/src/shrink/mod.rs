@@ -6,6 +6,10 @@
 //! Removing a part of the plan shifts the random values that a seed produces, so the same seed may miss a race that
 //! still exists. Each candidate plan is therefore tried with one seed at first, and with several once runs are short.
 //! The minimised plan stores the seed with which it fails.
+//!
+//! Shrinking removes every `expect`, so that the plan passes once the bug is fixed. If only an `expect` shows the
+//! failure, it keeps all steps up to that one instead. If the plan also fails with the next five seeds, each smaller
+//! plan must do so too. Otherwise the result may need another seed, which it stores.
 
 mod premises;
 mod signature;
