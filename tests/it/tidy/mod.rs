@@ -2,7 +2,9 @@
 //! reported with its file and, where it applies, its line.
 
 mod cycles;
+mod figures;
 mod layers;
+mod manual;
 mod messages;
 
 use std::fs;

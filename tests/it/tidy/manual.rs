@@ -1,0 +1,161 @@
+//! Checks the pages of the manual: their length, their links, and the table of properties.
+
+use super::{assert_none, sources};
+use std::fs;
+use std::path::Path;
+
+/// Maximum number of words of each page. To add to a full page, first move details to the code that they describe.
+const CEILINGS: &[(&str, usize)] = &[
+    ("ARCHITECTURE.md", 3_200),
+    ("CHANGELOG.md", 3_650),
+    ("CONTRIBUTING.md", 1_450),
+    ("README.md", 800),
+    ("SECURITY.md", 950),
+    ("docs/audit.md", 1_700),
+    ("docs/auth-histories.md", 1_650),
+    ("docs/auth.md", 4_050),
+    ("docs/authorisation.md", 2_050),
+    ("docs/certificates.md", 1_900),
+    ("docs/design.md", 3_150),
+    ("docs/differences.md", 3_900),
+    ("docs/flags-and-metrics.md", 900),
+    ("docs/histories.md", 1_500),
+    ("docs/how-it-is-tested.md", 900),
+    ("docs/matrix.md", 450),
+    ("docs/moving.md", 2_450),
+    ("docs/performance.md", 800),
+    ("docs/plans.md", 2_500),
+    ("docs/properties.md", 1_500),
+    ("docs/recovery.md", 2_700),
+    ("docs/running.md", 4_250),
+    ("docs/simulator.md", 2_150),
+    ("docs/testing-etcd.md", 3_300),
+    ("scenarios/README.md", 800),
+    ("tests/README.md", 300),
+    ("tests/auth-histories/recordings/README.md", 100),
+];
+
+/// Maximum number of words of all pages together. It is less than the sum of the ceilings.
+const TOTAL_MAX: usize = 51_000;
+
+/// The folders that have pages.
+const FOLDERS: [&str; 5] = [
+    "",
+    "docs/",
+    "scenarios/",
+    "tests/",
+    "tests/auth-histories/recordings/",
+];
+
+/// Returns the text of a file, whose path starts at the project's root.
+pub(super) fn read(path: &str) -> String {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
+    fs::read_to_string(file).unwrap_or_else(|error| panic!("cannot read {path}: {error}"))
+}
+
+/// Returns the path and the text of every page.
+pub(super) fn pages() -> Vec<(String, String)> {
+    let mut pages = Vec::new();
+    for folder in FOLDERS {
+        let entries = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder));
+        for entry in entries.expect("the folder can be listed") {
+            let file = entry.expect("the directory entry can be read").path();
+            if let Some(name) = file.file_name()
+                && file.extension().is_some_and(|it| it == "md")
+            {
+                let path = format!("{folder}{}", name.display());
+                let text = read(&path);
+                pages.push((path, text));
+            }
+        }
+    }
+    pages.sort();
+    pages
+}
+
+#[test]
+fn no_page_exceeds_its_ceiling() {
+    let (mut found, mut total) = (Vec::new(), 0);
+    for (path, text) in pages() {
+        let words = text.split_whitespace().count();
+        total += words;
+        match CEILINGS.iter().find(|(page, _)| *page == path) {
+            Some((_, ceiling)) if words <= *ceiling => {}
+            Some((_, ceiling)) => found.push(format!("{path}: {words} words, at most {ceiling}")),
+            None => found.push(format!("{path}: has no ceiling")),
+        }
+    }
+    if total > TOTAL_MAX {
+        found.push(format!("all pages: {total} words, at most {TOTAL_MAX}"));
+    }
+    assert_none(
+        "the manual must stay within the ceilings in tests/it/tidy/manual.rs",
+        found,
+    );
+}
+
+#[test]
+fn every_link_leads_to_a_file_and_a_heading() {
+    let mut found = Vec::new();
+    for (path, text) in pages() {
+        let page = Path::new(env!("CARGO_MANIFEST_DIR")).join(&path);
+        let links = prose(&text).flat_map(|line| line.split("](").skip(1));
+        let links = links.filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, heading) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() {
+                page.clone()
+            } else {
+                page.with_file_name(file)
+            };
+            let has_heading =
+                |text: String| prose(&text).filter_map(anchor).any(|it| it == heading);
+            if !target.exists()
+                || !(heading.is_empty() || fs::read_to_string(target).is_ok_and(has_heading))
+            {
+                found.push(format!("{path}: {link}"));
+            }
+        }
+    }
+    assert_none("these links lead nowhere", found);
+}
+
+#[test]
+fn table_of_properties_has_the_rules_that_verdicts_print() {
+    let source = &sources(&["sim/judge/src/property.rs"])[0].text;
+    let (_, table) = source
+        .split_once("\nproperties! {")
+        .expect("the file has the table");
+    let code = table
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.starts_with("///"));
+    let code = String::from_iter(code.map(|line| line.trim_end_matches('\\')));
+    let rows = code.split("\";").filter_map(|entry| {
+        let strings = Vec::from_iter(entry.split('"').skip(1).step_by(2));
+        let [id, _name, _headline, rule] = strings[..] else {
+            return None;
+        };
+        id.starts_with(char::is_uppercase)
+            .then(|| format!("| {id} | {rule} |"))
+    });
+    let page = read("docs/properties.md");
+    let listed = page
+        .lines()
+        .filter(|line| line.starts_with("| P") || line.starts_with("| LIN"));
+    assert_eq!(Vec::from_iter(listed), Vec::from_iter(rows));
+}
+
+/// Returns the lines outside code blocks.
+fn prose(text: &str) -> impl Iterator<Item = &str> {
+    text.split("```").step_by(2).flat_map(str::lines)
+}
+
+/// Returns the anchor that GitHub gives to `line`, if that is a heading.
+fn anchor(line: &str) -> Option<String> {
+    let title = line.strip_prefix('#')?.trim_start_matches('#').trim();
+    let kept = title
+        .chars()
+        .filter(|it| it.is_alphanumeric() || " -_".contains(*it));
+    Some(String::from_iter(kept).to_lowercase().replace(' ', "-"))
+}
