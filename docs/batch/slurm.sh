@@ -10,8 +10,8 @@ set -euo pipefail
 
 # The seeds follow from the day on which the job was submitted, so they are new every day and the same for all tasks.
 if [ -z "${SEEDS:-}" ]; then
-  submitted=$(SLURM_TIME_FORMAT=%s squeue --noheader --jobs "$SLURM_JOB_ID" --format %V | sed -n 1p)
-  first=$((${submitted:?} / 86400 * 1000000 + 1))
+  submitted=$(SLURM_TIME_FORMAT=%s squeue --noheader --jobs "${SLURM_JOB_ID:-}" --format %V | sed -n 1p) || true
+  first=$((${submitted:-$(date -u +%s)} / 86400 * 1000000 + 1))
 fi
 seeds=${SEEDS:-$first..$((first + 999999))}
 minutes=${MINUTES:-60}

@@ -1,8 +1,8 @@
 //! `cargo mutate`: measures how many mechanical mutants of the server the simulator's generated plans detect
 //! (`docs/how-it-is-tested.md` has the results).
 //!
-//! A *mutant* disables a condition, skips a statement, moves the boundary of a comparison, or drops an operand or a `+
-//! 1`. The score is the share of harmful mutants that make a generated plan fail. Scenarios and unit tests do not
+//! A *mutant* disables a condition, skips a statement, moves the boundary of a comparison, or drops an operand or a
+//! `+ 1`. The score is the share of harmful mutants that make a generated plan fail. Scenarios and unit tests do not
 //! count.
 //!
 //! A mutant *survived* if its change took effect in some plans but none of them failed. It was *never executed* if its

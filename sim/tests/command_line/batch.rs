@@ -46,6 +46,41 @@ fn assert_shards_cover_all_seeds(
     assert!(stdout(&summary).contains(line), "{}", stdout(&summary));
 }
 
+/// Returns the shell script of a Kubernetes job.
+fn script_of(job: &str) -> String {
+    let script = job.split_once("- |\n").unwrap().1;
+    let indent = " ".repeat(14);
+    let lines = script.lines().map_while(|line| line.strip_prefix(&indent));
+    let script: Vec<&str> = lines.collect();
+    assert!(!script.is_empty());
+    script.join("\n")
+}
+
+#[test]
+fn seeds_follow_from_the_date_by_default() {
+    let read = |name| fs::read_to_string(format!("{FOLDER}/{name}")).unwrap();
+    // Slurm's job was submitted on day 2 after the epoch, and both jobs run on day 3.
+    let mocks = "squeue() { echo 172800; }; date() { echo 259200; }; exec() { echo \"$@\"; }";
+    for (script, seeds) in [
+        (read("slurm.sh"), "--seeds 2000001..3000000 "),
+        (
+            script_of(&read("kubernetes.yaml")),
+            "--seeds 3000001..4000000 ",
+        ),
+    ] {
+        let output = Command::new("bash")
+            .args(["-c", &format!("{mocks}\n{script}")])
+            .envs([("SEEDS", ""), ("REPORTS", "reports")])
+            .envs([
+                ("SLURM_ARRAY_TASK_ID", "1"),
+                ("SLURM_ARRAY_TASK_COUNT", "1"),
+            ])
+            .output()
+            .unwrap();
+        assert!(stdout(&output).contains(seeds), "{output:?}");
+    }
+}
+
 #[test]
 fn slurm_batch_script_splits_the_fuzz_seeds_across_tasks() {
     let script = fs::read_to_string(format!("{FOLDER}/slurm.sh")).unwrap();
@@ -60,12 +95,7 @@ fn slurm_batch_script_splits_the_fuzz_seeds_across_tasks() {
 #[test]
 fn kubernetes_job_template_splits_the_fuzz_seeds_across_pods() {
     let job = fs::read_to_string(format!("{FOLDER}/kubernetes.yaml")).unwrap();
-    let script = job.split_once("- |\n").unwrap().1;
-    let indent = " ".repeat(14);
-    let lines = script.lines().map_while(|line| line.strip_prefix(&indent));
-    let script: Vec<&str> = lines.collect();
-    assert!(!script.is_empty());
-    assert_shards_cover_all_seeds("sh", &script.join("\n"), |shard| {
+    assert_shards_cover_all_seeds("sh", &script_of(&job), |shard| {
         vec![
             ("JOB_COMPLETION_INDEX", shard.to_string()),
             ("SHARES", SHARDS.to_string()),

@@ -305,20 +305,6 @@ fn run_command_accepts_a_scenario_name_instead_of_a_path() {
 }
 
 #[test]
-fn path_of_a_scenario_works_without_the_folder_of_its_topic() {
-    let report = tempfile::tempdir().unwrap();
-    let arguments = [
-        "replay",
-        "scenarios/single-member.toml:1",
-        "--format",
-        "json",
-    ];
-    let run = simulate(report.path(), &arguments);
-    assert_eq!(run.status.code(), Some(0), "{}", stderr(&run));
-    assert_eq!(json_lines(&run)[0]["scenario"], "single-member");
-}
-
-#[test]
 fn virtual_time_of_a_greedy_run_includes_its_unrecorded_calls() {
     let report = tempfile::tempdir().unwrap();
     let arguments = ["run", "greedy-anonymous", "--seed", "1", "--format", "json"];

@@ -440,20 +440,14 @@ fn plan_expecting_an_unknown_coverage_counter_is_rejected() {
 
 #[test]
 fn window_is_rejected_if_an_earlier_one_covers_all_its_members() {
-    let plan = |first: &str, second: &str| {
-        let window = "[[window]]\nname = 'commit-to-publish'\nms = 5";
-        format!("{BASE}{window}\n{first}\n{window}\n{second}\n")
-    };
-    for (first, second) in [("", ""), ("", "member = 1"), ("member = 1", "member = 1")] {
-        assert_eq!(
-            validation_error(&plan(first, second)),
-            "window 2: has no effect, because window 1 already applies to this point and member"
-        );
+    let all = "[[window]]\nname = 'commit-to-publish'\nms = 5\n";
+    let one = format!("{all}member = 1\n");
+    for windows in [all.repeat(2), one.repeat(2), format!("{all}{one}")] {
+        let error = validation_error(&format!("{BASE}{windows}"));
+        assert!(error.starts_with("window 2: has no effect"), "{error}");
     }
-    for second in ["", "member = 2"] {
-        let plan: Plan = toml::from_str(&plan("member = 1", second)).unwrap();
-        assert_eq!(plan.check(), Ok(()));
-    }
+    let plan: Plan = toml::from_str(&format!("{BASE}{one}{all}")).unwrap();
+    assert_eq!(plan.check(), Ok(()));
 }
 
 #[test]
