@@ -3,6 +3,7 @@
 //! Many clients read the response only after they have sent the whole request. If the server stopped reading, such a
 //! client would see a broken pipe or a reset stream instead of the error that the server sent.
 
+use super::gateway::has_request_stream;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::middleware::Next;
@@ -24,15 +25,17 @@ const DRAIN_BYTES_MAX: usize = 32 << 20;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum time to wait for more data while an unread request body is being discarded. After this time the response is
-/// sent anyway, because the client of a streaming call may never finish its body.
+/// sent anyway, because the client may never finish its body.
 const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Middleware that reads and discards any part of the request body that the handler left unread, before the response is
 /// sent.
 pub(super) async fn drain_unread_body(request: Request, next: Next) -> Response {
-    // gRPC clients read the response while they are still sending, so their bodies need no draining.
+    // These clients read the response while they are still sending, and draining would only delay their error.
     let is_grpc = header_starts_with(&request, header::CONTENT_TYPE, b"application/grpc");
-    if is_grpc || request.body().is_end_stream() {
+    let is_open_stream =
+        request.body().size_hint().exact().is_none() && has_request_stream(request.uri().path());
+    if is_grpc || is_open_stream || request.body().is_end_stream() {
         return next.run(request).await;
     }
     let is_being_sent = !header_starts_with(&request, header::EXPECT, b"100-");

@@ -26,6 +26,7 @@ use call::JsonGatewayCall;
 use dispatch::dispatch_call;
 use http::{Method, StatusCode};
 pub use paths::gateway_route;
+pub(super) use paths::has_request_stream;
 use std::sync::Arc;
 
 /// State of the JSON gateway. It holds the member's `Api`, and the gRPC services to which the gateway forwards

@@ -76,6 +76,13 @@ pub(super) fn find(path: &str) -> Option<MethodDescriptor> {
     descriptors::method(service, name)
 }
 
+/// Whether the RPC at `url_path`, such as `/v3/watch`, takes a stream of requests.
+pub(in crate::api::http) fn has_request_stream(url_path: &str) -> bool {
+    let path = (url_path.strip_prefix("/v3/")).or_else(|| url_path.strip_prefix("/v3beta/"));
+    path.and_then(find)
+        .is_some_and(|method| method.is_client_streaming())
+}
+
 /// Returns the first path of the RPC with this gRPC path, such as `/etcdserverpb.KV/Put`, and its descriptor.
 pub fn gateway_route(grpc_path: &str) -> Option<(&'static str, MethodDescriptor)> {
     let rpc = grpc_path.strip_prefix('/')?.split_once('/')?;
