@@ -428,15 +428,14 @@ impl Plan {
         transaction::check(field, &step.op, 1)
     }
 
-    /// Validates the member number in `op`. A call that adds or promotes a member must name a spare machine, that is, a
+    /// Validates the member number in `op`. A call that adds a member must name a spare machine, that is, a
     /// machine that is not a member at the start, or one that a `disk-loss` names. The other calls that name a member
     /// may name any machine.
     fn check_target_member(&self, field: &str, op: &Op) -> CheckResult {
         let path = |name: &str| format!("{field}, {name}");
         match op {
-            Op::MemberAdd { new, .. } | Op::MemberPromote { new } => {
-                self.check_spare(&path("new"), *new)
-            }
+            Op::MemberAdd { new, .. } => self.check_spare(&path("new"), *new),
+            Op::MemberPromote { new } => self.check_member(&path("new"), *new),
             Op::MemberRemove { old } => self.check_member(&path("old"), *old),
             Op::MoveLeader { to } => self.check_member(&path("to"), *to),
             Op::AlarmRaise { of } | Op::AlarmDisarm { of } | Op::MemberUpdate { of, .. } => {
