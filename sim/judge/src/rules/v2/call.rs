@@ -3,7 +3,7 @@
 use super::request::V2Request;
 use crate::facts::deadlines::Deadlines;
 use crate::record::calls::{self, Call, notes::V2_NO_VALUE};
-use crate::record::{History, HistoryEventKind, Outcome};
+use crate::record::{History, HistoryEventKind, Op, Outcome, V2Ask};
 use crate::text::Text;
 use std::collections::BTreeSet;
 
@@ -61,7 +61,8 @@ pub(super) fn is_unsent(outcome: &Outcome) -> bool {
 }
 
 /// Returns the watches that an undisturbed member of a simulated Gatehouse has ended without a value. That is its denial,
-/// because it has sent the response's status already.
+/// because it has sent the response's status already. Enabling authentication is left out: it also ends the watch of a user
+/// with access, whose password was ignored.
 pub(super) fn denied_watches(history: &History) -> BTreeSet<u64> {
     let is_ended = |call: &Call<'_>| matches!(call.outcome, Some(Outcome::Unknown { message, .. }) if message == V2_NO_VALUE);
     let ended = Vec::from_iter(calls::in_order(history).filter(is_ended));
@@ -69,9 +70,23 @@ pub(super) fn denied_watches(history: &History) -> BTreeSet<u64> {
         return BTreeSet::new();
     }
     let deadlines = Deadlines::of(history);
+    let is_enabling = |call: &Call<'_>| {
+        matches!(
+            call.op,
+            Op::V2 {
+                ask: V2Ask::Enable {},
+                ..
+            }
+        )
+    };
+    let enablings = Vec::from_iter(calls::in_order(history).filter(is_enabling));
     let is_undisturbed = |call: &&Call<'_>| {
         let mut events = history.events.iter().take(call.ended).skip(call.sent);
+        let overlaps = |it: &Call<'_>| {
+            it.sent < call.ended && (call.sent < it.ended || it.outcome.and_then(answer).is_none())
+        };
         (deadlines.delivery(call.member)).is_calm(call.sent_us, call.ended_us)
+            && !enablings.iter().any(overlaps)
             && !events.any(
                 |it| matches!(&it.what, HistoryEventKind::Installed(to) if to.member == call.member),
             )
