@@ -172,8 +172,7 @@ impl RunningMember {
         let (defragments, swept_revision) = (watched(false).0, watched(0).0);
         let progress = (defragments.watched(), swept_revision.watched());
         let common = SharedNodeState::new(&config, own, first, boot_nonce, &clock, progress, tls);
-        let mut peers =
-            PeerTransport::new(&config, peer_tls.clone(), events.clone(), &clock, &common);
+        let mut peers = PeerTransport::new(&config, tls.cloned(), events.clone(), &clock, &common);
         peers.connect_at_start(&config, &state);
         let status = first_status(&storage, raft.raft.term, loaded.last_index, applied);
         let (status, statuses) = watch::channel(status);
