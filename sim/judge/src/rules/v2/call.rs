@@ -61,38 +61,43 @@ pub(super) fn is_unsent(outcome: &Outcome) -> bool {
 }
 
 /// Returns the watches that an undisturbed member of a simulated Gatehouse has ended without a value. That is its denial,
-/// because it has sent the response's status already. Enabling authentication is left out: it also ends the watch of a user
-/// with access, whose password was ignored.
+/// because it has sent the response's status already.
 pub(super) fn denied_watches(history: &History) -> BTreeSet<u64> {
-    let is_ended = |call: &Call<'_>| matches!(call.outcome, Some(Outcome::Unknown { message, .. }) if message == V2_NO_VALUE);
+    let is_ended = |call: &Call<'_>| match call.outcome {
+        Some(Outcome::Unknown { message, .. }) => message == V2_NO_VALUE,
+        _ => false,
+    };
     let ended = Vec::from_iter(calls::in_order(history).filter(is_ended));
     if ended.is_empty() || history.header.limits.is_none() {
         return BTreeSet::new();
     }
     let deadlines = Deadlines::of(history);
-    let is_enabling = |call: &Call<'_>| {
-        matches!(
-            call.op,
-            Op::V2 {
-                ask: V2Ask::Enable {},
-                ..
-            }
-        )
-    };
-    let enablings = Vec::from_iter(calls::in_order(history).filter(is_enabling));
-    let is_undisturbed = |call: &&Call<'_>| {
-        let mut events = history.events.iter().take(call.ended).skip(call.sent);
-        let overlaps = |it: &Call<'_>| {
-            it.sent < call.ended && (call.sent < it.ended || it.outcome.and_then(answer).is_none())
-        };
-        (deadlines.delivery(call.member)).is_calm(call.sent_us, call.ended_us)
-            && !enablings.iter().any(overlaps)
+    let is_undisturbed = |watch: &&Call<'_>| {
+        let mut events = history.events.iter().take(watch.ended).skip(watch.sent);
+        (deadlines.delivery(watch.member)).is_calm(watch.sent_us, watch.ended_us)
+            && !calls::in_order(history).any(|call| may_void_password(&call, watch))
             && !events.any(
-                |it| matches!(&it.what, HistoryEventKind::Installed(to) if to.member == call.member),
+                |it| matches!(&it.what, HistoryEventKind::Installed(to) if to.member == watch.member),
             )
     };
     let denied = ended.iter().filter(is_undisturbed);
     denied.map(|call| call.number).collect()
+}
+
+/// Whether `call` may have enabled authentication during `watch`, or set the password of its user again. Either ends the watch,
+/// even if the same request would be allowed afterwards.
+fn may_void_password(call: &Call<'_>, watch: &Call<'_>) -> bool {
+    let (user, password) = match watch.op {
+        Op::V2 { user, password, .. } => (user, password),
+        Op::V2Extended(watch) => (&watch.user, &watch.password),
+        _ => return false,
+    };
+    let is_voiding = matches!(call.op, Op::V2 { ask, .. } if match ask {
+        V2Ask::User { name, password: new, .. } => (name, new) == (user, password),
+        ask => *ask == V2Ask::Enable {},
+    });
+    let has_ended_before = call.ended < watch.sent && call.outcome.and_then(answer).is_some();
+    is_voiding && call.sent < watch.ended && !has_ended_before
 }
 
 /// Converts a call's outcome to a v2 response. Returns `None` if the outcome is unknown or the member was unavailable.
