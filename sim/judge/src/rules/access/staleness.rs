@@ -7,7 +7,6 @@ use crate::facts::evidence::{IndexedHistory, describe, log_position};
 use crate::property::Property;
 use crate::record::{Event, HistoryEventKind};
 use crate::report::findings::{CheckFindings, PropertyViolation};
-use crate::rules::keys::view_reads::ReadAfterRevocation;
 
 /// Maximum time for which a lagging member may keep serving reads with access that has been revoked, in microseconds.
 /// The time starts when all faults are healed, or when the revocation is acknowledged if that is later.
@@ -33,6 +32,15 @@ pub struct RevokedAccessStats {
     pub max_entries: u64,
     /// Number of serializable reads that succeeded although the caller's access had already been revoked.
     pub calls: u64,
+}
+
+/// A serializable read that succeeded although the caller's access had already been revoked when the read was sent. The
+/// revocation either removed a permission or invalidated the caller's token.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReadAfterRevocation {
+    pub(crate) call: u64,
+    /// Log index of the change that revoked the caller's access.
+    pub(crate) revoked_at: u64,
 }
 
 /// Measures for how long clients could still read after their access had been revoked. `stale` lists these reads.

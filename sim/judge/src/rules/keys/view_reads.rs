@@ -12,18 +12,10 @@ use crate::property::Property;
 use crate::record::Outcome;
 use crate::report::coverage::Rule;
 use crate::report::findings::{CheckFindings, PropertyViolation};
+use crate::rules::access::staleness::ReadAfterRevocation;
 use crate::rules::attribution::{self, ExpectedAndActualDecision, disclosure, responses};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
-
-/// A serializable read that succeeded although the caller's access had already been revoked when the read was sent. The
-/// revocation either removed a permission or invalidated the caller's token.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ReadAfterRevocation {
-    pub(crate) call: u64,
-    /// Log index of the change that revoked the caller's access.
-    pub(crate) revoked_at: u64,
-}
 
 /// Checks the calls that have no log entry, because a member answered them directly from its own state. Most of these
 /// calls are reads.
