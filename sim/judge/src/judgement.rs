@@ -2,6 +2,8 @@
 //! clients' responses are checked against those events. Otherwise they are checked on their own.
 
 use crate::finding::RunFinding;
+use crate::live;
+use crate::passes::gatehouse;
 use crate::property::Property;
 use crate::record::History;
 use crate::record::validation;
@@ -9,8 +11,6 @@ use crate::report::coverage::RuleCoverage;
 use crate::rules::access::max_staleness;
 use crate::rules::access::staleness::RevokedAccessStats;
 use crate::rules::errors::answers;
-use crate::rules::gatehouse_log;
-use crate::rules::live;
 use crate::rules::members::recovery::ForceNewClusterRecovery;
 use crate::rules::v2;
 use crate::rules::workloads;
@@ -169,7 +169,7 @@ fn check_v3(
         Err(malformed) => malformed,
         Ok(()) if search::is_client_only(history) => search::check_client_only(history),
         Ok(()) => {
-            let (mut finding, staleness) = gatehouse_log::check(history, coverage);
+            let (mut finding, staleness) = gatehouse::check(history, coverage);
             if searches {
                 finding.verdict = search::cross_check(history, finding.verdict);
             }

@@ -71,6 +71,8 @@ mod model;
 // The checker. `judgement` chooses the `rules`, which query the `facts` and add their findings to a `report`.
 mod facts;
 mod judgement;
+pub mod live;
+mod passes;
 mod report;
 mod rules;
 
@@ -106,7 +108,6 @@ pub use record::files::history_file;
 pub use record::{calls, files::input_file, operations, words};
 pub use report::{coverage, summary};
 pub use rules::access::staleness::RevokedAccessStats;
-pub use rules::live;
 #[doc(hidden)]
 pub use rules::workloads;
 #[doc(hidden)]

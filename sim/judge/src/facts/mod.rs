@@ -4,8 +4,9 @@
 //! depend on what the history records. [`evidence`] has those of Gatehouse's log. [`live`] has those of etcd's log, or of
 //! the clients' calls if there is no log.
 
+pub(crate) mod calls;
 pub(crate) mod clocks;
-pub(crate) mod deadlines;
 pub(crate) mod disturbances;
-pub(crate) mod evidence;
-pub(crate) mod live;
+pub(crate) mod etcd;
+pub(crate) mod gatehouse;
+pub(crate) mod requirements;

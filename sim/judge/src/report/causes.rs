@@ -2,11 +2,11 @@
 //! that it may have broken. Calls that a server checks in the same piece of code share a cause, so that one bug is
 //! reported only once.
 
-use super::live_report::ViolationImpact;
+use super::cause_report::ViolationImpact;
 use crate::property::Property;
 
 /// The cause of a violation, such as a missing permission check in nested transactions. It holds the fields of a
-/// reported [`Finding`](crate::rules::live::Finding) that do not depend on the particular history.
+/// reported [`Finding`](crate::live::Finding) that do not depend on the particular history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ViolationCause {
     pub(crate) signature: &'static str,
@@ -89,7 +89,7 @@ pub fn covers(prefix: &str, signature: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Returns whether `name` is spelt like a signature of [`check`](crate::rules::live::check), or like a prefix that [`covers`] one.
+/// Returns whether `name` is spelt like a signature of [`check`](crate::live::check), or like a prefix that [`covers`] one.
 pub fn is_known_signature(name: &str) -> bool {
     ALL.iter().any(|cause| {
         let details = name.strip_prefix(cause.signature);

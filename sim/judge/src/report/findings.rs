@@ -1,7 +1,7 @@
 //! The list of everything that the rules find in a history.
 //!
 //! It has two views. The verdict on a simulated Gatehouse is the problem that occurs first, which is the cause and not a
-//! consequence. [`live_findings`](super::live_findings) builds the report with one violation for each cause.
+//! consequence. [`cause_findings`](super::cause_findings) builds the report with one violation for each cause.
 
 use super::causes::DetailedCause;
 use super::coverage::RuleCoverage;

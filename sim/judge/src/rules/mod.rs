@@ -14,18 +14,14 @@
 //! [`crate::judgement`] runs [`v2`], [`workloads`], [`errors::answers`] and [`members::recovery`] itself.
 
 pub(crate) mod access;
-mod attribution;
-mod audit;
+pub(crate) mod audit;
 pub(crate) mod errors;
-pub(crate) mod gatehouse_log;
-mod keys;
-mod leases;
-pub mod live;
-mod locks;
+pub(crate) mod keys;
+pub(crate) mod leases;
+pub(crate) mod locks;
 pub(crate) mod members;
-mod replay;
-mod tokens;
+pub(crate) mod tokens;
 pub(crate) mod v2;
-mod watches;
+pub(crate) mod watches;
 #[doc(hidden)]
 pub mod workloads;

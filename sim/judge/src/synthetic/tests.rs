@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::judgement::verdict_of;
+use crate::passes::gatehouse::count;
 use crate::record::{Event, HistoryEventKind, Outcome};
-use crate::rules::gatehouse_log::count;
 use crate::verdict::{Verdict, VerdictKind};
 
 #[test]

@@ -1,8 +1,8 @@
 //! Checks that a read returns data of a state in which its caller may read it. The other checks look at the permission
 //! and at the data separately, and each may find another state during the call.
 
-use crate::facts::live::indexed_history::IndexedHistory;
-use crate::facts::live::log::ReplayedLog;
+use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::etcd::ReplayedLog;
 use crate::record::Reply;
 use crate::record::calls::Call;
 use crate::report::causes;

@@ -4,15 +4,15 @@
 //!   together with the response: in [`replay`](super::replay), [`view_reads`](super::keys::view_reads) and
 //!   [`rejections`](super::errors::rejections). [`max_staleness`], [`staleness`] and [`running_backups`]
 //!   check how soon a revocation acts, and [`cluster_errors`] who may learn of the members' health.
-//! - **Real clusters and simulated etcd** do not record that state. [`live_decisions`] accepts a decision that is right in
+//! - **Real clusters and simulated etcd** do not record that state. [`calls_decisions`] accepts a decision that is right in
 //!   any state that the call can have seen.
 //! - **Simulated etcd** has a log, so [`etcd_reads`] also requires one state to explain both the permission and the data.
 //!
 //! What a stream or a lease may disclose is checked in its own topic.
 
+pub(crate) mod calls_decisions;
 pub(crate) mod cluster_errors;
 pub(crate) mod etcd_reads;
-pub(crate) mod live_decisions;
 pub(crate) mod max_staleness;
 pub(crate) mod running_backups;
 pub(crate) mod staleness;

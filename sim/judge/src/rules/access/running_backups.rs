@@ -2,8 +2,8 @@
 //! soon as its member applies the revocation, a new password for the user, or the user's deletion. It does not fail
 //! when its token expires." This applies to callers who are not administrators.
 
-use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
 use crate::finding::Subjects;
 use crate::model::{Refusal, WatcherIdentity};
 use crate::property::Property;

@@ -3,7 +3,7 @@
 //! Any lagging member can allow such reads, so they are measured and are not a violation. Once the faults are healed,
 //! however, every member must catch up within a time limit.
 
-use crate::facts::evidence::{IndexedHistory, describe, log_position};
+use crate::facts::gatehouse::{IndexedHistory, describe, log_position};
 use crate::property::Property;
 use crate::record::{Event, HistoryEventKind};
 use crate::report::findings::{CheckFindings, PropertyViolation};

@@ -6,7 +6,7 @@
 
 use super::denials::MissingPermissions;
 use super::targets::{require_targets, rpc_name_and_level};
-use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
 use crate::model::Refusal;
 use crate::model::inconclusive_errors::is_inconclusive;
 use crate::property::Property;

@@ -1,8 +1,8 @@
 //! Works out the permission that the audit record of a denied call must name in its field `missing` (property P24).
 
 use super::targets::key_item;
-use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{ClientCall, IndexedHistory};
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{ClientCall, IndexedHistory};
 use crate::model::{AuthAccounts, KeyRange, Refusal, maintenance_role_for};
 use crate::record::operations::{key_accesses, touches_keys};
 use crate::record::{GrantKind, Op, Outcome};

@@ -8,7 +8,7 @@
 //! log indices of the records must increase, except after a restart or a failed write.
 
 use super::targets::user_and_role;
-use crate::facts::evidence::{AgreedLogEntry, IndexedHistory};
+use crate::facts::gatehouse::{AgreedLogEntry, IndexedHistory};
 use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{Event, FaultEvent, HistoryEventKind};

@@ -1,7 +1,7 @@
 //! Checks that a call that no fault can affect is answered in time, and does not fail without a cause (P22).
 
 use crate::facts::clocks::drift_bounds;
-use crate::facts::deadlines::Deadlines;
+use crate::facts::gatehouse::deadlines::Deadlines;
 use crate::finding::RunFinding;
 use crate::model::Refusal;
 use crate::model::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED, TRANSIENT_CODES};

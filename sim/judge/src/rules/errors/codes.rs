@@ -1,6 +1,6 @@
 //! Checks the gRPC codes by which clients recognise errors (P1).
 
-use crate::facts::evidence::IndexedHistory;
+use crate::facts::gatehouse::IndexedHistory;
 use crate::model::inconclusive_errors::{LEARNER, NOT_LEADER, SESSION_EXPIRED};
 use crate::model::{Refusal, may_have_defect};
 use crate::property::Property;

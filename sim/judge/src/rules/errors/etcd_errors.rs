@@ -1,9 +1,9 @@
 //! Checks the errors that no state of the keys, leases or users explains, and the gRPC codes of denials.
 
 use super::codes;
-use crate::facts::live::indexed_history::IndexedHistory;
-use crate::facts::live::log::{ClusterState, ReplayedLog};
-use crate::facts::live::requirements::CallAuthorisationCategory as Category;
+use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::etcd::{ClusterState, ReplayedLog};
+use crate::facts::requirements::CallAuthorisationCategory as Category;
 use crate::model::inconclusive_errors::{LEARNER, is_inconclusive};
 use crate::model::{Refusal, adds_data};
 use crate::record::calls::Call;

@@ -1,7 +1,7 @@
 //! Checks that a cluster without faults answers every call.
 
-use crate::facts::live::indexed_history::IndexedHistory;
-use crate::facts::live::log::{ClusterState, ReplayedLog};
+use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::etcd::{ClusterState, ReplayedLog};
 use crate::model::KeyRange;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::model::inconclusive_errors::is_inconclusive;

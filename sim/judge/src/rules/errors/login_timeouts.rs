@@ -3,8 +3,8 @@
 //! A timeout leaves the outcome unknown, so no other check notices a member that times out instead of rejecting a wrong
 //! password.
 
-use crate::facts::evidence::describe;
-use crate::facts::evidence::pass::RaftLogReplayState;
+use crate::facts::gatehouse::describe;
+use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::property::Property;
 use crate::record::{Op, Outcome};
 use crate::report::findings::CheckFindings;

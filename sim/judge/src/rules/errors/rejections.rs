@@ -3,9 +3,9 @@
 //! The error must be correct in at least one state that the call may have seen, that is, at some log index within the
 //! call's real-time bounds. A restart, a lagging member or a snapshot installation does not excuse a wrong error.
 
-use crate::facts::evidence::describe::ViolationKind;
-use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::describe::ViolationKind;
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
 use crate::finding::Subjects;
 use crate::model::inconclusive_errors::is_inconclusive;
 use crate::model::{Refusal, may_have_defect, why_unexplained};

@@ -2,8 +2,8 @@
 //! that it should have rejected.
 
 use super::etcd_responses::{deciding_indices, expected, fits, is_explained};
-use crate::facts::live::indexed_history::IndexedHistory;
-use crate::facts::live::log::ReplayedLog;
+use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::etcd::ReplayedLog;
 use crate::model::Refusal;
 use crate::record::calls::Call;
 use crate::record::operations::may_write;

@@ -1,8 +1,8 @@
 //! Compares responses with the states that the log produces. Whether the caller should have been denied is left to
-//! [`live_decisions`](crate::rules::access::live_decisions).
+//! [`calls_decisions`](crate::rules::access::calls_decisions).
 
-use crate::facts::live::indexed_history::IndexedHistory;
-use crate::facts::live::log::{ClusterState, ReplayedEntry, ReplayedLog, is_same_result};
+use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::etcd::{ClusterState, ReplayedEntry, ReplayedLog, is_same_result};
 use crate::model::Refusal;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::record::calls::Call;

@@ -9,7 +9,5 @@
 
 pub(crate) mod etcd_diagnosis;
 pub(crate) mod etcd_responses;
-mod range_streams;
+pub(crate) mod range_streams;
 pub(crate) mod retention;
-pub(crate) mod serializable_reads;
-pub(crate) mod view_reads;

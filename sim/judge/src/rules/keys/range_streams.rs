@@ -1,15 +1,15 @@
 //! Checks a RangeStream that its member allowed and later ended. `docs/auth.md` says: "It ends with an error if
 //! the values that it has yet to read are compacted, or if it loses its permission or credential".
 
-use crate::facts::evidence::ClientCall;
-use crate::facts::evidence::pass::RaftLogReplayState;
+use crate::facts::gatehouse::ClientCall;
+use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::model::{Refusal, WatcherIdentity};
 use crate::record::{Op, Reply};
 use crate::rules::tokens::{jwt_expiry, key_rotation};
 
 /// A RangeStream that got an error, although the state that answered it allows the call.
 #[derive(Debug)]
-pub(super) struct EndedRangeStream {
+pub(crate) struct EndedRangeStream {
     caller: WatcherIdentity,
     /// Revision at which the values are read.
     revision: i64,

@@ -4,8 +4,8 @@
 //! time. The limits allow for clock drift, so they hold on any member's clock.
 
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
-use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{AgreedLogEntry, HistoryEventNumberAndTime, describe};
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{AgreedLogEntry, HistoryEventNumberAndTime, describe};
 use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{Op, RecordedCompactionRetention, SimpleTokenSettings};

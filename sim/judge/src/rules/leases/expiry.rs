@@ -6,9 +6,9 @@
 //! time to a stable cluster (P21).
 
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
-use crate::facts::evidence::leases::LeasePeriod;
-use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::leases::LeasePeriod;
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use crate::property::Property;
 use crate::record::{Op, words};
 use crate::report::coverage::Rule;

@@ -5,23 +5,23 @@
 //!   [`replay`](super::replay) and [`keys`](super::keys).
 //! - **Simulated etcd** does not log renewals. [`etcd_lifetimes`] bounds their times by the clients' calls, and checks the
 //!   expiries and what lease calls report.
-//! - **Real clusters** record no expiries, so a history in which a lease may have expired is undecided. [`live_keys`]
+//! - **Real clusters** record no expiries, so a history in which a lease may have expired is undecided. [`calls_keys`]
 //!   checks the keys of each lease. Its check that only readable keys are listed also applies to simulated etcd.
 //!
 //! Other topics treat leases like everything else that they check:
 //!
-//! - the permissions for a lease and its keys: `model/authorisation.rs`, and for etcd `facts/live/requirements.rs`;
+//! - the permissions for a lease and its keys: `model/authorisation.rs`, and for etcd `facts/requirements.rs`;
 //! - the lease of a key: `rules/watches/streams.rs` in events, and `rules/keys/etcd_responses.rs` in etcd's reads;
-//! - the effect of an expiry: `rules/replay/internal_entries.rs`;
+//! - the effect of an expiry: `passes/replay/internal_entries.rs`;
 //! - [`errors`](super::errors), [`audit`](super::audit) records, and the mirror's copies in [`workloads`](super::workloads).
 
+pub(crate) mod calls_keys;
 pub(crate) mod etcd_lifetimes;
 mod expiry;
-pub(crate) mod live_keys;
 mod ttls;
 
-use crate::facts::evidence::leases::LeasePeriod;
-use crate::facts::evidence::pass::RaftLogReplayState;
+use crate::facts::gatehouse::leases::LeasePeriod;
+use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::report::findings::CheckFindings;
 
 /// Runs the rules for simulated Gatehouse.

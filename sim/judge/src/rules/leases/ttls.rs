@@ -1,8 +1,8 @@
 //! Checks the TTLs and the remaining times in responses (P17).
 
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
-use crate::facts::evidence::leases::LeasePeriod;
-use crate::facts::evidence::{ClientCall, IndexedHistory};
+use crate::facts::gatehouse::leases::LeasePeriod;
+use crate::facts::gatehouse::{ClientCall, IndexedHistory};
 use crate::property::Property;
 use crate::record::{Op, Reply};
 use crate::report::coverage::{Rule, RuleCoverage};

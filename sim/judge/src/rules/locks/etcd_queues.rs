@@ -1,8 +1,8 @@
 //! Checks the calls that wait in, or observe, the queue of a lock or an election. A member executes them as several
 //! key-value requests, so they have no single log entry.
 
-use crate::facts::live::indexed_history::IndexedHistory;
-use crate::facts::live::log::{ClusterState, ReplayedLog};
+use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::etcd::{ClusterState, ReplayedLog};
 use crate::model::Refusal;
 use crate::model::inconclusive_errors::SESSION_EXPIRED;
 use crate::record::calls::Call;

@@ -2,8 +2,8 @@
 //! in order (P19). It receives nothing that was written after it lost the permission to read the election's keys, and
 //! its stream then ends in time (P13).
 
-use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
 use crate::model::WatcherIdentity;
 use crate::property::Property;
 use crate::record::{Op, Outcome, ReturnedKeyValue, words};

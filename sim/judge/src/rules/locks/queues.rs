@@ -6,9 +6,9 @@
 //! resigned may proclaim a value. A client that gives up or is rejected must not leave its key behind, because that key
 //! would block all other waiters.
 
-use crate::facts::evidence::describe::ViolationKind;
-use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::describe::ViolationKind;
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use crate::model::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::{Keyspace, Refusal};
 use crate::property::Property;

@@ -1,8 +1,8 @@
 //! Checks that a Lock or Campaign call is answered in time once no other key is ahead of it (P19).
 
 use super::queues::{acquire_target, is_unknown_to_member};
-use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{ClientCall, describe};
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{ClientCall, describe};
 use crate::property::Property;
 use crate::record::{Outcome, place_key, words};
 use crate::report::coverage::Rule;

@@ -1,7 +1,7 @@
 //! Checks that every successful call has either a log entry or a record of the state from which it was served, and that
 //! no member retries a call endlessly.
 
-use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
 use crate::property::Property;
 use crate::record::Op;
 use crate::record::operations::is_read;

@@ -3,8 +3,8 @@
 //! A history names machines, but etcd names IDs. A machine gets a new ID whenever it is added, which its clients can miss.
 //! The rules that depend on an ID therefore apply only to machines that have always had the same.
 
-use crate::facts::live::indexed_history::IndexedHistory;
-use crate::facts::live::log::{ClusterState, ReplayedLog};
+use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::etcd::{ClusterState, ReplayedLog};
 use crate::model::Refusal;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::record::calls::Call;

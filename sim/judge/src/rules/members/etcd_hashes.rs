@@ -3,8 +3,8 @@
 //! A member remembers the hashes that its compactions have computed. It may therefore answer for a revision that has been
 //! compacted since, and name the compaction before that one.
 
-use crate::facts::live::indexed_history::IndexedHistory;
-use crate::facts::live::log::ReplayedLog;
+use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::etcd::ReplayedLog;
 use crate::record::{HistoryEventKind, Op};
 use crate::report::causes;
 use crate::report::findings::CheckFindings;

@@ -3,7 +3,7 @@
 //! The new cluster keeps the entries that the survivor had stored as committed, and loses the others, even if they were
 //! acknowledged. In its history, the calls that may have seen a lost entry never return.
 
-use crate::facts::live::indexed_history::IndexedHistory;
+use crate::facts::calls::indexed_history::IndexedHistory;
 use crate::record::{Event, FaultEvent, History, HistoryEventKind, calls};
 use crate::report::causes;
 use crate::report::findings::CheckFindings;

@@ -1,7 +1,7 @@
 //! Checks a member's responses about itself: its applied index, its health and whether it is a learner (P4). None of
-//! them may come from a state that is older than the member is allowed to serve (see `facts/evidence/bounds.rs`).
+//! them may come from a state that is older than the member is allowed to serve (see `facts/gatehouse/bounds.rs`).
 
-use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
 use crate::model::inconclusive_errors::LEARNER;
 use crate::property::Property;
 use crate::record::{HealthProbe, Op, Outcome};

@@ -1,7 +1,7 @@
 //! Checks the state hashes that the simulator reads from the members during a run and at its end. Members at the same
 //! applied index must have equal hashes (P9).
 
-use crate::facts::evidence::AgreedLog;
+use crate::facts::gatehouse::AgreedLog;
 use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{AnnotationKind, Event, History, HistoryEventKind};

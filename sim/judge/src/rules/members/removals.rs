@@ -1,6 +1,6 @@
 //! Checks that a call has no log entry if it was sent to a member whose removal had been committed (P38).
 
-use crate::facts::evidence::{IndexedHistory, describe};
+use crate::facts::gatehouse::{IndexedHistory, describe};
 use crate::property::Property;
 use crate::record::{FORCE_NEW_CLUSTER_KIND, Op};
 use crate::report::coverage::Rule;

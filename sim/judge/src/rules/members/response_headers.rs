@@ -1,8 +1,8 @@
 //! Checks that every response has a header with a possible revision (P1). The other checks compare the revision only if
 //! there is one, because histories from other sources may leave it out.
 
-use crate::facts::evidence::IndexedHistory;
-use crate::facts::evidence::describe::{ViolationKind, headline_with_call};
+use crate::facts::gatehouse::IndexedHistory;
+use crate::facts::gatehouse::describe::{ViolationKind, headline_with_call};
 use crate::property::Property;
 use crate::record::{Op, Reply};
 use crate::report::findings::CheckFindings;

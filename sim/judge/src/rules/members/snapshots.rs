@@ -2,7 +2,7 @@
 //! match the state that other members had at its log index (P9). Derived data must equal what a restart would rebuild
 //! (P10).
 
-use crate::facts::evidence::AgreedLog;
+use crate::facts::gatehouse::AgreedLog;
 use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{EntryAppliedEvent, Event, History, HistoryEventKind, SnapshotInstalledEvent};

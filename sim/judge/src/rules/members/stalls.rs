@@ -1,7 +1,7 @@
 //! Checks that every member makes progress after the faults are healed (P17). A running member that applies nothing
 //! while other members advance is stalled.
 
-use crate::facts::evidence::{
+use crate::facts::gatehouse::{
     AgreedLog, AppliedIndices, ClientCallTable, HistoryEventNumberAndTime, describe,
 };
 use crate::finding::Subjects;

@@ -4,7 +4,7 @@
 //! time from when they learn of its login or last report, and lose the count if they restart together.
 
 use crate::facts::clocks::drift_bounds;
-use crate::facts::evidence::{AgreedLogEntry, ClientCall, IndexedHistory};
+use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, IndexedHistory};
 use crate::record::HistoryEventKind;
 use std::collections::BTreeSet;
 

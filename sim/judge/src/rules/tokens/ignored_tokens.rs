@@ -1,8 +1,8 @@
 //! Decides whether a member may have treated a call with a token as anonymous.
 
 use super::{jwt_expiry, key_rotation};
-use crate::facts::evidence::ClientCall;
-use crate::facts::evidence::pass::RaftLogReplayState;
+use crate::facts::gatehouse::ClientCall;
+use crate::facts::gatehouse::pass::RaftLogReplayState;
 use crate::record::IssuedJwt;
 
 /// Whether the member was allowed to ignore the call's token and treat the caller as anonymous. A member does this

@@ -4,8 +4,8 @@
 //! as each decision matches the member's clock at some time during the call. A JWT from a login must have the
 //! configured TTL on the clock of the member that signed it.
 
-use crate::facts::evidence::pass::{RaftLogReplayState, TokenUse};
-use crate::facts::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
+use crate::facts::gatehouse::pass::{RaftLogReplayState, TokenUse};
+use crate::facts::gatehouse::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use crate::property::Property;
 use crate::record::{IssuedJwt, Op};
 use crate::report::coverage::Rule;

@@ -7,8 +7,8 @@
 //! If the key files change in the documented order, these rules give two guarantees. No member rejects a valid token.
 //! Once all members have reloaded their files, no member accepts a JWT that was signed with a removed key.
 
-use crate::facts::evidence::pass::TokenUse;
-use crate::facts::evidence::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
+use crate::facts::gatehouse::pass::TokenUse;
+use crate::facts::gatehouse::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
 use crate::property::Property;
 use crate::record::Op;
 use crate::report::coverage::Rule;

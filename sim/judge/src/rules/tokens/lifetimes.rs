@@ -7,8 +7,8 @@
 use super::idle_limit::IdleLimit;
 use super::traffic;
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
-use crate::facts::evidence::pass::{RaftLogReplayState, TokenUse};
-use crate::facts::evidence::{
+use crate::facts::gatehouse::pass::{RaftLogReplayState, TokenUse};
+use crate::facts::gatehouse::{
     AgreedLogEntry, ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe,
 };
 use crate::model::{IssuedToken, TokenInvalidationCause};

@@ -5,8 +5,8 @@
 //! [`jwt_expiry`], [`key_rotation`] and [`provider_expiry`] check JWTs.
 //! [`ignored_tokens`] says when a call with a token may count as anonymous.
 //!
-//! Histories of real clusters and of etcd record no expiries. For them, [`crate::facts::live::tokens`] bounds the time in
-//! which a token is valid, and [`live_decisions`](super::access::live_decisions) checks each call against these bounds.
+//! Histories of real clusters and of etcd record no expiries. For them, [`crate::facts::calls::tokens`] bounds the time in
+//! which a token is valid, and [`calls_decisions`](super::access::calls_decisions) checks each call against these bounds.
 
 mod idle_limit;
 pub(crate) mod ignored_tokens;

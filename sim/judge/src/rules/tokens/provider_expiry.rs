@@ -2,7 +2,7 @@
 //! their member's clock, and not before (property P29).
 
 use super::jwt_expiry::{ROUNDING_US, may_be_expired};
-use crate::facts::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{IssuedJwt, Op};

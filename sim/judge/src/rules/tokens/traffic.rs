@@ -1,8 +1,8 @@
 //! Checks that simple tokens cause no needless work (P17). Members write no empty `token-refresh` or `token-expire`
 //! entries, do not refresh a token more often than the manual says, and do not wait for a login that never happened.
 
-use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{ClientCall, describe};
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{ClientCall, describe};
 use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{HistoryEventKind, Op};

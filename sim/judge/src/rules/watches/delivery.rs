@@ -7,9 +7,9 @@
 //! A watch must receive each change (P11) and its cancellation (P13) in time, unless a fault may have broken its stream.
 
 use super::{events, old_compactions, options, streams};
-use crate::facts::evidence::describe::ViolationKind;
-use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::describe::ViolationKind;
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
 use crate::finding::Subjects;
 use crate::model::{Keyspace, Refusal, WatcherIdentity};
 use crate::property::Property;

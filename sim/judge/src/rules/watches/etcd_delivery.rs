@@ -2,8 +2,8 @@
 //! its user's permissions, so only a compaction may end it.
 
 use super::streams;
-use crate::facts::live::indexed_history::IndexedHistory;
-use crate::facts::live::log::ReplayedLog;
+use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::etcd::ReplayedLog;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::model::{KeyRange, Keyspace, Refusal};
 use crate::record::calls::Call;

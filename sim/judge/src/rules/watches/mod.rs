@@ -3,13 +3,13 @@
 //! - **Simulated Gatehouse:** [`delivery`] applies them, with the exception in [`old_compactions`]. A watch must end when
 //!   its user loses access. [`tokens`](super::tokens) checks that it ends with its signing key or its provider's token.
 //! - **Simulated etcd:** [`etcd_delivery`] applies them, but a watch outlives its permission.
-//! - **Real clusters** record no log, so [`live_events`] compares the events with the clients' writes, and sets no
+//! - **Real clusters** record no log, so [`calls_events`] compares the events with the clients' writes, and sets no
 //!   deadline. Its check of permissions also applies to simulated etcd.
 
+pub(crate) mod calls_events;
 pub(crate) mod delivery;
 pub(crate) mod etcd_delivery;
 mod events;
-pub(crate) mod live_events;
 pub(super) mod old_compactions;
 mod options;
 mod streams;

@@ -1,7 +1,7 @@
 //! Finds the compactions before cluster version 0.3, which also remove the deletions of the compacted revision.
 //! `docs/running.md`: "A watch that starts at exactly that revision misses them."
 
-use crate::facts::evidence::{AgreedLogEntry, ClientCall, IndexedHistory};
+use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, IndexedHistory};
 use crate::record::{FaultEvent, History, Op};
 use std::collections::BTreeSet;
 

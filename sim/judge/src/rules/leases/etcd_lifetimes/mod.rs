@@ -5,11 +5,11 @@
 
 mod checkpoints;
 
+use crate::facts::calls::indexed_history::IndexedHistory;
 use crate::facts::clocks::drift_bounds;
-use crate::facts::evidence::leases::shortest_ttl;
-use crate::facts::live::indexed_history::IndexedHistory;
-use crate::facts::live::log::{ClusterState, ReplayedEntry, ReplayedLog};
-use crate::facts::live::requirements::CallAuthorisationCategory;
+use crate::facts::etcd::{ClusterState, ReplayedEntry, ReplayedLog};
+use crate::facts::gatehouse::leases::shortest_ttl;
+use crate::facts::requirements::CallAuthorisationCategory;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::record::calls::Call;
 use crate::record::{Op, Reply, words};

@@ -1,0 +1,170 @@
+//! Indexes a history in which members of Gatehouse have recorded their log entries.
+//!
+//! [`run`] has the table of calls, [`log`] merges the members' records into one raft log, [`bounds`] checks each
+//! call's log position against real-time order, and [`applied_indices`] tracks each member's applied index. This module
+//! reports contradictions between them.
+
+mod applied_indices;
+mod bounds;
+pub(crate) mod deadlines;
+pub(crate) mod describe;
+mod jwt_keys;
+pub(crate) mod leases;
+mod lock_steps;
+mod log;
+pub(crate) mod pass;
+mod run;
+
+use crate::record::operations::is_read;
+pub(crate) use applied_indices::AppliedIndices;
+pub(crate) use bounds::{CallLogIndexBounds, LogIndexBoundsByCall, log_position};
+use deadlines::Deadlines;
+use jwt_keys::JwtKeyTimeline;
+pub(crate) use log::{AgreedLog, AgreedLogEntry, INTERNAL_KINDS};
+pub(crate) use run::{ClientCall, ClientCallTable, HistoryEventNumberAndTime};
+
+use crate::facts::clocks::MemberClocks;
+use crate::record::{History, HistoryEventKind, Op, SimpleTokenSettings};
+use crate::report::findings::CheckFindings;
+use std::collections::BTreeMap;
+
+/// A history together with the read-only lookup structures that all checks share.
+///
+/// These structures are the table of calls, the raft log merged from all members, the range of log indices that each
+/// call may have seen, the members' clocks, and the deadlines.
+#[derive(Debug)]
+pub(crate) struct IndexedHistory<'h> {
+    pub(crate) history: &'h History,
+    pub(crate) run: &'h ClientCallTable<'h>,
+    pub(crate) log: AgreedLog<'h>,
+    pub(crate) bounds: LogIndexBoundsByCall,
+    pub(crate) applied_indices: AppliedIndices,
+    pub(crate) clocks: MemberClocks,
+    pub(crate) deadlines: Deadlines,
+    /// The election of each term's leader, by term.
+    pub(crate) elections: BTreeMap<u64, (u64, HistoryEventNumberAndTime)>,
+    pub(crate) jwt_keys: JwtKeyTimeline,
+}
+
+impl<'h> IndexedHistory<'h> {
+    /// Builds the lookup structures for `history`. Any inconsistency that is found in the history on the way is
+    /// reported to `findings`.
+    pub(crate) fn gather(
+        history: &'h History,
+        run: &'h ClientCallTable<'h>,
+        findings: &mut CheckFindings,
+    ) -> IndexedHistory<'h> {
+        let log = AgreedLog::merge(history, run, findings);
+        let bounds = LogIndexBoundsByCall::sweep(history, run, &log, findings);
+        let elections = history
+            .events
+            .iter()
+            .enumerate()
+            .filter_map(|(event, it)| match it.what {
+                HistoryEventKind::Role {
+                    member,
+                    term,
+                    leader: true,
+                } => Some((
+                    term,
+                    (
+                        member,
+                        HistoryEventNumberAndTime {
+                            event,
+                            at_us: it.at_us,
+                        },
+                    ),
+                )),
+                _ => None,
+            });
+        IndexedHistory {
+            history,
+            run,
+            log,
+            bounds,
+            applied_indices: AppliedIndices::of(history),
+            clocks: MemberClocks::of(&history.events),
+            deadlines: Deadlines::of(history),
+            elections: elections.collect(),
+            jwt_keys: JwtKeyTimeline::of(history),
+        }
+    }
+
+    /// Returns the time by which the client of the running `call` must have heard of something that its member knew at
+    /// `known_us`. That is `u64::MAX` if a fault may have broken the connection.
+    pub(crate) fn delivery_due(&self, call: &ClientCall<'_>, known_us: u64) -> u64 {
+        let delivery = self.deadlines.delivery(call.member);
+        let due_us = delivery.due(known_us.max(self.twin_created_us(call)));
+        // A stream that its client has left had a connection, unless its member lost power unnoticed.
+        let has_survived = || {
+            let mut events = self.history.events.iter().take(call.ended).skip(call.sent);
+            call.has_left_watch()
+                && !events.any(|it| matches!(it.what, HistoryEventKind::Started { member, .. } if member == call.member))
+        };
+        match delivery.is_calm(call.sent_us, due_us) || has_survived() {
+            true => due_us,
+            false => u64::MAX,
+        }
+    }
+
+    /// Returns the time by which the member must have created the last watch of the stream `call`, if the history lacks that
+    /// event, and otherwise 0. A stream delivers nothing while it creates a watch, and with `--max-staleness` "the call
+    /// waits" for a quorum (`docs/auth.md`).
+    fn twin_created_us(&self, call: &ClientCall<'_>) -> u64 {
+        let limits = self.history.header.limits;
+        let is_pending = call.op.as_watch().is_some_and(|watch| {
+            watch.options.twin_behind && call.evaluations <= 1 + u64::from(watch.options.twin)
+        });
+        match is_pending && limits.is_some_and(|it| it.max_staleness_ms.is_some()) {
+            true => self
+                .deadlines
+                .response(call.member)
+                .due(call.last_served_us),
+            false => 0,
+        }
+    }
+
+    /// Returns when the member of the stream `call` had both opened it and applied `index`, or `u64::MAX`.
+    pub(crate) fn known_us(&self, call: &ClientCall<'_>, index: u64) -> u64 {
+        let applied = &self.applied_indices;
+        match applied.first_reaching(call.member, index, call.sent) {
+            _ if applied.of_member(call.member, call.sent) >= index => call.last_served_us,
+            reached => reached.map_or(u64::MAX, |it| it.at_us.max(call.last_served_us)),
+        }
+    }
+
+    /// Returns the token TTL and the limits on the number of tokens.
+    pub(crate) fn token_rules(&self) -> SimpleTokenSettings {
+        self.history.header.tokens
+    }
+
+    /// Returns the log index of the state from which a member answered `call`, for a call that has no log entry. The
+    /// checker can then compare the response with this state.
+    ///
+    /// Returns `None` if the call has a log entry. Also returns `None` if the state does not determine the expected
+    /// response, as for a login.
+    pub(crate) fn view_index(&self, call: &ClientCall<'_>) -> Option<u64> {
+        if self.log.deciding_entry(call.number).is_some() || matches!(call.op, Op::Login { .. }) {
+            return None;
+        }
+        let decided_there = call.reveals_state() && (is_read(call.op) || !call.is_ok());
+        decided_there.then_some(call.served?.index)
+    }
+
+    /// Returns the latest revision that a stream has delivered, or at which a Lock or Campaign call has succeeded, and
+    /// the entry that wrote it.
+    pub(crate) fn last_write_received(
+        &self,
+        call: &ClientCall<'_>,
+    ) -> Option<(i64, &AgreedLogEntry<'_>)> {
+        let reply = call.reply()?;
+        let revision = match call.op {
+            Op::Lock { .. } | Op::Campaign { .. } => reply.revision,
+            Op::Observe { .. } => reply.kvs.iter().map(|kv| kv.mod_revision).max()?,
+            _ => reply.watched.as_ref()?.changes.last()?.revision,
+        };
+        let mut entries = self.log.entries();
+        let write = entries.find(|entry| entry.applied.kv_revision >= revision)?;
+        Some((revision, write))
+    }
+}

@@ -1,0 +1,347 @@
+//! Determines which property is violated when the cluster wrongly accepts or rejects a call.
+//!
+//! [`reasons`] describes the change that granted or revoked a permission or token, [`required_access`] detects mistakes
+//! at the boundaries of key ranges (P14), [`name_reuse`] detects mistakes with reused user and role names (P15), and
+//! [`responses`] compares responses.
+
+pub(crate) mod disclosure;
+pub(crate) mod name_reuse;
+mod reasons;
+mod required_access;
+pub(crate) mod responses;
+
+use crate::facts::gatehouse::describe::ViolationKind;
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{ClientCall, HistoryEventNumberAndTime, describe};
+use crate::finding::Subjects;
+use crate::model::Refusal;
+use crate::property::Property;
+use crate::record::operations::touches_keys;
+use crate::record::{Op, Outcome};
+use crate::report::findings::PropertyViolation;
+use reasons::ViolationReason;
+
+/// The expected and the actual decision on one call. A decision either accepts the call or rejects it with an error.
+/// The expected decision comes from the reference model, and the actual decision from the cluster.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ExpectedAndActualDecision {
+    /// Log index at which the call was accepted or rejected. This is the index of the call's log entry. If the call has
+    /// no log entry, it is the log index of the state from which the member answered the call.
+    pub(crate) index: u64,
+    /// Whether the member answered the call directly from its own state, without writing a log entry.
+    pub(crate) from_view: bool,
+    pub(crate) expected: Result<(), Refusal>,
+    pub(crate) reported: Result<(), Refusal>,
+}
+
+/// Builds the violation for a call that was wrongly accepted, wrongly rejected or rejected with the wrong error.
+/// `detected_at` is the history event that reveals the violation.
+pub(crate) fn wrong_decision(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    detected_at: HistoryEventNumberAndTime,
+    decision: ExpectedAndActualDecision,
+) -> PropertyViolation {
+    let ExpectedAndActualDecision {
+        index,
+        from_view,
+        expected,
+        reported,
+    } = decision;
+    let (property, (reason, calls)) = match (reported, expected) {
+        (Err(Refusal::OldRevision), _) => (
+            Property::P18,
+            reasons::revision_not_stale(pass, call, index),
+        ),
+        (Ok(()), Err(Refusal::InvalidToken)) => {
+            (Property::P6, reasons::invalid_token(pass, call, index))
+        }
+        (Ok(()), Err(Refusal::PermissionDenied | Refusal::UserEmpty)) => {
+            wrongly_allowed(pass, call, decision)
+        }
+        (Err(Refusal::InvalidToken), Ok(())) => {
+            let reason = match call.token {
+                Some(login) => (
+                    format!("the token from login call {login} was valid"),
+                    vec![login],
+                ),
+                None => ("no token was presented".to_owned(), Vec::new()),
+            };
+            (Property::P7, reason)
+        }
+        (Err(refusal @ (Refusal::PermissionDenied | Refusal::UserEmpty)), Ok(())) => {
+            wrongly_refused(pass, call, index, refusal)
+        }
+        _ => other_wrong_decision(pass, call, decision),
+    };
+    let location = if from_view {
+        "from the state at index"
+    } else {
+        "at index"
+    };
+    let kind = match (reported, expected) {
+        (Ok(()), Err(Refusal::InvalidToken)) => ViolationKind::AcceptedToken,
+        (Ok(()), _) => ViolationKind::Allowed,
+        (Err(Refusal::InvalidToken), Ok(())) if call.token.is_some() => {
+            ViolationKind::RejectedToken
+        }
+        (Err(_), Ok(())) => ViolationKind::Refused,
+        (Err(_), Err(_)) => ViolationKind::WrongResponse,
+    };
+    let was = describe_decision(reported);
+    let sentence = format!(
+        "{} was {was} {location} {index}, but {reason}",
+        describe::headline_with_call(pass.evidence.run, call, kind)
+    );
+    let mut subjects = Subjects::from(vec![call.number]);
+    let position = |call| Some(pass.evidence.log.deciding_entry(call)?.applied.index);
+    match (property, &calls[..]) {
+        // A login that took effect after the change should not have issued the token.
+        (Property::P6, &[login, change]) if position(login) > position(change) => {
+            subjects.cause = Some(login)
+        }
+        (_, []) if expected == Err(Refusal::PermissionDenied) => {
+            subjects.related_calls = calls_in_flight(pass, call)
+        }
+        _ => {}
+    }
+    PropertyViolation {
+        event: detected_at.event,
+        property,
+        sentence,
+        subjects: subjects.with_calls(calls),
+    }
+}
+
+/// Returns the calls whose identity `call` may have borrowed: those of other users who may make it, which were in flight
+/// at the same member. Of these, it returns the two that were sent closest to `call`.
+fn calls_in_flight(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> Vec<u64> {
+    let run = pass.evidence.run;
+    let end = |call: &ClientCall<'_>| call.returned().map_or(usize::MAX, |(end, _)| end.event);
+    let mut others = Vec::from_iter(run.calls.values().filter(|other| {
+        other.member == call.member
+            && other.sent < end(call)
+            && call.sent < end(other)
+            && !["", run.user_of(call)].contains(&run.user_of(other))
+            && pass.model.decide(other.caller(), call.op).is_ok()
+    }));
+    others.sort_by_key(|other| other.sent_us.abs_diff(call.sent_us));
+    others.iter().take(2).map(|other| other.number).collect()
+}
+
+/// Builds the violation for a stale linearizable read. Such a read did not see the effect of a call that had returned
+/// before the read was sent.
+///
+/// `expected` says whether the reference model accepts the read in the oldest state that the read was allowed to see.
+/// It is `None` if the replay of the raft log did not reach that state.
+pub(crate) fn outdated_read(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    expected: Option<Result<(), Refusal>>,
+) -> Option<PropertyViolation> {
+    let late = pass.evidence.bounds.outdated_reads.get(&call.number)?;
+    let (end, outcome) = call.known_outcome()?;
+    let low = pass.evidence.bounds.of_call(call.number).low;
+    let allowed = matches!(outcome, Outcome::Ok(_));
+    let denied = matches!(outcome, Outcome::Refused { message, .. }
+        if Refusal::from_message(message) == Some(Refusal::PermissionDenied));
+    let user = pass.evidence.run.user_of(call);
+    let (property, (reason, calls)) = match expected {
+        Some(Err(Refusal::InvalidToken)) if allowed => {
+            (Property::P6, reasons::invalid_token(pass, call, low))
+        }
+        Some(Err(Refusal::PermissionDenied | Refusal::UserEmpty)) if allowed => {
+            let revocation = pass.last_permission_change(call, low);
+            (Property::P2, reasons::no_permission(pass, user, revocation))
+        }
+        Some(Ok(())) if denied => {
+            let last_grant = pass.last_permission_change(call, low);
+            (
+                Property::P3,
+                reasons::has_permission(pass, user, last_grant),
+            )
+        }
+        _ => {
+            let unseen = describe::call_with_outcome(pass.evidence.run.call(late.unseen));
+            let reason = format!("{unseen} had already completed at index {low}");
+            (Property::Lin, (reason, vec![late.unseen]))
+        }
+    };
+    let was = if allowed { "answered" } else { "refused" };
+    let sentence = format!(
+        "{} was {was} from the state at index {}, but {reason}",
+        describe::headline_with_call(pass.evidence.run, call, ViolationKind::OutdatedState),
+        late.index
+    );
+    Some(PropertyViolation {
+        event: end.event,
+        property,
+        sentence,
+        subjects: Subjects::default().with_calls(std::iter::once(call.number).chain(calls)),
+    })
+}
+
+/// Classifies a call that was allowed although the caller lacked permission. Returns the id of the violated property,
+/// such as `P2`, and an explanation.
+fn wrongly_allowed(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    decision: ExpectedAndActualDecision,
+) -> (Property, ViolationReason) {
+    let ExpectedAndActualDecision {
+        index, from_view, ..
+    } = decision;
+    let low = pass.evidence.bounds.of_call(call.number).low;
+    let user = pass.evidence.run.user_of(call);
+    let accounts = pass.model.accounts();
+    let op = &*pass.model.keys().with_leased_keys(call.op);
+    if let Some(loss) = name_reuse::inherited_role(pass, user, op, index) {
+        let reason = reasons::role_lost_by_deletion(pass, user, loss.deleted, loss.recreated);
+        return (Property::P15, reason);
+    }
+    let revocation = pass.last_permission_change(call, index);
+    // If the change that removed a user's access was AuthEnable, then the user never had a grant for this access.
+    let was_granted = revocation.is_some_and(|revocation| {
+        let op = pass.evidence.run.call(revocation.call).op;
+        user.is_empty() || !matches!(op, Op::AuthEnable {})
+    });
+    let was_known = revocation.is_none_or(|revocation| had_applied(pass, call, revocation.index));
+    if !was_granted && was_known && required_access::is_missing_at_boundary(accounts, user, op) {
+        let grants = reasons::describe_grants(pass, user);
+        let text = format!("{user} may only {grants}, which does not cover the range");
+        return (Property::P14, (text, Vec::new()));
+    }
+    let is_before = revocation.is_none_or(|revocation| revocation.index <= low);
+    let lacking = required_access::lacking(accounts, user, op);
+    let discloses = lacking.iter().any(|need| !need.to_write);
+    let property = match (call.is_serializable(), was_granted && is_before) {
+        (true, _) if call.op.is_watch() => Property::P13,
+        (true, _) => Property::P4,
+        (false, true) => Property::P2,
+        (false, false) if is_admin(call.op) && !was_granted && is_before => Property::P16,
+        (false, false) if discloses || (from_view && is_admin(call.op)) => Property::P12,
+        (false, false) => Property::P1,
+    };
+    // Enabling auth is part of a race only if the member may not have known of it.
+    if !was_granted && was_known {
+        let text = reasons::missing_grant(pass, user, op);
+        return (property, (text, Vec::new()));
+    }
+    let (mut text, calls) = reasons::no_permission(pass, user, revocation);
+    text.extend(revocation.and_then(|revocation| reasons::early_check(pass, call, revocation)));
+    (property, (text, calls))
+}
+
+/// Classifies a call that was denied although the caller had permission. Returns the id of the violated property, such
+/// as `P3`, and an explanation.
+fn wrongly_refused(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    index: u64,
+    refusal: Refusal,
+) -> (Property, ViolationReason) {
+    let low = pass.evidence.bounds.of_call(call.number).low;
+    let user = pass.evidence.run.user_of(call);
+    let last_grant = pass.last_permission_change(call, index);
+    let visible = last_grant.is_some_and(|last_grant| last_grant.index <= low);
+    // If the member had not applied the grant yet, the cause may be lag and not a range error.
+    let was_known = last_grant.is_none_or(|last_grant| had_applied(pass, call, last_grant.index));
+    if refusal == Refusal::PermissionDenied
+        && was_known
+        && !pass.model.accounts().is_admin(user)
+        && required_access::is_covered_at_boundary(pass.model.accounts(), user, call.op)
+    {
+        let grants = reasons::describe_grants(pass, user);
+        let text = format!("{user} may {grants}, which covers the range");
+        return (
+            Property::P14,
+            (text, last_grant.map(|g| g.call).into_iter().collect()),
+        );
+    }
+    let property = match (call.is_serializable(), visible) {
+        (true, _) => Property::P4,
+        (false, true) => Property::P3,
+        (false, false) if is_admin(call.op) && last_grant.is_none() => Property::P16,
+        (false, false) => Property::P1,
+    };
+    (property, reasons::has_permission(pass, user, last_grant))
+}
+
+/// Classifies a call that was wrongly accepted or rejected for a reason other than permissions. An example is a call
+/// that succeeded although one of its preconditions failed. Returns the id of the violated property, such as `P1`, and
+/// an explanation.
+fn other_wrong_decision(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    decision: ExpectedAndActualDecision,
+) -> (Property, ViolationReason) {
+    let ExpectedAndActualDecision {
+        index,
+        expected,
+        reported,
+        ..
+    } = decision;
+    let should = format!("it should have been {}", describe_decision(expected));
+    if let Op::RevokeRole { user, role } = call.op
+        && reported == Ok(())
+        && let Some(loss) = name_reuse::lost_role(pass, user, role, index)
+    {
+        return (
+            Property::P15,
+            reasons::role_lost_by_deletion(pass, user, loss.deleted, loss.recreated),
+        );
+    }
+    // If both the model and the cluster rejected the call, but with different errors, root was still protected. The
+    // cluster only made its checks in the wrong order.
+    let protects = match (expected, reported) {
+        (Ok(()), Err(refusal)) | (Err(refusal), Ok(())) => matches!(
+            refusal,
+            Refusal::InvalidManagement | Refusal::NoRootUser | Refusal::NoRootRole
+        ),
+        _ => false,
+    };
+    if protects && affects_root(call.op) {
+        let text =
+            format!("{should}: while auth is enabled, user root must exist and have role root");
+        return (Property::P16, (text, Vec::new()));
+    }
+    let property = if call.is_serializable() {
+        Property::P4
+    } else {
+        Property::P1
+    };
+    (property, (should, Vec::new()))
+}
+
+/// Whether the member that handled `call` had applied log index `index` before the call was sent.
+fn had_applied(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>, index: u64) -> bool {
+    pass.evidence
+        .applied_indices
+        .of_member(call.member, call.sent)
+        >= index
+}
+
+fn describe_decision(decision: Result<(), Refusal>) -> String {
+    match decision {
+        Ok(()) => "allowed".to_owned(),
+        Err(refusal) => format!("refused with `{}`", refusal.text()),
+    }
+}
+
+/// Whether the call is an administrative call. Such a call manages users, roles or the cluster, or turns auth on or
+/// off. Login and AuthStatus are not administrative calls, because any caller may send them.
+fn is_admin(op: &Op) -> bool {
+    !touches_keys(op) && !matches!(op, Op::Login { .. } | Op::AuthStatus {})
+}
+
+/// Whether the call could break the following rule: while auth is enabled, the user root must exist and have the role
+/// root.
+fn affects_root(op: &Op) -> bool {
+    match op {
+        Op::UserDelete { user } => user == "root",
+        Op::RevokeRole { user, role } => user == "root" && role == "root",
+        Op::RoleDelete { role } => role == "root",
+        Op::AuthEnable {} => true,
+        _ => false,
+    }
+}
