@@ -99,7 +99,7 @@ pub use crate::report::cause_report::{Finding, Report, ViolationImpact};
 pub use crate::report::causes::{covers, is_known_signature};
 pub use crate::report::tolerances::ToleratedServerBehaviour;
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::passes::calls::order;
 use crate::passes::etcd;
 use crate::record::validation::ensure_checkable;
@@ -138,7 +138,7 @@ pub fn check(history: &History, rules: RuleSet) -> Report {
     } else {
         match ForcedCluster::find(history) {
             Some(forced) => check_both_clusters(&forced, rules, &mut findings),
-            None => check_calls(&IndexedHistory::of(history, rules), &mut findings),
+            None => check_calls(&CallFacts::of(history, rules), &mut findings),
         }
         if let Some(finding) = crate::facts::disturbances::check_faults_are_known(history) {
             findings.add_undecided(finding.verdict);
@@ -152,15 +152,15 @@ pub fn check(history: &History, rules: RuleSet) -> Report {
 
 fn check_both_clusters(forced: &ForcedCluster<'_>, rules: RuleSet, findings: &mut CheckFindings) {
     let former = forced.former_history();
-    let former = IndexedHistory::of(&former, rules);
+    let former = CallFacts::of(&former, rules);
     check_calls(&former, findings);
     forced.check_kept(&former, findings);
     // The second history repeats most calls of the first.
     findings.clear_counts();
-    check_calls(&IndexedHistory::of(&forced.new_history(), rules), findings);
+    check_calls(&CallFacts::of(&forced.new_history(), rules), findings);
 }
 
-fn check_calls(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+fn check_calls(indexed: &CallFacts<'_>, findings: &mut CheckFindings) {
     if let Some(log) = &indexed.log {
         // The simulator gives up the log if it cannot read it. The calls after that would all look wrong.
         if (indexed.history.end()).is_some_and(|end| end.is_err_and(|it| it.property == "history"))

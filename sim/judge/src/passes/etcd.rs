@@ -1,16 +1,12 @@
 //! The checks that need the [committed log](crate::facts::etcd). They replace the search for an order, and
 //! the checks of watches, leases and locks that rely on the responses alone.
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::ReplayedLog;
 use crate::report::findings::CheckFindings;
 use crate::rules::{access, errors, keys, leases, locks, members, watches};
 
-pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
-    log: &ReplayedLog<'_>,
-    findings: &mut CheckFindings,
-) {
+pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     keys::etcd_responses::check(indexed, log, findings);
     if let Some(call) = keys::etcd_responses::first_wrong(indexed, log) {
         keys::etcd_diagnosis::report(indexed, log, call, findings);

@@ -3,7 +3,7 @@
 //! Each member of etcd expires a simple token by its own clock, counted from the last use at that member. The responses
 //! alone only show that no token expires within one lifetime of its login. The committed log gives both bounds.
 
-use super::indexed_history::{IndexedHistory, LoginToken};
+use super::call_facts::{CallFacts, LoginToken};
 use crate::facts::clocks::drift_bounds;
 use crate::facts::etcd::ReplayedLog;
 use crate::facts::requirements::{self, CallAuthorisationCategory};
@@ -28,7 +28,7 @@ pub(crate) struct Invalidation<'h> {
     pub(crate) by: Option<Call<'h>>,
 }
 
-impl<'h> IndexedHistory<'h> {
+impl<'h> CallFacts<'h> {
     /// Returns whether the token of `call` can have expired, or have been invalidated, by the end of the call.
     pub(crate) fn may_have_invalid_token(&self, call: &Call<'_>) -> bool {
         self.token(call).is_some_and(|token| {

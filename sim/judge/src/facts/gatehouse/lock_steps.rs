@@ -3,7 +3,7 @@
 //! A member executes such a call as a series of proposals, called steps. A history records each step as a call of its
 //! own, by the pseudo-client `CLIENT by nMEMBER`, at the time when the member proposes it.
 
-use super::{AgreedLogEntry, ClientCall, HistoryEventNumberAndTime, IndexedHistory};
+use super::{AgreedLogEntry, ClientCall, GatehouseFacts, HistoryEventNumberAndTime};
 use crate::record::calls::Call;
 use crate::record::{Compare, CompareTargetValue, Op};
 
@@ -78,7 +78,7 @@ impl ClientCall<'_> {
     }
 }
 
-impl IndexedHistory<'_> {
+impl GatehouseFacts<'_> {
     /// Returns the earliest history event at which the member may have checked the token of `call`.
     pub(crate) fn token_presented_at(&self, call: &ClientCall<'_>) -> HistoryEventNumberAndTime {
         self.origin_of(call)

@@ -33,7 +33,7 @@ use std::collections::BTreeMap;
 /// These structures are the table of calls, the raft log merged from all members, the range of log indices that each
 /// call may have seen, the members' clocks, and the deadlines.
 #[derive(Debug)]
-pub(crate) struct IndexedHistory<'h> {
+pub(crate) struct GatehouseFacts<'h> {
     pub(crate) history: &'h History,
     pub(crate) run: &'h ClientCallTable<'h>,
     pub(crate) log: AgreedLog<'h>,
@@ -46,14 +46,14 @@ pub(crate) struct IndexedHistory<'h> {
     pub(crate) jwt_keys: JwtKeyTimeline,
 }
 
-impl<'h> IndexedHistory<'h> {
+impl<'h> GatehouseFacts<'h> {
     /// Builds the lookup structures for `history`. Any inconsistency that is found in the history on the way is
     /// reported to `findings`.
     pub(crate) fn gather(
         history: &'h History,
         run: &'h ClientCallTable<'h>,
         findings: &mut CheckFindings,
-    ) -> IndexedHistory<'h> {
+    ) -> GatehouseFacts<'h> {
         let log = AgreedLog::merge(history, run, findings);
         let bounds = LogIndexBoundsByCall::sweep(history, run, &log, findings);
         let elections = history
@@ -77,7 +77,7 @@ impl<'h> IndexedHistory<'h> {
                 )),
                 _ => None,
             });
-        IndexedHistory {
+        GatehouseFacts {
             history,
             run,
             log,

@@ -1,7 +1,7 @@
 //! State of a replay of the raft log through the reference model: the model itself, and the facts collected so far.
 //! Only `passes::replay` modifies this state; the other checks read it.
 
-use super::{ClientCall, IndexedHistory};
+use super::{ClientCall, GatehouseFacts};
 use crate::model::{AuthAccounts, ReferenceModel};
 use crate::record::{HistoryEventKind, Op};
 use std::collections::BTreeSet;
@@ -36,7 +36,7 @@ impl TokenUse {
 /// model.
 #[derive(Debug)]
 pub(crate) struct RaftLogReplayState<'e> {
-    pub(crate) evidence: &'e IndexedHistory<'e>,
+    pub(crate) evidence: &'e GatehouseFacts<'e>,
     /// Model state after the last replayed index.
     pub(crate) model: ReferenceModel,
     /// Auth changes replayed so far, in log order.
@@ -53,7 +53,7 @@ pub(crate) struct RaftLogReplayState<'e> {
 
 impl<'e> RaftLogReplayState<'e> {
     /// Creates the initial state of a log replay, in which no log entry has been applied yet.
-    pub(crate) fn new(evidence: &'e IndexedHistory<'e>) -> RaftLogReplayState<'e> {
+    pub(crate) fn new(evidence: &'e GatehouseFacts<'e>) -> RaftLogReplayState<'e> {
         let mut model = ReferenceModel::with_rules(evidence.token_rules());
         // Register JWTs from logins too, because a member accepts a JWT before it has applied the login.
         let signed = evidence.run.signed.values();
@@ -134,7 +134,7 @@ impl<'e> RaftLogReplayState<'e> {
 
 /// Returns the members that the cluster had at the beginning of the history. The method collects every member that was
 /// started or removed at some point. It then leaves out the members that a MemberAdd call added.
-fn initial_members(evidence: &IndexedHistory<'_>) -> BTreeSet<u64> {
+fn initial_members(evidence: &GatehouseFacts<'_>) -> BTreeSet<u64> {
     let started = evidence
         .history
         .events

@@ -4,7 +4,7 @@
 //! Lease, lock and election calls also write keys. Each such write is replaced by a plain key-value call with an
 //! unknown outcome, so that the search can use it to explain the revisions and values that other calls saw.
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::calls::writes::KeyOrLeaseMutation;
 use crate::facts::requirements::CallAuthorisationCategory;
 use crate::record::calls::Call;
@@ -25,7 +25,7 @@ const HEADLINE_CALLS_MAX: usize = 3;
 /// An earlier check has already judged whether the server was right to allow or deny each call. If `decisions` marks a
 /// call as settled by that check, the call's token and permissions are not checked again.
 pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
+    indexed: &CallFacts<'_>,
     decisions: &AuthorisationCheckResults,
     findings: &mut CheckFindings,
 ) {
@@ -82,7 +82,7 @@ pub(crate) fn check(
 
 /// Returns a headline that names the calls with these `numbers`, whose responses no order explains. Returns `None` if
 /// there are no calls.
-fn contradiction_headline(indexed: &IndexedHistory<'_>, numbers: &[u64]) -> Option<String> {
+fn contradiction_headline(indexed: &CallFacts<'_>, numbers: &[u64]) -> Option<String> {
     let calls = numbers
         .iter()
         .filter_map(|number| indexed.calls.get(number));
@@ -114,7 +114,7 @@ fn is_left_out(call: &Call<'_>, is_authorised: bool) -> bool {
 }
 
 /// Returns the invoke event of `call`, with `op` as its request.
-fn invoke(indexed: &IndexedHistory<'_>, call: &Call<'_>, op: Op) -> Event {
+fn invoke(indexed: &CallFacts<'_>, call: &Call<'_>, op: Op) -> Event {
     let mut event = indexed.history.events[call.sent].clone();
     if let HistoryEventKind::Invoke { op: request, .. } = &mut event.what {
         **request = op;
@@ -124,7 +124,7 @@ fn invoke(indexed: &IndexedHistory<'_>, call: &Call<'_>, op: Op) -> Event {
 
 /// Returns a copy of the return event of `call`. For a Compact call, the revision in the response is set to 0 so that
 /// it is not checked. A server may read that revision only after later writes have raised it.
-fn response(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Option<Event> {
+fn response(indexed: &CallFacts<'_>, call: &Call<'_>) -> Option<Event> {
     let mut event = indexed.history.events.get(call.ended)?.clone();
     if let (
         Op::Compact { .. },
@@ -159,7 +159,7 @@ fn without_leases(op: &Op) -> Op {
 ///
 /// A linearizable key-value call that is sent after `call` has succeeded must see those writes. The bound is therefore
 /// the lowest revision that such a call returned. Returns `None` if there is no such response.
-fn revision_after(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Option<i64> {
+fn revision_after(indexed: &CallFacts<'_>, call: &Call<'_>) -> Option<i64> {
     call.reply()?;
     let later = indexed
         .calls
@@ -171,7 +171,7 @@ fn revision_after(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Option<i64> 
 }
 
 /// Returns key-value operations with the same effects as the lease, lock or election call `call`.
-fn stand_ins(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Vec<Op> {
+fn stand_ins(indexed: &CallFacts<'_>, call: &Call<'_>) -> Vec<Op> {
     let delete = |key: &Text, range_end: Text| Op::Delete {
         key: key.clone(),
         range_end,

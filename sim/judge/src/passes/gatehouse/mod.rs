@@ -3,7 +3,7 @@
 //!
 //! The check has three steps:
 //!
-//! 1. [`IndexedHistory`] merges the members' records into one log, and [`members`] checks that they are consistent.
+//! 1. [`GatehouseFacts`] merges the members' records into one log, and [`members`] checks that they are consistent.
 //! 2. [`replay`] applies that log to the model and checks every log entry. After each entry, the rules that need the
 //!    model's state visit it. They check the responses that have no log entry, such as reads and watch events.
 //! 3. The remaining rules, such as those for expiry, run after the replay.
@@ -22,7 +22,7 @@ mod tests;
 pub(crate) use statistics::{CallCounts, count};
 
 use crate::facts::disturbances::check_faults_are_known;
-use crate::facts::gatehouse::{ClientCallTable, IndexedHistory};
+use crate::facts::gatehouse::{ClientCallTable, GatehouseFacts};
 use crate::finding::RunFinding;
 use crate::passes::replay::view_reads::ReadResponseChecker;
 use crate::passes::replay::{self, serializable_reads};
@@ -50,7 +50,7 @@ pub(crate) fn check(
 ) -> (RunFinding, RevokedAccessStats) {
     let run = &ClientCallTable::read(history);
     let mut findings = CheckFindings::default();
-    let evidence = IndexedHistory::gather(history, run, &mut findings);
+    let evidence = GatehouseFacts::gather(history, run, &mut findings);
     let log = &evidence.log;
     decision_records::check(&evidence, &mut findings);
     probes::check(history, log, &mut findings);

@@ -1,6 +1,6 @@
 //! Formats a model state as one line that shows only the users, roles and keys which certain calls refer to.
 
-use crate::facts::gatehouse::IndexedHistory;
+use crate::facts::gatehouse::GatehouseFacts;
 use crate::model::ReferenceModel;
 use crate::passes::replay::replay;
 use crate::record::{Op, words};
@@ -172,8 +172,8 @@ impl<'h> UsersRolesAndKeysToShow<'h> {
 ///
 /// The lines show the expected state, not the actual state of any member. The result is empty if `calls` is empty or
 /// the call's log index is unknown.
-pub(super) fn around(evidence: &IndexedHistory<'_>, calls: &[u64]) -> Vec<String> {
-    let IndexedHistory { run, log, .. } = evidence;
+pub(super) fn around(evidence: &GatehouseFacts<'_>, calls: &[u64]) -> Vec<String> {
+    let GatehouseFacts { run, log, .. } = evidence;
     let Some(first) = calls.first().map(|number| run.call(*number)) else {
         return Vec::new();
     };

@@ -14,7 +14,7 @@ pub(super) mod view_reads;
 
 use super::attribution::{self, ExpectedAndActualDecision, responses};
 use crate::facts::gatehouse::pass::{AuthChange, RaftLogReplayState, TokenUse};
-use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, GatehouseFacts, describe};
 use crate::finding::Subjects;
 use crate::model::{Caller, Refusal};
 use crate::property::Property;
@@ -30,7 +30,7 @@ use step::{ModelDivergence, ReplayResult, report_unknown_decision};
 /// The callback `look` is called once for each state of the model. It also receives the range of log indices at which
 /// the cluster had this state.
 pub(super) fn replay<'e>(
-    evidence: &'e IndexedHistory<'e>,
+    evidence: &'e GatehouseFacts<'e>,
     findings: &mut CheckFindings,
     look: impl FnMut(&RaftLogReplayState<'e>, RangeInclusive<u64>, &mut CheckFindings),
 ) -> RaftLogReplayState<'e> {

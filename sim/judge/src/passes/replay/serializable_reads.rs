@@ -5,7 +5,7 @@
 //! that the member had served before. The reported index is not trusted. If the response matches another permitted
 //! index, the report was wrong and the verdict is `Undecided`. If it matches none, the read is a violation.
 
-use crate::facts::gatehouse::{IndexedHistory, describe};
+use crate::facts::gatehouse::{GatehouseFacts, describe};
 use crate::passes::attribution::responses::matches_expected;
 use crate::passes::replay::replay;
 use crate::report::findings::{CheckFindings, PropertyViolation};
@@ -29,7 +29,7 @@ struct CandidateLogIndexRange {
 /// - If one of them matches, the member only reported a wrong index, and the result is `Undecided`.
 /// - If none matches, the read is a violation.
 pub(crate) fn recheck(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     mismatches: BTreeMap<u64, PropertyViolation>,
     findings: &mut CheckFindings,
 ) {
@@ -67,7 +67,7 @@ pub(crate) fn recheck(
 /// Returns the range of log indices from which each serializable read in `mismatches` may have been served. Both maps
 /// have the call number as their key.
 fn ranges(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     mismatches: &BTreeMap<u64, PropertyViolation>,
 ) -> BTreeMap<u64, CandidateLogIndexRange> {
     let range = |number: &u64| {
@@ -86,7 +86,7 @@ fn ranges(
 /// Returns two values. The first is a map from each read's call number to the first log index whose state matches the
 /// response. The second is the first log index that the replay did not reach.
 fn find_matching_indices(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     ranges: &BTreeMap<u64, CandidateLogIndexRange>,
 ) -> (BTreeMap<u64, u64>, u64) {
     // The first replay has already reported any problem with the log.

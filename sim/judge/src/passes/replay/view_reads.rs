@@ -5,7 +5,7 @@
 //! replay are collected for later checks.
 
 use crate::facts::gatehouse::pass::{RaftLogReplayState, TokenUse};
-use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::model::Refusal;
 use crate::passes::attribution::{self, ExpectedAndActualDecision, disclosure, responses};
 use crate::property::Property;
@@ -55,7 +55,7 @@ impl ReadResponseChecker {
     /// Creates the checker, and collects the calls that members answered without writing a log entry. The function also
     /// checks that no member served an older state than it had served before.
     pub(crate) fn of(
-        evidence: &IndexedHistory<'_>,
+        evidence: &GatehouseFacts<'_>,
         findings: &mut CheckFindings,
     ) -> ReadResponseChecker {
         let mut checker = ReadResponseChecker::default();
@@ -83,7 +83,7 @@ impl ReadResponseChecker {
     /// has caught up.
     fn check_monotonic_reads(
         &mut self,
-        evidence: &IndexedHistory<'_>,
+        evidence: &GatehouseFacts<'_>,
         findings: &mut CheckFindings,
     ) {
         for call in evidence

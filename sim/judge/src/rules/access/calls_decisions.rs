@@ -6,7 +6,7 @@
 //!
 //! The file is long because the rules for allowing and for denying a call share its intervals and its token.
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::requirements::{self, CallAuthorisationCategory, RequiredPermission};
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::model::inconclusive_errors::is_inconclusive;
@@ -40,7 +40,7 @@ pub(crate) struct AuthorisationCheckResults {
 
 /// Checks, for every call, whether the server was right to allow or to deny it.
 pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
+    indexed: &CallFacts<'_>,
     findings: &mut CheckFindings,
 ) -> AuthorisationCheckResults {
     let mut decisions = AuthorisationCheckResults::default();
@@ -78,7 +78,7 @@ enum DenialReason {
 
 /// Checks whether the server was right to allow or to deny one call.
 struct CallAuthorisationChecker<'e, 'h> {
-    indexed: &'e IndexedHistory<'h>,
+    indexed: &'e CallFacts<'h>,
     call: &'e Call<'h>,
     category: CallAuthorisationCategory,
     /// The interval of the history from which a lagging member's auth state may date. If the member that handles the
@@ -93,7 +93,7 @@ struct CallAuthorisationChecker<'e, 'h> {
 }
 
 impl<'e, 'h> CallAuthorisationChecker<'e, 'h> {
-    fn new(indexed: &'e IndexedHistory<'h>, call: &'e Call<'h>) -> Self {
+    fn new(indexed: &'e CallFacts<'h>, call: &'e Call<'h>) -> Self {
         let lagging = indexed.lagging_interval(call);
         let interval = match &indexed.log {
             _ if call.op.is_local() => lagging,

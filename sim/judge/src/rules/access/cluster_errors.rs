@@ -3,8 +3,8 @@
 //! The leader rejects such a change without a log entry, and the model knows neither the members' health nor a learner's
 //! progress. The error is therefore judged like a success: some state during the call must authorise the caller.
 
-use crate::facts::evidence::pass::RaftLogReplayState;
-use crate::facts::evidence::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::pass::RaftLogReplayState;
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::model::Refusal;
 use crate::property::Property;
 use crate::record::operations::is_membership_change;
@@ -18,7 +18,7 @@ pub(crate) struct ClusterErrorChecker {
 }
 
 impl ClusterErrorChecker {
-    pub(crate) fn of(evidence: &IndexedHistory<'_>) -> ClusterErrorChecker {
+    pub(crate) fn of(evidence: &GatehouseFacts<'_>) -> ClusterErrorChecker {
         let calls = evidence.run.calls.values();
         let rejected = calls.filter(|call| cluster_error(call).is_some());
         ClusterErrorChecker {

@@ -1,7 +1,7 @@
 //! Checks that a read returns data of a state in which its caller may read it. The other checks look at the permission
 //! and at the data separately, and each may find another state during the call.
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::ReplayedLog;
 use crate::record::Reply;
 use crate::record::calls::Call;
@@ -9,11 +9,7 @@ use crate::report::causes;
 use crate::report::findings::CheckFindings;
 use crate::rules::keys::etcd_responses::{deciding_indices, expected, fits};
 
-pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
-    log: &ReplayedLog<'_>,
-    findings: &mut CheckFindings,
-) {
+pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     for call in indexed.calls.values().filter(|call| call.op.is_data()) {
         let user = indexed.token(call).map_or("", |token| token.user);
         let Some((change, write)) = find_leak(log, call, user) else {

@@ -3,7 +3,7 @@
 //! when its token expires." This applies to callers who are not administrators.
 
 use crate::facts::gatehouse::pass::RaftLogReplayState;
-use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::finding::Subjects;
 use crate::model::{Refusal, WatcherIdentity};
 use crate::property::Property;
@@ -30,7 +30,7 @@ struct RunningBackup {
 }
 
 impl RunningBackupChecker {
-    pub(crate) fn of(evidence: &IndexedHistory<'_>) -> RunningBackupChecker {
+    pub(crate) fn of(evidence: &GatehouseFacts<'_>) -> RunningBackupChecker {
         let mut decisions: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for event in &evidence.history.events {
             if let HistoryEventKind::Served { call, index, .. } = event.what
@@ -114,7 +114,7 @@ const CHUNK_DELAY_US_MAX: u64 = 1_000_000;
 impl RunningBackup {
     /// Whether the member has applied a revocation without ending the backup. A later grant does not undo that. A member
     /// that installs a snapshot does not apply the entries in it.
-    fn must_have_ended(&self, evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+    fn must_have_ended(&self, evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> bool {
         let applied = &evidence.applied_indices;
         let is_applied = |index| {
             let reached = applied.first_reaching(call.member, index, call.sent);
@@ -128,7 +128,7 @@ impl RunningBackup {
     /// Describes what is wrong with the `outcome` that `call` got at `end_us`, if anything.
     fn problem(
         &self,
-        evidence: &IndexedHistory<'_>,
+        evidence: &GatehouseFacts<'_>,
         call: &ClientCall<'_>,
         outcome: &Outcome,
         end_us: u64,

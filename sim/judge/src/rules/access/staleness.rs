@@ -3,7 +3,7 @@
 //! Any lagging member can allow such reads, so they are measured and are not a violation. Once the faults are healed,
 //! however, every member must catch up within a time limit.
 
-use crate::facts::gatehouse::{IndexedHistory, describe, log_position};
+use crate::facts::gatehouse::{GatehouseFacts, describe, log_position};
 use crate::property::Property;
 use crate::record::{Event, HistoryEventKind};
 use crate::report::findings::{CheckFindings, PropertyViolation};
@@ -48,7 +48,7 @@ pub(crate) struct ReadAfterRevocation {
 /// Such a read is normally allowed, because a member may lag. The function reports a violation only if the read was
 /// sent too long after the simulator had healed all faults.
 pub(crate) fn measure(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     stale: &[ReadAfterRevocation],
     findings: &mut CheckFindings,
 ) -> RevokedAccessStats {
@@ -101,7 +101,7 @@ pub(crate) fn measure(
 
 /// Returns a `(time in microseconds, log index)` pair for each response that acknowledged a higher log index than all
 /// earlier responses did.
-fn acknowledged_indices(evidence: &IndexedHistory<'_>) -> Vec<(u64, u64)> {
+fn acknowledged_indices(evidence: &GatehouseFacts<'_>) -> Vec<(u64, u64)> {
     let mut answered: Vec<(u64, u64)> = Vec::new();
     for Event { at_us, what } in &evidence.history.events {
         let HistoryEventKind::Return { call, .. } = what else {

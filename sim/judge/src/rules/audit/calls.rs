@@ -6,7 +6,7 @@
 
 use super::denials::MissingPermissions;
 use super::targets::{require_targets, rpc_name_and_level};
-use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::model::Refusal;
 use crate::model::inconclusive_errors::is_inconclusive;
 use crate::property::Property;
@@ -22,7 +22,7 @@ type ExpectedFields = Vec<(&'static str, Value)>;
 /// Reports the first call of each member that lacks a record. `ended_streams` are the RangeStream calls that were
 /// allowed and later ended.
 pub(crate) fn check(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     permissions: &MissingPermissions,
     ended_streams: &BTreeSet<u64>,
     findings: &mut CheckFindings,
@@ -61,7 +61,7 @@ pub(crate) fn check(
 
 /// Returns the record that `call` needs. Returns `None` if it needs none, or may not have reached its member.
 fn first_record(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     call: &ClientCall<'_>,
     reception: Reception,
     outcome: &Outcome,
@@ -102,7 +102,7 @@ fn first_record(
 }
 
 /// Returns the record that allowed a RangeStream that later ended with an error.
-fn opening_record(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<ExpectedRecord> {
+fn opening_record(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> Option<ExpectedRecord> {
     let (name, level) = rpc_name_and_level(call.op)?;
     let mut record = ExpectedRecord::new(call.number, name, level, &["allowed"]);
     record.require(caller_fields(evidence, call, None));
@@ -113,7 +113,7 @@ fn opening_record(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Optio
 
 /// Returns the record of a call whose response, if any, does not show how the member decided it.
 fn record_without_decision(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     call: &ClientCall<'_>,
     reception: Reception,
     outcome: &Outcome,
@@ -144,7 +144,7 @@ fn record_without_decision(
 }
 
 /// Returns the record of the end of a Watch or Observe stream, if the member ended it for its permission or token.
-fn second_record(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<ExpectedRecord> {
+fn second_record(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> Option<ExpectedRecord> {
     let error = call.stream_error()?;
     let is_denial = error.ends_with("open it again with a new token")
         || Refusal::from_message(error).is_some_and(is_denial);
@@ -169,7 +169,7 @@ fn is_denial(refusal: Refusal) -> bool {
 
 /// Returns the possible values of `decision` for a call that ended with `refusal`.
 fn decisions(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     call: &ClientCall<'_>,
     refusal: Option<Refusal>,
 ) -> &'static [&'static str] {
@@ -186,7 +186,7 @@ fn decisions(
 
 /// Returns the fields `user` and `credential`. Returns no fields if the member may not have identified the caller.
 fn caller_fields(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     call: &ClientCall<'_>,
     refusal: Option<Refusal>,
 ) -> ExpectedFields {

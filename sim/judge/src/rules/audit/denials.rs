@@ -2,7 +2,7 @@
 
 use super::targets::key_item;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
-use crate::facts::gatehouse::{ClientCall, IndexedHistory};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts};
 use crate::model::{AuthAccounts, KeyRange, Refusal, maintenance_role_for};
 use crate::record::operations::{key_accesses, touches_keys};
 use crate::record::{GrantKind, Op, Outcome};
@@ -20,7 +20,7 @@ pub(crate) struct MissingPermissions {
 }
 
 impl MissingPermissions {
-    pub(crate) fn of(evidence: &IndexedHistory<'_>) -> MissingPermissions {
+    pub(crate) fn of(evidence: &GatehouseFacts<'_>) -> MissingPermissions {
         let mut missing = MissingPermissions::default();
         for call in evidence.run.calls.values().filter(|call| is_denied(call)) {
             let entry = evidence.log.deciding_entry(call.number);

@@ -8,7 +8,7 @@
 //! log indices of the records must increase, except after a restart or a failed write.
 
 use super::targets::user_and_role;
-use crate::facts::gatehouse::{AgreedLogEntry, IndexedHistory};
+use crate::facts::gatehouse::{AgreedLogEntry, GatehouseFacts};
 use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{Event, FaultEvent, HistoryEventKind};
@@ -103,7 +103,7 @@ impl MemberAuditEvents<'_> {
 }
 
 /// Checks each audit log that the history contains against the raft log entries that its member applied.
-pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
     let events = &evidence.history.events;
     if !events
         .iter()
@@ -182,7 +182,7 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
 /// Returns the indices of the log entries that are known to have changed the auth state. The entry of a v2 request does not
 /// show that, so it counts if any member has recorded it as a change.
 fn auth_changes(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     members: &BTreeMap<u64, MemberAuditEvents<'_>>,
 ) -> BTreeSet<u64> {
     let lines = members.values().flat_map(|member| &member.lines);
@@ -204,7 +204,7 @@ fn auth_changes(
 /// `records` has one element per line of the audit log. The element is `None` if a power failure or a disk error
 /// damaged the line.
 fn wrong_record(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     records: &[Option<AuditRecord>],
 ) -> Option<(String, u64)> {
     let mut previous = 0;
@@ -244,7 +244,7 @@ fn wrong_record(
 }
 
 fn difference(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     record: &AuditRecord,
     entry: &AgreedLogEntry<'_>,
 ) -> Option<String> {

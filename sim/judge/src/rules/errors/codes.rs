@@ -1,6 +1,6 @@
 //! Checks the gRPC codes by which clients recognise errors (P1).
 
-use crate::facts::gatehouse::IndexedHistory;
+use crate::facts::gatehouse::GatehouseFacts;
 use crate::model::inconclusive_errors::{LEARNER, NOT_LEADER, SESSION_EXPIRED};
 use crate::model::{Refusal, may_have_defect};
 use crate::property::Property;
@@ -8,7 +8,7 @@ use crate::record::{Op, Outcome};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 
-pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
     // Histories from other sources need not record the codes.
     if evidence.history.header.plan_hash.is_none() {
         return;

@@ -1,7 +1,7 @@
 //! Checks the errors that no state of the keys, leases or users explains, and the gRPC codes of denials.
 
 use super::codes;
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::{ClusterState, ReplayedLog};
 use crate::facts::requirements::CallAuthorisationCategory as Category;
 use crate::model::inconclusive_errors::{LEARNER, is_inconclusive};
@@ -16,11 +16,7 @@ use crate::rules::keys::etcd_responses::is_denial;
 /// Number of unapplied entries from which a member of etcd rejects proposals with `too many requests`.
 const BACKLOG_MAX: usize = 5_000;
 
-pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
-    log: &ReplayedLog<'_>,
-    findings: &mut CheckFindings,
-) {
+pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     for call in indexed.calls.values() {
         check_code(call, findings);
         if !is_possible(indexed, log, call) {
@@ -31,7 +27,7 @@ pub(crate) fn check(
 }
 
 /// Whether `call` can get its error. The errors that the model gives for such a call are checked elsewhere.
-fn is_possible(indexed: &IndexedHistory<'_>, log: &ReplayedLog<'_>, call: &Call<'_>) -> bool {
+fn is_possible(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, call: &Call<'_>) -> bool {
     let Some(Outcome::Refused { message, .. }) = call.outcome else {
         return true;
     };

@@ -1,6 +1,6 @@
 //! Checks that a cluster without faults answers every call.
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::{ClusterState, ReplayedLog};
 use crate::model::KeyRange;
 use crate::model::call_outcomes::HistoryEventInterval;
@@ -11,11 +11,7 @@ use crate::report::causes;
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 
-pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
-    log: &ReplayedLog<'_>,
-    findings: &mut CheckFindings,
-) {
+pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     let stability = &log.stability;
     // The members need a moment after a change of the cluster. The first call is sent when they are ready.
     let start_us = (indexed.calls.values().next()).map_or(0, |call| call.sent_us);
@@ -52,7 +48,7 @@ pub(crate) fn check(
 }
 
 /// An error ends a stream, and so answers all renewals that wait on it. It is checked with the first of them.
-fn follows_failed_renewal(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> bool {
+fn follows_failed_renewal(indexed: &CallFacts<'_>, call: &Call<'_>) -> bool {
     let stream = |call: &Call<'_>| {
         let is_failed = matches!(call.op, Op::LeaseKeepAlive { .. }) && call.reply().is_none();
         is_failed.then_some((call.member, call.token, call.ended_us))
@@ -61,11 +57,7 @@ fn follows_failed_renewal(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> bool
     stream(call).is_some() && before.is_some_and(|(_, before)| stream(before) == stream(call))
 }
 
-fn may_stay_unanswered(
-    indexed: &IndexedHistory<'_>,
-    log: &ReplayedLog<'_>,
-    call: &Call<'_>,
-) -> bool {
+fn may_stay_unanswered(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, call: &Call<'_>) -> bool {
     let during = |from| HistoryEventInterval {
         from,
         to: call.ended,

@@ -5,7 +5,7 @@
 
 use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
-use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::finding::Subjects;
 use crate::model::inconclusive_errors::is_inconclusive;
 use crate::model::{Refusal, may_have_defect, why_unexplained};
@@ -42,7 +42,7 @@ impl RejectedCallChecker {
     /// Creates the checker, and collects the history's rejected calls. If a call failed with an error message that the
     /// reference model does not know, the function reports to `findings` that the call cannot be checked.
     pub(crate) fn of(
-        evidence: &IndexedHistory<'_>,
+        evidence: &GatehouseFacts<'_>,
         findings: &mut CheckFindings,
     ) -> RejectedCallChecker {
         let mut checker = RejectedCallChecker::default();
@@ -207,7 +207,7 @@ fn is_justified(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>, refusal: R
 
 /// Whether `call` has joined the queue of a lock or election with a token from a login. `docs/auth.md`: "a running call whose
 /// token expires" continues.
-fn outlives_expiry(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+fn outlives_expiry(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> bool {
     let token = call.token.and_then(|it| evidence.run.signed.get(&it));
     // Without a lease, the first entry only grants one.
     matches!(call.op, Op::Lock { lease, .. } | Op::Campaign { lease, .. } if *lease != 0)

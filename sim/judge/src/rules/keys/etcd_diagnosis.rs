@@ -2,7 +2,7 @@
 //! that it should have rejected.
 
 use super::etcd_responses::{deciding_indices, expected, fits, is_explained};
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::ReplayedLog;
 use crate::model::Refusal;
 use crate::record::calls::Call;
@@ -19,7 +19,7 @@ const WITNESSES_MAX: usize = 16;
 
 /// Reports the wrong response to `call`.
 pub(crate) fn report(
-    indexed: &IndexedHistory<'_>,
+    indexed: &CallFacts<'_>,
     log: &ReplayedLog<'_>,
     call: &Call<'_>,
     findings: &mut CheckFindings,
@@ -62,7 +62,7 @@ pub(crate) fn report(
 
 /// Returns the index of the entry whose opposite result best explains the responses of the member of `call`.
 fn find_misapplied(
-    indexed: &IndexedHistory<'_>,
+    indexed: &CallFacts<'_>,
     log: &ReplayedLog<'_>,
     call: &Call<'_>,
 ) -> Option<usize> {

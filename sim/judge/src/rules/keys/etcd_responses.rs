@@ -1,7 +1,7 @@
 //! Compares responses with the states that the log produces. Whether the caller should have been denied is left to
 //! [`calls_decisions`](crate::rules::access::calls_decisions).
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::{ClusterState, ReplayedEntry, ReplayedLog, is_same_result};
 use crate::model::Refusal;
 use crate::model::call_outcomes::HistoryEventInterval;
@@ -15,11 +15,7 @@ use crate::rules::members::response_headers::has_inner_revisions;
 use std::ops::RangeInclusive;
 
 /// Checks logins, the headers of all responses, and that the log has the entries of the calls and no others.
-pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
-    log: &ReplayedLog<'_>,
-    findings: &mut CheckFindings,
-) {
+pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     for call in indexed.calls.values() {
         check_login(log, call, findings);
         let Some(reply) = call.reply() else { continue };
@@ -53,7 +49,7 @@ pub(crate) fn check(
 
 /// Returns the first call to return whose response contradicts the log. Later ones may be its consequences.
 pub(crate) fn first_wrong<'i, 'h>(
-    indexed: &'i IndexedHistory<'h>,
+    indexed: &'i CallFacts<'h>,
     log: &ReplayedLog<'_>,
 ) -> Option<&'i Call<'h>> {
     let calls = indexed.calls.values();
@@ -257,7 +253,7 @@ fn wrong_header(log: &ReplayedLog<'_>, call: &Call<'_>, reply: &Reply) -> Option
 }
 
 /// Whether `entry` is a write that neither a client nor the cluster itself had a reason to propose.
-fn is_unrequested(indexed: &IndexedHistory<'_>, entry: &ReplayedEntry<'_>) -> bool {
+fn is_unrequested(indexed: &CallFacts<'_>, entry: &ReplayedEntry<'_>) -> bool {
     let Some(op) = entry.op.filter(|op| may_write(op) && entry.call.is_none()) else {
         return false;
     };

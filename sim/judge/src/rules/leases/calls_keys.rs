@@ -1,6 +1,6 @@
 //! Checks the keys of leases.
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::calls::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutation};
 use crate::facts::requirements;
 use crate::record::calls::Call;
@@ -14,9 +14,7 @@ use crate::text::Text;
 ///
 /// Only calls that use leases are examined. An example is a LeaseGrant whose lease may have expired during the history,
 /// because clients cannot see when a lease expires.
-pub(crate) fn find_uncheckable<'h>(
-    indexed: &IndexedHistory<'h>,
-) -> Option<(Call<'h>, &'static str)> {
+pub(crate) fn find_uncheckable<'h>(indexed: &CallFacts<'h>) -> Option<(Call<'h>, &'static str)> {
     let end_us = indexed.end_us();
     for call in indexed.calls.values().filter(|call| !call.is_refused()) {
         if let Op::LeaseGrant { ttl, .. } = call.op
@@ -42,7 +40,7 @@ pub(crate) fn find_uncheckable<'h>(
 }
 
 /// Checks every response that shows the keys of a lease.
-pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(indexed: &CallFacts<'_>, findings: &mut CheckFindings) {
     for call in indexed.calls.values() {
         let Some(reply) = call.reply() else { continue };
         match call.op {
@@ -77,7 +75,7 @@ fn has_lease(write: &DefiniteOrIndeterminateWrite<'_>, wanted: i64) -> bool {
 }
 
 /// Checks that no response to LeaseTimeToLive lists a key that the caller could not read.
-pub(crate) fn check_disclosure(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check_disclosure(indexed: &CallFacts<'_>, findings: &mut CheckFindings) {
     for call in indexed.calls.values() {
         if let (Op::LeaseTimeToLive { lease, .. }, Some(reply)) = (call.op, call.reply()) {
             check_listed_keys(indexed, call, *lease, reply, findings);
@@ -86,7 +84,7 @@ pub(crate) fn check_disclosure(indexed: &IndexedHistory<'_>, findings: &mut Chec
 }
 
 fn check_listed_keys(
-    indexed: &IndexedHistory<'_>,
+    indexed: &CallFacts<'_>,
     call: &Call<'_>,
     lease: i64,
     reply: &Reply,
@@ -121,7 +119,7 @@ fn check_listed_keys(
 /// Checks that the linearizable read `call` did not return a key whose lease had already been revoked. `pair` is one of
 /// the key-value pairs that the read returned.
 fn check_not_revoked(
-    indexed: &IndexedHistory<'_>,
+    indexed: &CallFacts<'_>,
     call: &Call<'_>,
     pair: &ReturnedKeyValue,
     findings: &mut CheckFindings,

@@ -8,7 +8,7 @@
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
 use crate::facts::gatehouse::leases::LeasePeriod;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
-use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, GatehouseFacts, describe};
 use crate::property::Property;
 use crate::record::{Op, words};
 use crate::report::coverage::Rule;
@@ -76,7 +76,7 @@ pub(super) fn check(
 
 /// Returns the time by which `lease` must have expired. Only an election starts its TTL again, or in a history without
 /// limits any disturbance.
-fn due_us(evidence: &IndexedHistory<'_>, lease: &LeasePeriod<'_>, ttl_us: u64) -> u64 {
+fn due_us(evidence: &GatehouseFacts<'_>, lease: &LeasePeriod<'_>, ttl_us: u64) -> u64 {
     let (commit, mut due_us) = (&evidence.deadlines.commit, u64::MAX);
     match evidence.history.header.limits {
         None if lease.is_ttl_known => {
@@ -114,7 +114,7 @@ fn due_us(evidence: &IndexedHistory<'_>, lease: &LeasePeriod<'_>, ttl_us: u64) -
 /// Reports a violation if the lease expired even though a client had sent a renewal early enough and was still waiting
 /// for the response.
 fn check_pending_renewals(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     lease: &LeasePeriod<'_>,
     expiry: &AgreedLogEntry<'_>,
     findings: &mut CheckFindings,

@@ -2,14 +2,14 @@
 
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
 use crate::facts::gatehouse::leases::LeasePeriod;
-use crate::facts::gatehouse::{ClientCall, IndexedHistory};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts};
 use crate::property::Property;
 use crate::record::{Op, Reply};
 use crate::report::coverage::{Rule, RuleCoverage};
 use crate::report::findings::CheckFindings;
 
 pub(super) fn check(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     periods: &[LeasePeriod<'_>],
     findings: &mut CheckFindings,
 ) {
@@ -63,7 +63,7 @@ pub(super) fn check(
 
 /// Checks the remaining time. `periods` are those of the lease's ID, from the one that served `call`.
 fn wrong_remaining(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     (call, reply): (&ClientCall<'_>, &Reply),
     periods: &[LeasePeriod<'_>],
     coverage: &mut RuleCoverage,

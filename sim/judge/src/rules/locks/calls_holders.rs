@@ -1,6 +1,6 @@
 //! Checks the holders of locks and elections against the other calls.
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::record::calls::Call;
 use crate::record::{Op, ReturnedKeyValue, place_key, words};
@@ -8,7 +8,7 @@ use crate::report::causes;
 use crate::report::findings::CheckFindings;
 use crate::text::Text;
 
-pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(indexed: &CallFacts<'_>, findings: &mut CheckFindings) {
     for call in indexed.calls.values() {
         let Some(reply) = call.reply() else { continue };
         match call.op {
@@ -35,7 +35,7 @@ pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) 
 
 /// Checks mutual exclusion for the successful Lock or Campaign call `call`. It is a violation if, when the call
 /// returned, an earlier caller still held the same lock or led the same election.
-fn check_sole_holder(indexed: &IndexedHistory<'_>, call: &Call<'_>, findings: &mut CheckFindings) {
+fn check_sole_holder(indexed: &CallFacts<'_>, call: &Call<'_>, findings: &mut CheckFindings) {
     // Returns the name and the lease of a successful Lock or Campaign whose key still existed when `call` returned.
     let held = |holder: &Call<'_>| -> Option<(Text, i64)> {
         let (Op::Lock { name, lease } | Op::Campaign { name, lease, .. }) = holder.op else {

@@ -1,7 +1,7 @@
 //! Checks the calls that wait in, or observe, the queue of a lock or an election. A member executes them as several
 //! key-value requests, so they have no single log entry.
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::{ClusterState, ReplayedLog};
 use crate::model::Refusal;
 use crate::model::inconclusive_errors::SESSION_EXPIRED;
@@ -10,11 +10,7 @@ use crate::record::{Op, Outcome, Reply, place_key, words};
 use crate::report::causes;
 use crate::report::findings::CheckFindings;
 
-pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
-    log: &ReplayedLog<'_>,
-    findings: &mut CheckFindings,
-) {
+pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     for call in indexed.calls.values() {
         let states = log.states_during(call.interval());
         let objection = match (call.op, call.reply()) {

@@ -3,7 +3,7 @@
 //! its stream then ends in time (P13).
 
 use crate::facts::gatehouse::pass::RaftLogReplayState;
-use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::model::WatcherIdentity;
 use crate::property::Property;
 use crate::record::{Op, Outcome, ReturnedKeyValue, words};
@@ -39,7 +39,7 @@ struct OpenElectionObserveCall {
 }
 
 impl ElectionObserveRpcChecker {
-    pub(crate) fn of(evidence: &IndexedHistory<'_>) -> ElectionObserveRpcChecker {
+    pub(crate) fn of(evidence: &GatehouseFacts<'_>) -> ElectionObserveRpcChecker {
         let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for call in evidence.run.calls.values().filter(|call| call.is_ok()) {
             if let (Op::Observe { .. }, Some(served)) = (call.op, call.served) {
@@ -168,7 +168,7 @@ impl OpenElectionObserveCall {
 
     fn find_missed(
         &self,
-        evidence: &IndexedHistory<'_>,
+        evidence: &GatehouseFacts<'_>,
         call: &ClientCall<'_>,
         received: usize,
     ) -> Option<(Property, String)> {
@@ -184,7 +184,7 @@ impl OpenElectionObserveCall {
 
     fn find_late_end(
         &self,
-        evidence: &IndexedHistory<'_>,
+        evidence: &GatehouseFacts<'_>,
         call: &ClientCall<'_>,
     ) -> Option<(Property, String)> {
         let index = self.revoked_at.filter(|_| call.has_left_watch())?;

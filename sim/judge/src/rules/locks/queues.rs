@@ -8,7 +8,7 @@
 
 use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
-use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, GatehouseFacts, describe};
 use crate::model::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::{Keyspace, Refusal};
 use crate::property::Property;
@@ -46,7 +46,7 @@ pub(crate) struct LockQueueChecker {
 impl LockQueueChecker {
     /// Creates the checker, and collects the history's calls to etcd's Lock and Election services.
     pub(crate) fn of(
-        evidence: &IndexedHistory<'_>,
+        evidence: &GatehouseFacts<'_>,
         findings: &mut CheckFindings,
     ) -> LockQueueChecker {
         let mut checker = LockQueueChecker::default();
@@ -190,7 +190,7 @@ impl LockQueueChecker {
 /// Checks that `call` has succeeded only if the log has accepted a write for it, which the model has then checked like any other
 /// write. A call that makes no more than that write must not be denied either.
 fn check_agrees_with_log(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     call: &ClientCall<'_>,
     findings: &mut CheckFindings,
 ) {
@@ -237,7 +237,7 @@ pub(super) fn acquire_target(op: &Op) -> Option<(&str, i64)> {
 ///
 /// The client may give up before it gets that response. The history then shows that the member skipped the call's log
 /// entry by installing a snapshot.
-pub(super) fn is_unknown_to_member(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+pub(super) fn is_unknown_to_member(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> bool {
     let Some((_, Outcome::Unknown { message, .. })) = call.returned() else {
         return false;
     };

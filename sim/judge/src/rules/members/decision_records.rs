@@ -1,7 +1,7 @@
 //! Checks that every successful call has either a log entry or a record of the state from which it was served, and that
 //! no member retries a call endlessly.
 
-use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::property::Property;
 use crate::record::Op;
 use crate::record::operations::is_read;
@@ -17,7 +17,7 @@ const EVALUATIONS_MAX: u64 = 8;
 /// must have recorded the state from which it served the call.
 ///
 /// The function also checks that no member evaluated a call more than `EVALUATIONS_MAX` times.
-pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
     for call in evidence.run.calls.values() {
         if call.evaluations > EVALUATIONS_MAX {
             let sentence = format!(
@@ -39,7 +39,7 @@ pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
     }
 }
 
-fn check_call(call: &ClientCall<'_>, evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+fn check_call(call: &ClientCall<'_>, evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
     let Some((end, _)) = call.returned() else {
         return;
     };

@@ -3,7 +3,7 @@
 //! A history names machines, but etcd names IDs. A machine gets a new ID whenever it is added, which its clients can miss.
 //! The rules that depend on an ID therefore apply only to machines that have always had the same.
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::{ClusterState, ReplayedLog};
 use crate::model::Refusal;
 use crate::model::call_outcomes::HistoryEventInterval;
@@ -16,11 +16,7 @@ use std::collections::BTreeSet;
 
 const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
 
-pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
-    log: &ReplayedLog<'_>,
-    findings: &mut CheckFindings,
-) {
+pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     let mut add = |call: &Call<'_>, detail, objection: Option<String>| {
         if let Some(objection) = objection {
             findings.add_call(
@@ -68,7 +64,7 @@ fn names<'m>(members: impl IntoIterator<Item = &'m u64>) -> String {
 }
 
 struct ClusterCall<'c, 'h, 'l> {
-    indexed: &'c IndexedHistory<'h>,
+    indexed: &'c CallFacts<'h>,
     log: &'c ReplayedLog<'l>,
     call: &'c Call<'h>,
 }

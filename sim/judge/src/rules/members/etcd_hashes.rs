@@ -3,18 +3,14 @@
 //! A member remembers the hashes that its compactions have computed. It may therefore answer for a revision that has been
 //! compacted since, and name the compaction before that one.
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::ReplayedLog;
 use crate::record::{HistoryEventKind, Op};
 use crate::report::causes;
 use crate::report::findings::CheckFindings;
 use std::collections::BTreeMap;
 
-pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
-    log: &ReplayedLog<'_>,
-    findings: &mut CheckFindings,
-) {
+pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     let mut first_hashes = BTreeMap::new();
     for event in &indexed.history.events {
         if let HistoryEventKind::Reported { call, cluster } = &event.what

@@ -3,7 +3,7 @@
 //! The new cluster keeps the entries that the survivor had stored as committed, and loses the others, even if they were
 //! acknowledged. In its history, the calls that may have seen a lost entry never return.
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::record::{Event, FaultEvent, History, HistoryEventKind, calls};
 use crate::report::causes;
 use crate::report::findings::CheckFindings;
@@ -79,7 +79,7 @@ impl<'h> ForcedCluster<'h> {
     }
 
     /// Checks that the survivor has kept what it had stored as committed. It stores its commit index with the next entry.
-    pub(crate) fn check_kept(&self, former: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+    pub(crate) fn check_kept(&self, former: &CallFacts<'_>, findings: &mut CheckFindings) {
         let (Some(log), survivor) = (&former.log, self.survivor) else {
             return;
         };

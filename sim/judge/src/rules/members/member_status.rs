@@ -1,13 +1,13 @@
 //! Checks a member's responses about itself: its applied index, its health and whether it is a learner (P4). None of
 //! them may come from a state that is older than the member is allowed to serve (see `facts/gatehouse/bounds.rs`).
 
-use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::model::inconclusive_errors::LEARNER;
 use crate::property::Property;
 use crate::record::{HealthProbe, Op, Outcome};
 use crate::report::findings::CheckFindings;
 
-pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
     for call in evidence.run.calls.values() {
         let Some((end, outcome)) = call.known_outcome() else {
             continue;
@@ -30,7 +30,7 @@ pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
 }
 
 fn wrong_applied_index(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     call: &ClientCall<'_>,
     reported: i64,
 ) -> Option<String> {
@@ -49,7 +49,7 @@ fn wrong_applied_index(
 }
 
 fn wrong_health(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     call: &ClientCall<'_>,
     probe: HealthProbe,
     is_healthy: bool,
@@ -69,7 +69,7 @@ fn wrong_health(
     })
 }
 
-fn wrong_learner(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<String> {
+fn wrong_learner(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> Option<String> {
     let window = evidence.bounds.of_call(call.number);
     let mut is_learner = false;
     for entry in evidence.log.entries().filter(|entry| entry.is_ok()) {

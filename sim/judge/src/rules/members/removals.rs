@@ -1,12 +1,12 @@
 //! Checks that a call has no log entry if it was sent to a member whose removal had been committed (P38).
 
-use crate::facts::gatehouse::{IndexedHistory, describe};
+use crate::facts::gatehouse::{GatehouseFacts, describe};
 use crate::property::Property;
 use crate::record::{FORCE_NEW_CLUSTER_KIND, Op};
 use crate::report::coverage::Rule;
 use crate::report::findings::CheckFindings;
 
-pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
     let (log, run) = (&evidence.log, evidence.run);
     for entry in log.entries().filter(|entry| entry.is_ok()) {
         let Some((removal, Op::MemberRemove { old })) = entry.call.map(|it| (it, run.call(it).op))

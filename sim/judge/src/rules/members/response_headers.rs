@@ -1,13 +1,13 @@
 //! Checks that every response has a header with a possible revision (P1). The other checks compare the revision only if
 //! there is one, because histories from other sources may leave it out.
 
-use crate::facts::gatehouse::IndexedHistory;
+use crate::facts::gatehouse::GatehouseFacts;
 use crate::facts::gatehouse::describe::{ViolationKind, headline_with_call};
 use crate::property::Property;
 use crate::record::{Op, Reply};
 use crate::report::findings::CheckFindings;
 
-pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
     // The simulator, whose histories have this hash, records the revisions.
     if evidence.history.header.plan_hash.is_none() {
         return;

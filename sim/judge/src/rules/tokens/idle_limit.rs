@@ -4,7 +4,7 @@
 //! time from when they learn of its login or last report, and lose the count if they restart together.
 
 use crate::facts::clocks::drift_bounds;
-use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, IndexedHistory};
+use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, GatehouseFacts};
 use crate::record::HistoryEventKind;
 use std::collections::BTreeSet;
 
@@ -16,14 +16,14 @@ struct Start {
 }
 
 pub(super) struct IdleLimit<'e> {
-    evidence: &'e IndexedHistory<'e>,
+    evidence: &'e GatehouseFacts<'e>,
     starts: Vec<Start>,
     members: BTreeSet<u64>,
     half_lifetime_us: u64,
 }
 
 impl<'e> IdleLimit<'e> {
-    pub(super) fn of(evidence: &'e IndexedHistory<'e>) -> IdleLimit<'e> {
+    pub(super) fn of(evidence: &'e GatehouseFacts<'e>) -> IdleLimit<'e> {
         let events = evidence.history.events.iter().enumerate();
         let starts = Vec::from_iter(events.filter_map(|(event, it)| {
             let HistoryEventKind::Started { member, .. } = it.what else {

@@ -5,7 +5,7 @@
 //! configured TTL on the clock of the member that signed it.
 
 use crate::facts::gatehouse::pass::{RaftLogReplayState, TokenUse};
-use crate::facts::gatehouse::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, HistoryEventNumberAndTime, describe};
 use crate::property::Property;
 use crate::record::{IssuedJwt, Op};
 use crate::report::coverage::Rule;
@@ -21,17 +21,17 @@ const SECOND_US: i64 = 1_000_000;
 
 /// Whether the call's JWT was expired at some time during the call, according to the clock of the member that handled
 /// the call.
-pub(crate) fn may_be_expired(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+pub(crate) fn may_be_expired(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> bool {
     time_past_expiry_us(evidence, call).is_some_and(|(_, most)| most >= -ROUNDING_US)
 }
 
 /// Like [`may_be_expired`], for a JWT that was expired throughout the call.
-pub(crate) fn is_expired(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+pub(crate) fn is_expired(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> bool {
     time_past_expiry_us(evidence, call).is_some_and(|(least, _)| least >= ROUNDING_US)
 }
 
 /// Returns the least and the most by which the member's clock was past the expiry of the call's JWT during the call.
-fn time_past_expiry_us(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<(i64, i64)> {
+fn time_past_expiry_us(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> Option<(i64, i64)> {
     let expires_us = evidence.run.signed.get(&call.token?)?.expires_us;
     let until_us = (evidence.log.handled_by(call)).map_or(u64::MAX, |end| end.at_us);
     let sent_us = evidence.token_presented_at(call).at_us;
@@ -98,7 +98,7 @@ fn check_use(pass: &RaftLogReplayState<'_>, used: TokenUse) -> Option<PropertyVi
 
 /// Returns a violation if a login issued a JWT whose expiry time does not match the configured TTL.
 fn check_issued_ttl(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     signed: &IssuedJwt,
 ) -> Option<PropertyViolation> {
     let login = evidence.run.call(signed.call);

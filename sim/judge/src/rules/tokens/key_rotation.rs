@@ -8,7 +8,7 @@
 //! Once all members have reloaded their files, no member accepts a JWT that was signed with a removed key.
 
 use crate::facts::gatehouse::pass::TokenUse;
-use crate::facts::gatehouse::{ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, HistoryEventNumberAndTime, describe};
 use crate::property::Property;
 use crate::record::Op;
 use crate::report::coverage::Rule;
@@ -16,7 +16,7 @@ use crate::report::findings::{CheckFindings, PropertyViolation};
 
 /// Whether the member that handled `call` may have been unable to verify the call's JWT. This is the case if, at some
 /// time during the call, the JWT's signing key was not among the keys that the member trusted.
-pub(crate) fn may_be_untrusted(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+pub(crate) fn may_be_untrusted(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> bool {
     let Some(key) = evidence.jwt_keys.signer(call.token) else {
         return false;
     };
@@ -32,7 +32,7 @@ pub(crate) fn may_be_untrusted(evidence: &IndexedHistory<'_>, call: &ClientCall<
 /// - A stream or a waiting lock call sees no new changes once its member has stopped trusting the key of its JWT.
 /// - Such a stream ends, even if its keys do not change.
 pub(crate) fn check<'u>(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,
     findings: &mut CheckFindings,
 ) {
@@ -54,7 +54,7 @@ pub(crate) fn check<'u>(
 /// Whether the JWT key with the number `key` was missing from the trusted keys of `member` for the whole time from
 /// `from` to `until`.
 fn is_untrusted(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     (member, key): (u64, u64),
     from: HistoryEventNumberAndTime,
     until: HistoryEventNumberAndTime,
@@ -65,7 +65,7 @@ fn is_untrusted(
 
 /// Returns a violation if a member accepted a JWT that was signed with an untrusted key. The key counts as untrusted
 /// only if the member did not trust it at any time during the call.
-fn check_use(evidence: &IndexedHistory<'_>, used: TokenUse) -> Option<PropertyViolation> {
+fn check_use(evidence: &GatehouseFacts<'_>, used: TokenUse) -> Option<PropertyViolation> {
     let call = evidence.run.call(used.call);
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
     let entry = evidence.log.deciding_entry(call.number);
@@ -89,7 +89,7 @@ fn check_use(evidence: &IndexedHistory<'_>, used: TokenUse) -> Option<PropertyVi
 /// Returns a violation if `call` is a login and the member signed the new JWT with a key other than its current signing
 /// key. This matters for key rotation: an operator removes an old key on the assumption that no member still signs with
 /// it.
-fn check_login(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<PropertyViolation> {
+fn check_login(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> Option<PropertyViolation> {
     let key = evidence.jwt_keys.signer(Some(call.number))?;
     let (end, _) = call
         .returned()
@@ -113,7 +113,7 @@ fn check_login(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<P
 /// Returns a violation if `call` is a stream or a waiting lock call whose response depends on a write that was made after
 /// its member had stopped trusting the signing key of its JWT.
 fn check_late_data(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     call: &ClientCall<'_>,
 ) -> Option<PropertyViolation> {
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
@@ -153,7 +153,7 @@ fn check_late_data(
 /// although the cluster was stable. `docs/auth.md`: "A watch stream that was opened with such a token ends with
 /// `Unavailable`".
 fn check_watch_ends(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     call: &ClientCall<'_>,
 ) -> Option<PropertyViolation> {
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);

@@ -9,7 +9,7 @@ use super::traffic;
 use crate::facts::clocks::{ROUNDING_US, drift_bounds};
 use crate::facts::gatehouse::pass::{RaftLogReplayState, TokenUse};
 use crate::facts::gatehouse::{
-    AgreedLogEntry, ClientCall, HistoryEventNumberAndTime, IndexedHistory, describe,
+    AgreedLogEntry, ClientCall, GatehouseFacts, HistoryEventNumberAndTime, describe,
 };
 use crate::model::{IssuedToken, TokenInvalidationCause};
 use crate::property::Property;
@@ -129,7 +129,7 @@ impl TokenTimeline<'_> {
     /// idle time from its last refresh, so they would accept such an extension.
     fn check_refreshes_follow_uses(
         &self,
-        evidence: &IndexedHistory<'_>,
+        evidence: &GatehouseFacts<'_>,
         findings: &mut CheckFindings,
     ) {
         // Without the limits of the run, the delay of a report has no known bound.
@@ -174,7 +174,7 @@ impl TokenTimeline<'_> {
     }
 
     /// Returns the latest time at which a log entry can report that `call` has used its token.
-    fn last_report_us(&self, evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> u64 {
+    fn last_report_us(&self, evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> u64 {
         let deadlines = &evidence.deadlines;
         let response = deadlines.response(call.member);
         let used_us = response.due(handled_us(evidence, call));
@@ -419,7 +419,7 @@ fn refresh_times(pass: &RaftLogReplayState<'_>) -> BTreeMap<u64, Vec<u64>> {
 
 /// Returns the times at which each token was in use. The map's key is the call number of the login that issued the
 /// token. The value holds the send time and the return time of every call that presented the token.
-fn presentation_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, Vec<(u64, u64)>> {
+fn presentation_times(evidence: &GatehouseFacts<'_>) -> BTreeMap<u64, Vec<(u64, u64)>> {
     let mut presented: BTreeMap<u64, Vec<(u64, u64)>> = BTreeMap::new();
     for call in evidence.run.calls.values() {
         if let Some(login) = call.token {
@@ -434,7 +434,7 @@ fn presentation_times(evidence: &IndexedHistory<'_>) -> BTreeMap<u64, Vec<(u64, 
 }
 
 /// Returns the time by which `call` has reached its member, if it ever does. That can be after its client has given up.
-fn handled_us(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> u64 {
+fn handled_us(evidence: &GatehouseFacts<'_>, call: &ClientCall<'_>) -> u64 {
     match call.known_outcome() {
         Some(_) => call.ended_us,
         None => evidence.deadlines.delivery(call.member).due(call.ended_us),

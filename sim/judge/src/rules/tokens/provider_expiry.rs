@@ -2,7 +2,7 @@
 //! their member's clock, and not before (property P29).
 
 use super::jwt_expiry::{ROUNDING_US, may_be_expired};
-use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, GatehouseFacts, describe};
 use crate::finding::Subjects;
 use crate::property::Property;
 use crate::record::{IssuedJwt, Op};
@@ -12,7 +12,7 @@ use crate::report::findings::CheckFindings;
 /// Error that ends a stream whose token has expired.
 const EXPIRED: &str = "etcdserver: the watch's token has expired; open it again with a new token";
 
-pub(crate) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(evidence: &GatehouseFacts<'_>, findings: &mut CheckFindings) {
     if evidence.run.signed.is_empty() {
         return;
     }
@@ -46,7 +46,7 @@ const CLOCK_CHECK_US: u64 = 1_000_000;
 
 /// A stream or a lock call that its member accepted with a provider's token.
 struct RunningCall<'e> {
-    evidence: &'e IndexedHistory<'e>,
+    evidence: &'e GatehouseFacts<'e>,
     call: &'e ClientCall<'e>,
     token: &'e IssuedJwt,
     /// The entry at which the stream was opened, or with which the caller joined the queue of the lock.
@@ -58,7 +58,7 @@ struct RunningCall<'e> {
 
 impl<'e> RunningCall<'e> {
     fn of(
-        evidence: &'e IndexedHistory<'e>,
+        evidence: &'e GatehouseFacts<'e>,
         call: &'e ClientCall<'e>,
         token: &'e IssuedJwt,
         end_us: u64,

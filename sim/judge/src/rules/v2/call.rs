@@ -1,7 +1,7 @@
 //! Calls and responses of the v2 model.
 
 use super::request::V2Request;
-use crate::facts::deadlines::Deadlines;
+use crate::facts::gatehouse::deadlines::Deadlines;
 use crate::record::calls::{self, Call, notes::V2_NO_VALUE};
 use crate::record::{History, HistoryEventKind, Op, Outcome, V2Ask};
 use crate::text::Text;

@@ -3,7 +3,7 @@
 //! closed the watch before they arrived.
 
 use super::events;
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::calls::writes::{DefiniteOrIndeterminateWrite, KeyOrLeaseMutation};
 use crate::model::KeyRange;
 use crate::model::call_outcomes::HistoryEventInterval;
@@ -15,7 +15,7 @@ use crate::report::tolerances::ToleratedServerBehaviour;
 use std::collections::BTreeSet;
 
 /// Checks the events of every watch.
-pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check(indexed: &CallFacts<'_>, findings: &mut CheckFindings) {
     for watch in indexed
         .calls
         .values()
@@ -27,7 +27,7 @@ pub(crate) fn check(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) 
 }
 
 /// Checks that every watch delivered only what its user could read.
-pub(crate) fn check_permissions(indexed: &IndexedHistory<'_>, findings: &mut CheckFindings) {
+pub(crate) fn check_permissions(indexed: &CallFacts<'_>, findings: &mut CheckFindings) {
     let calls = indexed.calls.values();
     for watch in calls.filter_map(|call| Watch::of(indexed, call)) {
         watch.check_permission(findings);
@@ -36,7 +36,7 @@ pub(crate) fn check_permissions(indexed: &IndexedHistory<'_>, findings: &mut Che
 
 /// A watch that was created, with the events that it delivered.
 struct Watch<'e, 'h> {
-    indexed: &'e IndexedHistory<'h>,
+    indexed: &'e CallFacts<'h>,
     call: &'e Call<'h>,
     range: KeyRange,
     /// The revision from which the client requested events, or 0.
@@ -47,7 +47,7 @@ struct Watch<'e, 'h> {
 }
 
 impl<'e, 'h> Watch<'e, 'h> {
-    fn of(indexed: &'e IndexedHistory<'h>, call: &'e Call<'h>) -> Option<Self> {
+    fn of(indexed: &'e CallFacts<'h>, call: &'e Call<'h>) -> Option<Self> {
         let watch = call.op.as_watch()?;
         let reply = call.reply()?;
         Some(Watch {

@@ -9,7 +9,7 @@
 use super::{events, old_compactions, options, streams};
 use crate::facts::gatehouse::describe::ViolationKind;
 use crate::facts::gatehouse::pass::RaftLogReplayState;
-use crate::facts::gatehouse::{ClientCall, IndexedHistory, describe};
+use crate::facts::gatehouse::{ClientCall, GatehouseFacts, describe};
 use crate::finding::Subjects;
 use crate::model::{Keyspace, Refusal, WatcherIdentity};
 use crate::property::Property;
@@ -73,7 +73,7 @@ pub(crate) struct WatchChecker {
 
 impl WatchChecker {
     /// Creates the checker, and collects the watches in the history that a member created successfully.
-    pub(crate) fn of(evidence: &IndexedHistory<'_>) -> WatchChecker {
+    pub(crate) fn of(evidence: &GatehouseFacts<'_>) -> WatchChecker {
         let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for call in evidence.run.calls.values() {
             if let (Some(_), Some(served)) = (watched(call), call.served) {

@@ -2,7 +2,7 @@
 //! its user's permissions, so only a compaction may end it.
 
 use super::streams;
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::etcd::ReplayedLog;
 use crate::model::call_outcomes::HistoryEventInterval;
 use crate::model::{KeyRange, Keyspace, Refusal};
@@ -22,11 +22,7 @@ const BATCH_PAUSE_US: u64 = 100_000;
 /// The cause of a violation, the objection to the watch, and the revision that it concerns.
 type WrongWatch = (DetailedCause, String, Option<i64>);
 
-pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
-    log: &ReplayedLog<'_>,
-    findings: &mut CheckFindings,
-) {
+pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     let streams = streams::by_call(indexed.history);
     for call in indexed.calls.values() {
         let Some(watch) = Watch::of(log, call, streams.get(&call.number).copied()) else {

@@ -1,13 +1,13 @@
 //! Finds the compactions before cluster version 0.3, which also remove the deletions of the compacted revision.
 //! `docs/running.md`: "A watch that starts at exactly that revision misses them."
 
-use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, IndexedHistory};
+use crate::facts::gatehouse::{AgreedLogEntry, ClientCall, GatehouseFacts};
 use crate::record::{FaultEvent, History, Op};
 use std::collections::BTreeSet;
 
 /// Whether such a compaction at `revision` was applied before the watch `call` was created.
 pub(super) fn precedes(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     revision: i64,
     call: &ClientCall<'_>,
 ) -> bool {
@@ -20,7 +20,7 @@ pub(super) fn precedes(
 
 /// Whether such a compaction at `revision` was applied at the log index `index` or earlier.
 pub(in crate::rules) fn is_applied_by(
-    evidence: &IndexedHistory<'_>,
+    evidence: &GatehouseFacts<'_>,
     revision: i64,
     index: u64,
 ) -> bool {
@@ -36,13 +36,13 @@ pub(in crate::rules) fn is_applied_by(
 
 /// Whether the watch `call` was created before cluster version 0.3, and before the compaction at the log index `index`.
 /// A member that catches up cannot tell whether that compaction was an old one.
-pub(super) fn may_follow(evidence: &IndexedHistory<'_>, index: u64, call: &ClientCall<'_>) -> bool {
+pub(super) fn may_follow(evidence: &GatehouseFacts<'_>, index: u64, call: &ClientCall<'_>) -> bool {
     call.served
         .is_some_and(|served| served.index < index.min(upgrade_index(evidence)))
 }
 
 /// Returns the log index from which the cluster version is at least 0.3, or `u64::MAX`.
-fn upgrade_index(evidence: &IndexedHistory<'_>) -> u64 {
+fn upgrade_index(evidence: &GatehouseFacts<'_>) -> u64 {
     let header = &evidence.history.header;
     // A sole member begins at its own version, whereas a cluster of mixed versions begins at the oldest one.
     if !header

@@ -5,7 +5,7 @@
 
 mod checkpoints;
 
-use crate::facts::calls::indexed_history::IndexedHistory;
+use crate::facts::calls::call_facts::CallFacts;
 use crate::facts::clocks::drift_bounds;
 use crate::facts::etcd::{ClusterState, ReplayedEntry, ReplayedLog};
 use crate::facts::gatehouse::leases::shortest_ttl;
@@ -27,11 +27,7 @@ const EXPIRY_INTERVAL_US: u64 = 1_000;
 /// etcd looks for expired leases twice a second, and revokes them in the background.
 const EXPIRY_MARGIN_US_MIN: u64 = 2_000_000;
 
-pub(crate) fn check(
-    indexed: &IndexedHistory<'_>,
-    log: &ReplayedLog<'_>,
-    findings: &mut CheckFindings,
-) {
+pub(crate) fn check(indexed: &CallFacts<'_>, log: &ReplayedLog<'_>, findings: &mut CheckFindings) {
     let leases: Vec<Lease<'_, '_>> = Lease::all(indexed, log).collect();
     for lease in &leases {
         lease.check_not_early(findings);
@@ -170,7 +166,7 @@ fn granted_ttls(log: &ReplayedLog<'_>, requested: i64) -> RangeInclusive<i64> {
 
 /// One lease, from its grant to its end. Its ID can be granted again afterwards.
 struct Lease<'l, 'h> {
-    indexed: &'l IndexedHistory<'h>,
+    indexed: &'l CallFacts<'h>,
     log: &'l ReplayedLog<'h>,
     id: i64,
     grant: &'l ReplayedEntry<'h>,
@@ -191,10 +187,7 @@ impl std::fmt::Display for Lease<'_, '_> {
 }
 
 impl<'l, 'h> Lease<'l, 'h> {
-    fn all(
-        indexed: &'l IndexedHistory<'h>,
-        log: &'l ReplayedLog<'h>,
-    ) -> impl Iterator<Item = Self> {
+    fn all(indexed: &'l CallFacts<'h>, log: &'l ReplayedLog<'h>) -> impl Iterator<Item = Self> {
         let executed = || log.entries().filter(|(_, entry)| entry.is_executed);
         executed().filter_map(move |(index, grant)| {
             let &Op::LeaseGrant { lease: id, ttl } = grant.op? else {

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A history together with the lookup tables that the checks derive from it: its calls, writes, possible auth states,
 /// tokens and member outages.
-pub(crate) struct IndexedHistory<'h> {
+pub(crate) struct CallFacts<'h> {
     pub(crate) history: &'h History,
     pub(crate) calls: BTreeMap<u64, Call<'h>>,
     pub(crate) states: AuthStateTimeline,
@@ -63,9 +63,9 @@ impl LoginToken<'_> {
     }
 }
 
-impl<'h> IndexedHistory<'h> {
+impl<'h> CallFacts<'h> {
     /// Builds the lookup tables for `history`, which must be well formed.
-    pub(crate) fn of(history: &'h History, rules: RuleSet) -> IndexedHistory<'h> {
+    pub(crate) fn of(history: &'h History, rules: RuleSet) -> CallFacts<'h> {
         let calls = calls::read(history);
         let mut additive_grants = BTreeSet::new();
         if rules.tolerates(ToleratedServerBehaviour::RepeatedGrantAdds) {
@@ -103,7 +103,7 @@ impl<'h> IndexedHistory<'h> {
             };
             tokens.insert(login.number, token);
         }
-        IndexedHistory {
+        CallFacts {
             history,
             jwts,
             log,
